@@ -116,7 +116,7 @@ export async function emptySite(): Promise<Omit<Site, "machines">> {
     NODE_COMPILE_CACHE: join(directory, "tmp"),
   };
   fs.mkdirSync(join(directory, "tmp"));
-  for (const path of [directory, join(directory, "tmp")]) fs.chmodSync(path, 0o777);
+  for (const path of [directory, join(directory, "tmp")]) fs.chmodSync(path, 0o1777);
   const values = new Map([
     ["/backup", join(directory, "store")],
     ["snapshot.db", join(directory, "snapshot.db")],

@@ -378,6 +378,29 @@ test("only src/node reads /proc, /sys and /dev", () => {
   none(wrong);
 });
 
+test("tools believe a process only on the kernel's evidence", () => {
+  // The doctor's list of the busiest processes only shows their names.
+  const allowed = /^src\/(node\/host\/processes|tools\/(host\/settings\/trust|doctor\/collect\/looks))\.ts$/;
+  const wrong = product
+    .filter(
+      ({ path, text }) =>
+        !allowed.test(path) && /\bunverifiedProcesses\b|\}\/(cmdline|environ|comm)\b/.test(text),
+    )
+    .map(
+      ({ path }) => `${path}: use findMembers or nodeProcesses, because any user can choose a command line`,
+    );
+  none(wrong);
+});
+
+test("tools read only regular files of the node, up to a limit", () => {
+  const readers = /^src\/(cli|tools\/(host\/(settings|cluster)|audit|cert|dashboard|doctor|member))\//;
+  const unbounded = /\breadFileSync\b|\bopenSync\([^\n]*"r"|\breadFile\b[^;]*"node:fs/;
+  const wrong = product
+    .filter(({ path, text }) => readers.test(path) && unbounded.test(text))
+    .map(({ path }) => `${path}: use src/node/read-text.ts, because a FIFO would block the command`);
+  none(wrong);
+});
+
 test("our own files are reached in a way that also works in the single executable", () => {
   const byPath = /new Worker\(|process\.execPath|readFile(Sync)?\(\s*(new URL|join\(packageRoot)/;
   const wrong = product

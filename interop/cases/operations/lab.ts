@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { hostProcesses } from "../../../src/node/host/processes.ts";
+import { unverifiedProcesses } from "../../../src/node/host/processes.ts";
 import { isRunning } from "../../../src/node/process/process-mark.ts";
 import { readText } from "../../../src/node/read-text.ts";
 import { caller } from "../../../src/tools/dashboard/testing/caller.ts";
@@ -173,7 +173,7 @@ async function killRun(signal: "SIGINT" | "SIGKILL"): Promise<void> {
   const dir = makeRunDir("lab-killed");
   const lab = join(dir, "lab");
   const processes = (): number =>
-    hostProcesses().filter(({ words }) => words.some((arg) => arg.includes(lab))).length;
+    unverifiedProcesses().filter(({ words }) => words.some((arg) => arg.includes(lab))).length;
   const args = [join(projectRoot, "bin/cairn"), "lab", "run", `--dir=${lab}`, "quorum-lost"];
   const child = spawn(process.execPath, args, { stdio: "ignore" });
   killOnExit(child);

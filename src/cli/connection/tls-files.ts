@@ -1,14 +1,14 @@
 // Reads the certificate and key files of the command line, and checks them like Go's crypto/tls before any connection.
 // On error the process exits with code 128 and Go's message.
-import { readFileSync } from "node:fs";
 import { errnoText } from "../../base/go/errno.ts";
+import { readFileOrOwnPipe } from "../../node/read-text.ts";
 import { keyPairProblem } from "../../node/tls/key-pair.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
 import { Exit, fail } from "../exit.ts";
 
 function read(path: string): Buffer {
   try {
-    return readFileSync(path);
+    return readFileOrOwnPipe(path);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "";
     return fail(

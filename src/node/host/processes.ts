@@ -4,8 +4,10 @@
 import { lstatSync, readdirSync, readlinkSync, statSync } from "node:fs";
 import { uptime } from "node:os";
 import { readText } from "../read-text.ts";
+import { type Expected, evidenceOf, whyForeign } from "./process-trust.ts";
+import { isSamePath } from "./same-path.ts";
 
-export type HostProcess = {
+type HostProcess = {
   readonly pid: number;
   /** The command line, split into arguments. */
   readonly words: readonly string[];
@@ -15,7 +17,16 @@ export function processIds(): number[] {
   return entries("/proc").map(Number).filter(Number.isInteger);
 }
 
-export function hostProcesses(): HostProcess[] {
+/** The processes of the node itself whose command line `matches`. Those of other users and of their pods are omitted. */
+export function nodeProcesses(matches: (words: readonly string[]) => boolean, expected?: Expected): number[] {
+  return unverifiedProcesses().flatMap(({ pid, words }) => {
+    const evidence = matches(words) ? evidenceOf(pid) : undefined;
+    return evidence !== undefined && whyForeign(evidence, expected) === undefined ? pid : [];
+  });
+}
+
+/** Any user can give a process any command line, so tools use `nodeProcesses`. */
+export function unverifiedProcesses(): HostProcess[] {
   return processIds().flatMap((pid) => {
     // A process that has changed its title leaves trailing NUL bytes.
     const line = readText(`/proc/${pid}/cmdline`).replace(/(?<!\0)\0+$/, "");
@@ -36,7 +47,8 @@ export function processVariables(pid: number, prefix: string): Record<string, st
 export function outputFile(pid: number): string | undefined {
   try {
     const path = readlinkSync(`/proc/${pid}/fd/2`);
-    return path.startsWith("/") && statSync(path).isFile() ? path : undefined;
+    // In a container, the same path is another file.
+    return isSamePath(path, `/proc/${pid}/fd/2`) && statSync(path).isFile() ? path : undefined;
   } catch {
     return undefined;
   }

@@ -68,3 +68,8 @@ export function imitate(system: System, hasLocks = true): () => void {
     syncBuiltinESMExports();
   };
 }
+
+/** The options of a test that needs root on Linux. */
+export function rootOnly(what: string): ReturnType<typeof linuxOnly> {
+  return process.geteuid?.() === 0 ? linuxOnly(what) : { skip: `it needs root for ${what}` };
+}

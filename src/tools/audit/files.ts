@@ -40,7 +40,10 @@ function pathOf(member: MemberSettings | undefined): string {
     );
   if (path === "-")
     fail(Exit.Error, "the member writes its audit log to standard output: pipe its log into cairn audit -");
-  return member!.hostPath(path);
+  const found = member!.hostPath(path);
+  if (existsSync(found) && !statSync(found).isFile())
+    fail(Exit.Error, `the member's audit log ${found} is not a regular file: name the files to read`);
+  return found;
 }
 
 function filesAt(path: string): string[] {

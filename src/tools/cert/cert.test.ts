@@ -7,7 +7,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
-import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
+import { linuxOnly, rootOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { KUBEADM_MANIFEST } from "../host/settings/static-pods.ts";
 import { issue, makeCa, writeCertificates, writePair } from "../lab-state/certificates.ts";
@@ -89,7 +89,7 @@ test("a new key is private, is never replaced, and is used again after an interr
     assert.match(await host.run(line, 1), /exists/);
   assert.deepEqual(host.contents(), before);
   fs.rmSync(host.path("m1.crt"));
-  await host.run("issue m1 --dir @");
+  await host.run(`issue m1 --dir @ --owner ${owner}`);
   assert.equal(host.read("m1.key"), before["m1.key"]);
   assert.ok(host.certificate("m1.crt").publicKey.equals(publicKey));
 });
@@ -181,6 +181,79 @@ test("a rotation neither merges separate CAs nor drops an unrelated one", async 
   assert.equal(host.read("peers.crt"), before["other.crt"]! + before["next.crt"]);
   for (const name of ["clients.crt", "client.crt"]) assert.equal(host.read(name), before[name]);
 });
+
+const SERVICE = 61001;
+const testAsRoot = testWith(rootOnly("another user's files"));
+
+test("a certificate that no trusted CA has signed is never signed again", async () => {
+  const host = await memberHost("ca", "ca");
+  writePair(host.dir, "client", issue(makeCa("ca"), "root"));
+  await host.run(rotate("trust"));
+  const before = host.contents();
+  for (const line of [
+    rotate("reissue"),
+    ...["--config-file @/m1.yaml", "--dir @"].map((what) => `renew ${what} --ca @/next.crt --apply`),
+  ])
+    assert.match(await host.run(line, 1), /client.crt \(root\) is not signed again, because no trusted CA/);
+  assert.deepEqual(host.contents(), before);
+});
+
+testAsRoot("the member's user cannot obtain another identity through a CA of its own", async () => {
+  const host = await memberHost("ca", "ca");
+  const genuine = host.read("client.crt");
+  fs.copyFileSync(host.path("ca.crt"), host.path("former.pem"));
+  await host.run("create-ca forged --dir @");
+  await host.run("issue root --dir @ --ca forged");
+  fs.renameSync(host.path("root.crt"), host.path("client.crt"));
+  for (const name of ["forged.crt", "forged.key", "client.crt"])
+    fs.chownSync(host.path(name), SERVICE, SERVICE);
+  assert.match(
+    await host.run(rotate("trust").replace("next", "forged"), 1),
+    /another user can change @\/forged.crt/,
+  );
+  fs.chownSync(host.path("ca.crt"), SERVICE, SERVICE);
+  fs.appendFileSync(host.path("ca.crt"), host.read("forged.crt"));
+  await host.run(rotate("trust"));
+  for (const line of [rotate("reissue"), "renew @/client.crt --ca @/next.crt --apply"])
+    assert.match(await host.run(line, 1), /another user can change @\/ca.crt.*--old-ca/);
+  const advised = `${rotate("reissue")} --old-ca @/former.pem`;
+  assert.match(await host.run(advised, 1), /no trusted CA/);
+  fs.writeFileSync(host.path("client.crt"), genuine);
+  await host.run(advised);
+});
+
+testAsRoot(
+  "the owner of a directory gets no client's identity, and its links to root's files are not followed",
+  async () => {
+    const host = await memberHost("ca", "ca");
+    fs.chownSync(host.dir, SERVICE, SERVICE);
+    await host.run("issue root --dir @");
+    assert.equal(fs.statSync(host.path("root.key")).uid, 0);
+    fs.copyFileSync(host.path("peer.key"), host.path("planted.key"));
+    fs.chownSync(host.path("planted.key"), SERVICE, SERVICE);
+    for (const command of ["issue", "create-ca"])
+      assert.match(await host.run(`${command} planted --dir @`, 1), /another user may have written it/);
+    fs.renameSync(host.path("ca.crt"), host.path("kubernetes.crt"));
+    fs.symlinkSync("kubernetes.crt", host.path("ca.crt"));
+    fs.lchownSync(host.path("ca.crt"), SERVICE, SERVICE);
+    assert.match(await host.run(rotate("trust"), 1), /ca.crt is a link of user 61001/);
+  },
+);
+
+testAsRoot(
+  "settings that the member's user can write do not select the files of another service",
+  async () => {
+    const host = new Host({
+      "/etc/systemd/system/etcd.service": `[Service]\nUser=${SERVICE}\nEnvironmentFile=/flags\nExecStart=/bin/etcd`,
+      "/flags": "ETCD_NAME=cert-test\nETCD_TRUSTED_CA_FILE=/etc/kubernetes/pki/ca.crt",
+    });
+    fs.chownSync(host.path("flags"), SERVICE, SERVICE);
+    assert.match(
+      await host.run("rotate-ca trust --root @ --name cert-test", 1),
+      /user 61001 controls \/flags/,
+    );
+  },
+);
 
 test("on a node of kubeadm or k3s, the commands print that distribution's procedure", async () => {
   const kubeadm = new Host({

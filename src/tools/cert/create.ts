@@ -1,31 +1,31 @@
 // `cairn cert create-ca` and `cairn cert issue`. They never replace a file. The key is written first, so a command that
 // was interrupted continues with that key when it is repeated.
-import type { KeyObject } from "node:crypto";
-import { chmodSync, existsSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { createDirectories } from "../../node/durable-files.ts";
+import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { COMMON_NAME } from "../../node/x509/certificate.ts";
 import { canSignWith, type Issuer, issueCertificate } from "../../node/x509/issue.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../../node/x509/verifier.ts";
 import { ownerNamed } from "../host/data-directory/owner.ts";
 import { findMembers } from "../host/settings/discovery.ts";
-import { createFile, type Owner, readCertificates } from "./files.ts";
+import { createFile, type Owner, readCertificates, realPath } from "./files.ts";
 import { dateOf, nameOf } from "./report.ts";
-import { checkHosts, checkSigned, readKey, signerOf, validityOf } from "./signing.ts";
+import { checkHosts, checkSigned, type KeyFile, readKey, signerOf, validityOf } from "./signing.ts";
 
 const CA_DAYS = 3650;
 const CERTIFICATE_DAYS = 365;
 
-type Target = { readonly cert: string; readonly key: string; readonly existingKey: KeyObject | undefined };
+type Target = { readonly cert: string; readonly key: string; readonly existingKey: KeyFile | undefined };
 
 export function createCa({ args: [name = "ca"], flags, output }: Invocation): void {
   const target = targetOf(flags.string("dir"), name);
   const validity = validityOf(flags.number("days") || CA_DAYS);
   const made = issueCertificate({
     subject: [[COMMON_NAME, name]],
-    key: target.existingKey ?? "P-256",
+    key: target.existingKey?.key ?? "P-256",
     ...validity,
     isCa: true,
     keyUsages: ["keyCertSign", "cRLSign"],
@@ -48,7 +48,7 @@ export async function issue({ args, flags, output }: Invocation): Promise<void> 
   const made = issueCertificate({
     subject: [[COMMON_NAME, flags.string("common-name") || name]],
     issuer: signer,
-    key: target.existingKey ?? "P-256",
+    key: target.existingKey?.key ?? "P-256",
     ...validityOf(flags.number("days") || CERTIFICATE_DAYS, signer.certificate),
     isCa: false,
     keyUsages: ["digitalSignature"],
@@ -62,7 +62,10 @@ export async function issue({ args, flags, output }: Invocation): Promise<void> 
   const named =
     user === undefined ? undefined : ownerNamed(user, "create it, or choose another with --owner");
   makeDirectory(directory);
-  const files = write(target, made, named ?? (isRoot ? statSync(directory) : undefined));
+  // A client's key is an identity, which another user must not get merely by owning the directory.
+  const status = statSync(directory);
+  const inherits = isRoot && (hosts.length > 0 || operators().includes(status.uid));
+  const files = write(target, made, named ?? (inherits ? status : undefined));
   const purpose = hosts.length > 0 ? `a member at ${hosts.join(", ")}` : "a client";
   output.out(`Created ${files}: for ${purpose}, valid until ${dateOf(notAfter)}.\n`);
   if (user !== undefined && target.existingKey === undefined) output.out(`The key belongs to ${user}.\n`);
@@ -80,20 +83,31 @@ function targetOf(directory: string, name: string): Target {
   if (existsSync(cert))
     fail(Exit.Error, `${cert} exists: choose another name, or see cairn cert renew --help`);
   const existingKey = readKey(key);
-  if (existsSync(key) && (existingKey === undefined || !canSignWith(existingKey)))
+  if (existsSync(key) && (existingKey === undefined || !canSignWith(existingKey.key)))
     fail(Exit.Error, `${key} exists, and is not a usable key for the certificate: choose another name`);
   return { cert, key, existingKey };
 }
 
 /** The member's user must be able to enter the directory, whatever the umask is. The keys protect themselves. */
 function makeDirectory(path: string): void {
-  fileCall("mkdir", path, () => {
-    if (createDirectories(path, 0o755).length > 0) chmodSync(path, 0o755);
-  });
+  const real = realPath(path);
+  // A chmod afterwards would follow a link that has taken the directory's place.
+  const umask = process.umask(0o022);
+  try {
+    fileCall("mkdir", path, () => createDirectories(real, 0o755));
+  } finally {
+    process.umask(umask);
+  }
 }
 
 /** Returns the names of the files, for a message. */
 function write(target: Target, { pem, key }: Issuer, owner: Owner | undefined): string {
+  const existing = target.existingKey?.status;
+  if (existing !== undefined && !isWrittenOnlyBy(existing, [...operators(), owner?.uid ?? 0]))
+    fail(
+      Exit.Error,
+      `${target.key} exists, and another user may have written it (its owner is user ${existing.uid}): remove it, or choose another name`,
+    );
   const isNewKey = target.existingKey === undefined;
   if (isNewKey)
     createFile(target.key, String(key.export({ format: "pem", type: "pkcs8" })), { mode: 0o600, owner });
@@ -102,5 +116,5 @@ function write(target: Target, { pem, key }: Issuer, owner: Owner | undefined): 
 }
 
 async function userOfUnit(): Promise<string | undefined> {
-  return (await findMembers()).members.find(({ user }) => user)?.user;
+  return (await findMembers()).members.find(({ user, distrust }) => user && !distrust)?.user;
 }

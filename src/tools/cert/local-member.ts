@@ -1,11 +1,14 @@
 // Finds the member on this host and its TLS files, and knows the distributions that manage these files themselves.
+import { lstatSync } from "node:fs";
 import { hostname } from "node:os";
+import { dirname } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail } from "../../cli/exit.ts";
+import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Distribution, MemberSettings } from "../host/settings/member-settings.ts";
-import { realPath } from "./files.ts";
+import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
 
 export type Port = "client" | "peer";
 export const PORTS: readonly Port[] = ["client", "peer"];
@@ -49,6 +52,18 @@ export async function localMember({ flags }: Invocation, task: Task | "list"): P
   const { name, settings } = await findLocalMember(flags, check, false, root).catch((error: unknown) => {
     throw error instanceof Refusal ? new ExitError(Exit.Error, error.message) : error;
   });
+  const member = withFiles(name, task === "list" ? settings : declared(settings), root);
+  if (task !== "list") requireOwnFiles(member);
+  return { ...member, settings };
+}
+
+/** The member's user can start a process with any flags, so the unit or manifest decides which files are changed. */
+export function declared(settings: MemberSettings): MemberSettings {
+  const { nextFlags = settings.flags, nextHostPath = settings.hostPath } = settings;
+  return { ...settings, flags: nextFlags, hostPath: nextHostPath };
+}
+
+export function withFiles(name: string, settings: MemberSettings, root = ""): LocalMember {
   const filesOf = (prefix: string): PortFiles => {
     const path = (flag: string): string | undefined => {
       const value = settings.flags[prefix + flag];
@@ -61,6 +76,33 @@ export async function localMember({ flags }: Invocation, task: Task | "list"): P
     return { pairs, trusted: path("trusted-ca-file") };
   };
   return { name, settings, manager: managerOf(settings), client: filesOf(""), peer: filesOf("peer-") };
+}
+
+/** A user who can choose the flags could name the files of another service, such as the CA of Kubernetes. */
+export function requireOwnFiles(member: LocalMember): void {
+  const { author, file, source } = member.settings;
+  if (author === undefined) return;
+  const isOwn = (path: string): boolean => unlessRefused(() => lstatSync(path).uid) === author;
+  const pairs = PORTS.flatMap((port) => member[port].pairs);
+  const directories = pairs.filter(({ key }) => isOwn(key)).map(({ key }) => dirname(key));
+  const other = [...pairs.map(({ cert }) => cert), ...trustedPaths(member)].find(
+    (path) => !isOwn(path) && !isOwn(dirname(path)) && !directories.includes(dirname(path)),
+  );
+  if (other !== undefined)
+    fail(
+      Exit.Error,
+      `user ${author} controls ${file?.path ?? source}, which names ${other}, but owns neither that file nor a key beside it. Keep the member's settings where only root can change them, or name the files: cairn cert renew FILE`,
+    );
+}
+
+/** The CAs of the ports that use this certificate. If these ports trust none, the certificates beside it. */
+export function caFilesOf(member: LocalMember, path: string): CertificateFile[] {
+  const trusted = trustedPaths(member, portsUsing(member, path));
+  return trusted.length > 0 ? trusted.map(readCertificates) : certificatesIn(dirname(path));
+}
+
+export function portsUsing(member: LocalMember, path: string): Port[] {
+  return PORTS.filter((port) => member[port].pairs.some(({ cert }) => cert === path));
 }
 
 function managerOf({ distribution }: MemberSettings): Manager | undefined {

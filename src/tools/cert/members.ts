@@ -1,7 +1,5 @@
 // Finds the members with the survey that all commands use, and asks which certificate each of them serves.
-import { readFileSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import { fileCall } from "../../cli/exit.ts";
 import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
 import { type Certificate, parseCertificate } from "../../node/x509/certificate.ts";
 import type { Access } from "../host/cluster/ask.ts";
@@ -10,16 +8,13 @@ import { atPeerHost, isLoopback, type Peer, sharesUrl } from "../host/cluster/pe
 import { survey } from "../host/cluster/survey.ts";
 import { listedOf } from "../host/procedure/caller.ts";
 import { dialable, urlsOf } from "../host/settings/client-access.ts";
+import { readFile } from "./files.ts";
 import type { LocalMember, Port, PortFiles } from "./local-member.ts";
 
 export const TIMEOUT_MILLIS = 10_000;
 
 /** Has only the https URLs of each port. */
 export type ClusterMember = Readonly<Record<Port, readonly string[]>> & { readonly name: string };
-
-export function readFile(path: string): Buffer {
-  return fileCall("open", path, () => readFileSync(path));
-}
 
 async function surveyFrom({
   name,
@@ -56,8 +51,8 @@ export async function clusterMembers(local: LocalMember): Promise<ClusterMember[
 
 function tlsOf({ pairs: [pair], trusted }: PortFiles): TlsOptions {
   return {
-    ...(pair && { cert: readFile(pair.cert), key: readFile(pair.key) }),
-    ...(trusted === undefined ? { insecureSkipVerify: true } : { ca: readFile(trusted) }),
+    ...(pair && { cert: readFile(pair.cert).bytes, key: readFile(pair.key).bytes }),
+    ...(trusted === undefined ? { insecureSkipVerify: true } : { ca: readFile(trusted).bytes }),
   };
 }
 

@@ -5,7 +5,15 @@ import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { Next } from "../host/procedure/plan.ts";
 import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
-import { type LocalMember, leafPaths, localMember, nodeOf, PORTS, trustedPaths } from "./local-member.ts";
+import {
+  caFilesOf,
+  type LocalMember,
+  leafPaths,
+  localMember,
+  nodeOf,
+  portsUsing,
+  trustedPaths,
+} from "./local-member.ts";
 import { clusterMembers, servedCertificate } from "./members.ts";
 import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import {
@@ -39,7 +47,7 @@ function isCaFile({ certificates }: CertificateFile): boolean {
 }
 
 function changeOf(
-  { flags, output }: Invocation,
+  { args, flags, output }: Invocation,
   file: CertificateFile,
   member?: LocalMember,
 ): Change | undefined {
@@ -51,7 +59,13 @@ function changeOf(
   const ca = signer.certificate;
   const isSameCa = isSignedBy(leaf, ca);
   if (!isSameCa && member !== undefined) requireTrusted(member, file, signer);
-  const { text, notAfter } = renewed(file, signer, flags.number("days"), hosts);
+  const anchors = (): CertificateFile[] => {
+    if (flags.string("old-ca") !== "") return [readCertificates(flags.string("old-ca"))];
+    if (member !== undefined) return caFilesOf(member, file.path);
+    const near = [file, caFile].flatMap(({ path }) => certificatesIn(dirname(path)));
+    return args.map(realPath).includes(file.path) ? [file, ...near] : near;
+  };
+  const { text, notAfter } = renewed(file, signer, anchors, { days: flags.number("days"), hosts });
   if (notAfter === ca.notAfter)
     output.out(
       `The CA ${nameOf(ca)} expires on ${dateOf(notAfter)}, which limits ${file.path}. See cairn cert rotate-ca --help.\n`,
@@ -80,8 +94,7 @@ function issuerFile(file: CertificateFile, member: LocalMember | undefined): Cer
 
 /** A certificate of a CA that the member does not trust would cut it off from its peers or clients. */
 function requireTrusted(member: LocalMember, { path }: CertificateFile, { certificate: ca }: Signer): void {
-  const ports = PORTS.filter((port) => member[port].pairs.some(({ cert }) => cert === path));
-  for (const trusted of trustedPaths(member, ports))
+  for (const trusted of trustedPaths(member, portsUsing(member, path)))
     if (!readCertificates(trusted).certificates.some(({ raw }) => raw.equals(ca.raw)))
       fail(
         Exit.Error,
@@ -97,7 +110,7 @@ async function nextMember(invocation: Invocation, local: LocalMember): Promise<N
       "cairn",
       "cert",
       "renew",
-      ...givenFlags(invocation, ["ca", "ca-key", "days"]),
+      ...givenFlags(invocation, ["ca", "ca-key", "old-ca", "days"]),
       ...selection,
       "--apply",
     ]);

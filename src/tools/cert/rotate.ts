@@ -6,12 +6,14 @@ import { dirname } from "node:path";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
+import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { healthWarnings } from "../host/cluster/health.ts";
 import { impairedVoters } from "../host/cluster/rules.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Next, printNext } from "../host/procedure/plan.ts";
 import { certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
 import {
+  caFilesOf,
   type LocalMember,
   leafPaths,
   localMember,
@@ -63,6 +65,13 @@ export async function rotateCa(invocation: Invocation): Promise<void> {
   const previous = PREVIOUS[phase];
   if (previous !== undefined) await requireComplete(run, previous);
   const changes = CHANGES[phase](run);
+  // Otherwise root would copy a CA of another user's choice into a file that later commands trust.
+  for (const { path, status } of changes.map((change) => change.file))
+    if (!isWrittenOnlyBy(file.status, [...operators(), status.uid]))
+      fail(
+        Exit.Error,
+        `${path} is not changed, because another user can change ${file.path}: name your own copy with --new-ca`,
+      );
   if (changes.length > 0 && !flags.bool("offline")) await requireHealthyOthers(run);
   if (changes.length === 0) output.out(`The files of ${local.name} have completed the phase ${phase}.\n`);
   else if (phase !== "trust" && run.ports.includes("client")) output.out(CLIENTS_NEED[phase]);
@@ -118,12 +127,14 @@ const CHANGES: Readonly<Record<Phase, (run: Run) => Change[]>> = {
         summary: `add the CA ${nameOf(ca)}.`,
       })),
 
-  reissue: ({ local, ports, signer }) =>
+  reissue: ({ invocation: { flags }, local, ports, signer }) =>
     leafPaths(local, ports)
       .map(readCertificates)
       .filter(({ certificates }) => !isSignedBy(certificates[0]!, signer.certificate))
       .map((file) => {
-        const { text, notAfter } = renewed(file, signer);
+        const old = flags.string("old-ca");
+        const anchors = () => (old === "" ? caFilesOf(local, file.path) : [readCertificates(old)]);
+        const { text, notAfter } = renewed(file, signer, anchors);
         return {
           file,
           text,
@@ -169,7 +180,7 @@ function requireNoClientOf(run: Run, old: readonly Stored[]): void {
     )
     .map(({ path }) => path);
   if (paths.length === 0) return;
-  const key = givenFlags(run.invocation, ["ca-key"]);
+  const key = givenFlags(run.invocation, ["ca-key", "old-ca"]);
   const renewal = ["cairn", "cert", "renew", ...paths, "--ca", run.newCaPath, ...key, "--apply"];
   stop(run, {
     text: `The old CA signed ${paths.join(", ")}. Renew these certificates, or move away those that are not in use. Then repeat this command.\n`,

@@ -5,9 +5,9 @@ import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { renewCertificate } from "../../node/x509/issue.ts";
 import { CLIENT_USAGE } from "../../node/x509/verifier.ts";
 import { probePath } from "../host/path-probe.ts";
-import { keptCopies, readCertificates } from "./files.ts";
+import { keptCopies, readCertificates, readFile } from "./files.ts";
 import type { LocalMember, Port } from "./local-member.ts";
-import { type ClusterMember, readFile, TIMEOUT_MILLIS } from "./members.ts";
+import { type ClusterMember, TIMEOUT_MILLIS } from "./members.ts";
 import { isSignedBy, type Signer, validityOf } from "./signing.ts";
 
 export type Phase = "trust" | "reissue" | "drop";
@@ -84,6 +84,6 @@ function oldPair({ local, signer }: Rotation, port: Port): TlsOptions | undefine
   if (previous === undefined || previous.notAfter <= Date.now()) return undefined;
   const { extendedUsages: usages, text } = previous;
   return usages.length === 0 || usages.includes(CLIENT_USAGE)
-    ? { cert: text, key: readFile(key) }
+    ? { cert: text, key: readFile(key).bytes }
     : undefined;
 }

@@ -1,15 +1,16 @@
 // Finds a CA's key, and signs with it. A certificate is never valid for longer than its CA, and is verified by the
 // members' rules before it is returned.
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
+import { type Stats, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { canonicalIp } from "../../base/ip-address.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
+import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { type Certificate, leafInPem } from "../../node/x509/certificate.ts";
 import { canSignWith, type Issuer, renewCertificate, type Validity } from "../../node/x509/issue.ts";
 import { hostProblem } from "../../node/x509/names.ts";
 import { CLIENT_USAGE, Verifier } from "../../node/x509/verifier.ts";
-import { type CertificateFile, filesIn, type Stored } from "./files.ts";
+import { type CertificateFile, filesIn, readNamedFile, type Stored } from "./files.ts";
 import { dateOf, nameOf } from "./report.ts";
 
 export const HOUR_MILLIS = 3_600_000;
@@ -17,7 +18,13 @@ export const DAY_MILLIS = 24 * HOUR_MILLIS;
 /** A hundred years. Much later dates cannot be encoded. */
 const DAYS_MAX = 36_500;
 
-export type Signer = Issuer & { readonly certificate: Stored };
+export type Signer = Issuer & {
+  readonly certificate: Stored;
+  /** The owner of the key's file, who can sign anything without this command. */
+  readonly keyOwner: number;
+};
+
+export type KeyFile = { readonly key: KeyObject; readonly status: Stats };
 
 export function isSignedBy(certificate: Certificate, ca: Certificate): boolean {
   return (
@@ -27,9 +34,10 @@ export function isSignedBy(certificate: Certificate, ca: Certificate): boolean {
 }
 
 /** Returns undefined if the file is unreadable, encrypted, or not a private key. */
-export function readKey(path: string): KeyObject | undefined {
+export function readKey(path: string): KeyFile | undefined {
   try {
-    return createPrivateKey({ key: readFileSync(path), passphrase: "" });
+    const { bytes, status } = readNamedFile(path);
+    return { key: createPrivateKey({ key: bytes, passphrase: "" }), status };
   } catch {
     return undefined;
   }
@@ -50,14 +58,16 @@ export function signerOf(file: CertificateFile, places: readonly string[]): Sign
         : place,
     )
     .flatMap((path) => readKey(path) ?? [])
-    .filter(canSignWith);
+    .filter(({ key }) => canSignWith(key));
   const [signer, second] = cas.flatMap((certificate) => {
     const { publicKey } = new X509Certificate(certificate.raw);
-    const key = keys.find(
-      (one) =>
+    const found = keys.find(
+      ({ key: one }) =>
         one.asymmetricKeyType === publicKey.asymmetricKeyType && createPublicKey(one).equals(publicKey),
     );
-    return key === undefined ? [] : { certificate, key, pem: certificate.pem };
+    return found === undefined
+      ? []
+      : { certificate, key: found.key, keyOwner: found.status.uid, pem: certificate.pem };
   });
   const names = cas.map(nameOf).join(" or ");
   if (signer === undefined)
@@ -113,15 +123,44 @@ export function missingHosts(certificate: Certificate, hosts: readonly string[])
 }
 
 /**
+ * A new signature confirms the certificate's names for its key. So the signer must have confirmed them before, or a CA
+ * from a file that no less privileged user has written: the member's user could add a CA to a file that it owns.
+ */
+function requireGenuine(
+  file: CertificateFile,
+  signer: Signer,
+  anchors: () => readonly CertificateFile[],
+): void {
+  const [leaf, ...rest] = file.certificates as [Stored, ...Stored[]];
+  if (isSignedBy(leaf, signer.certificate)) return;
+  const chain = [leaf];
+  for (const ca of rest) if (ca.isCa && isSignedBy(chain.at(-1)!, ca)) chain.push(ca);
+  const confirms = (anchor: Stored): boolean =>
+    anchor.isCa === true && chain.some((one) => isSignedBy(one, anchor));
+  const found = anchors().filter((anchor) => anchor === file || anchor.certificates.some(confirms));
+  if (found.some(({ status }) => isWrittenOnlyBy(status, [...operators(), signer.keyOwner]))) return;
+  const doubtful = found.find((anchor) => anchor !== file);
+  const why = doubtful
+    ? `another user can change ${doubtful.path}, which contains its CA`
+    : "no trusted CA has signed it";
+  fail(
+    Exit.Error,
+    `${file.path} (${nameOf(leaf)}) is not signed again, because ${why}. Give cairn cert your own copy of its CA with --old-ca, or create a new certificate with cairn cert issue`,
+  );
+}
+
+/**
  * Returns the file's new text. The key stays the same, so a single rename replaces the certificate, and a member can
  * never read a certificate and a key that do not match. `days` of 0 keeps the certificate's lifetime.
+ * `anchors` returns the files of the CAs that may have signed it so far, and `file` itself if the operator has named it.
  */
 export function renewed(
   file: CertificateFile,
   signer: Signer,
-  days = 0,
-  hosts: readonly string[] = [],
+  anchors: () => readonly CertificateFile[],
+  { days = 0, hosts = [] }: { readonly days?: number; readonly hosts?: readonly string[] } = {},
 ): { readonly text: string; readonly notAfter: number } {
+  requireGenuine(file, signer, anchors);
   const [leaf, ...chain] = file.certificates as [Stored, ...Stored[]];
   const lifetimeDays = Math.max(1, Math.floor((leaf.notAfter - leaf.notBefore) / DAY_MILLIS));
   const validity = validityOf(days || lifetimeDays, signer.certificate);

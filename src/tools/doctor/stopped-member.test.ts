@@ -100,7 +100,7 @@ test("a log directory that is a mount point is not damaged", () => {
 
 test("--config-file names a member that is not found otherwise", async () => {
   const root = temporaryDirectory({ "/etcd.yaml": "name: named\ndata-dir: /named" });
-  const { members } = await localMembers(root, `${root}/etcd.yaml`);
+  const { members } = await localMembers(root, { configFile: `${root}/etcd.yaml` });
   assert.deepEqual(
     members.map(({ flags }) => flags["name"]),
     ["named"],

@@ -3,7 +3,9 @@
 // connection.
 
 import { existsSync } from "node:fs";
+import { Exit, fail } from "../../cli/exit.ts";
 import type { ClientOptions } from "../../client/transport/rpc.ts";
+import { operators, otherWriters, writerText } from "../../node/host/file-trust.ts";
 import { readVote } from "../host/procedure/neighbours.ts";
 import {
   clientFilesOf,
@@ -13,12 +15,12 @@ import {
   type TlsFiles,
   urlsOf,
 } from "../host/settings/client-access.ts";
-import { findMembers, merged } from "../host/settings/discovery.ts";
+import { merged } from "../host/settings/discovery.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 import { datastoreOf, findPrograms } from "../host/settings/programs.ts";
 import { directoryView } from "./collect/directory.ts";
-import { configuredMember, usesDirectory } from "./collect/local-members.ts";
+import { configuredMember, findWithNamed, usesDirectory } from "./collect/local-members.ts";
 import { supervisorOf } from "./collect/local-target.ts";
 import type { Target } from "./observation.ts";
 
@@ -28,6 +30,8 @@ export type Found = {
   readonly isLocal?: boolean;
   /** This machine's API server keeps its objects in an SQL database, or its settings do not say where. */
   readonly hasNoEtcd?: boolean;
+  /** Says who can change the settings that were found, and should not. */
+  readonly distrust?: string;
   readonly files: TlsFiles;
   readonly insecureSkipVerify: boolean;
   readonly auth: Pick<ClientOptions, "username" | "password" | "token">;
@@ -62,7 +66,24 @@ export async function findOnMachine(
   configFile = "",
   dataDirectory = "",
 ): Promise<Found> {
-  const { members } = await findMembers(root);
+  const found = await locateTarget(asked, root, configFile, dataDirectory);
+  const hasSecret = asked.auth.password !== undefined || asked.auth.token !== undefined;
+  const doubt = found.by === "guess" ? "no member of this node was found there" : found.distrust;
+  if (hasSecret && asked.endpoints.length === 0 && doubt !== undefined)
+    fail(
+      Exit.BadArgs,
+      `the credentials are not sent to ${found.target.endpoints.join(",")}, because ${doubt}: name the member with --endpoints`,
+    );
+  return found;
+}
+
+async function locateTarget(
+  asked: Asked,
+  root: string,
+  configFile: string,
+  dataDirectory: string,
+): Promise<Found> {
+  const { members } = await findWithNamed(root, { configFile, dataDirectory });
   if (configFile !== "") return findTarget(asked, root, await configuredMember(configFile, members));
   const onMachine = merged(members);
   const isByDirectory = asked.endpoints.length === 0 && dataDirectory !== "";
@@ -101,8 +122,10 @@ export async function findOnMachine(
     files: isAsked ? asked.files : store.files,
   };
   const external = findTarget(through, root);
+  const writer = otherWriters(root + apiServer.settings, operators()).find(({ by }) => by !== "group");
   return {
     ...external,
+    ...(writer && { distrust: writerText(writer) }),
     files: isAsked ? asked.files : filesBelow(root, store.files),
     by: "machine",
     isLocal: true,
@@ -153,7 +176,16 @@ export function findTarget(
           ? "machine"
           : "service";
   const readable = isAsked ? files : filesBelow(root, files);
-  return { target, files: readable, insecureSkipVerify, auth, metricsUrls, by, isLocal: local !== undefined };
+  return {
+    target,
+    files: readable,
+    insecureSkipVerify,
+    auth,
+    metricsUrls,
+    by,
+    isLocal: local !== undefined,
+    ...(local?.distrust && { distrust: local.distrust }),
+  };
 }
 
 /** A stopped member that nothing supervises has left its address only in its data. */

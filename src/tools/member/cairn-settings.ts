@@ -1,10 +1,10 @@
 // Asks Cairn's own parser whether it would start with a member's settings. etcd 3.5 has flags that later versions have
 // removed, such as --enable-v2, and Cairn would reject them only after the member has been stopped.
-import { readFileSync } from "node:fs";
 import { parseBool } from "../../base/go/values.ts";
 import { proxyFor } from "../../client/transport/proxy.ts";
 import { asksForFips } from "../../config/environment.ts";
 import { parseConfig } from "../../config/parse.ts";
+import { readRegularFile } from "../../node/read-text.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Flags, MemberSettings } from "../host/settings/member-settings.ts";
 
@@ -25,7 +25,7 @@ export function checkSettingsForCairn({
   const outcome = parseConfig({
     args: ["etcd", ...args],
     environment: variables,
-    readFile: (path) => readFileSync(hostPath(path), "utf8"),
+    readFile: (path) => readRegularFile(hostPath(path)).bytes.toString(),
     defaultHost: () => ({ problem: "it is not needed for this check" }),
   });
   const files = [...new Set([file?.path ?? source, source])].join(" or ");

@@ -4,6 +4,8 @@ import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
 import { createDirectories } from "../../node/durable-files.ts";
+import { inPinnedDirectory, resolveLinks } from "../../node/host/file-trust.ts";
+import { readRegularFile } from "../../node/read-text.ts";
 import { syncDirectory } from "../datafile/database.ts";
 import type { Print } from "../host/procedure/plan.ts";
 import { unusedName } from "../host/procedure/static-pod.ts";
@@ -11,26 +13,35 @@ import type { MemberSettings } from "../host/settings/member-settings.ts";
 
 /** Replaces the file atomically, and keeps its owner and mode. Creates it if it is missing. */
 export function editFile(given: string, edit: (text: string) => string, report: Print): void {
-  fileCall("write", given, () => {
-    const stat = fs.statSync(given, { throwIfNoEntry: false });
-    const path = stat === undefined ? given : fs.realpathSync(given);
-    const old = stat === undefined ? "" : fs.readFileSync(path, "utf8");
-    const text = edit(old);
-    if (text === old) return;
+  // The directory may belong to the member's user, who could put a link in the place of any name.
+  const replace = (path: string, shown: string): void => {
+    const old = fs.existsSync(path) ? readRegularFile(path, fs.constants.O_NOFOLLOW) : undefined;
+    const before = old?.bytes.toString() ?? "";
+    const text = edit(before);
+    if (text === before) return;
     const hidden = join(dirname(path), `.${basename(path)}`);
     const temporary = `${hidden}.part`;
-    createDirectories(dirname(path), 0o777);
     fs.rmSync(temporary, { force: true });
-    fs.writeFileSync(temporary, text, { mode: 0o600, flag: "wx", flush: true });
-    fs.chmodSync(temporary, stat?.mode ?? 0o644);
-    const kept = unusedName(hidden);
-    if (stat !== undefined) {
-      fs.chownSync(temporary, stat.uid, stat.gid);
-      fs.linkSync(path, kept);
+    const fd = fs.openSync(temporary, "wx", 0o600);
+    try {
+      fs.writeFileSync(fd, text);
+      if (old !== undefined) fs.fchownSync(fd, old.status.uid, old.status.gid);
+      fs.fchmodSync(fd, (old?.status.mode ?? 0o644) & 0o777);
+      fs.fsyncSync(fd);
+    } finally {
+      fs.closeSync(fd);
     }
+    const kept = unusedName(hidden);
+    if (old !== undefined) fs.linkSync(path, kept);
     fs.renameSync(temporary, path);
     syncDirectory(dirname(path));
-    report(stat === undefined ? `Wrote ${path}.` : `Changed ${path}; the old version is ${kept}.`);
+    const copy = join(dirname(shown), basename(kept));
+    report(old === undefined ? `Wrote ${shown}.` : `Changed ${shown}; the old version is ${copy}.`);
+  };
+  fileCall("write", given, () => {
+    if (!fs.existsSync(given) && edit("") === "") return;
+    createDirectories(dirname(resolveLinks(given)), 0o755);
+    inPinnedDirectory(given, replace);
   });
 }
 

@@ -6,9 +6,10 @@ import { isIP, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { basename } from "node:path";
 import { sh } from "../../base/shell.ts";
-import { hostProcesses } from "../../node/host/processes.ts";
+import { nodeProcesses } from "../../node/host/processes.ts";
 import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
+import { declared, requireOwnFiles, withFiles } from "../cert/local-member.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
 import { dial } from "../host/cluster/dial.ts";
 import { nameOf, nodeOf, type Peer } from "../host/cluster/peer.ts";
@@ -199,8 +200,12 @@ function refuseUnusable(
 }
 
 /** Adds the address to the certificates that lack it. They keep their keys and their other names. */
-function certificateSteps({ settings }: LocalMember, address: string, caKeys: readonly string[]): Step[] {
-  const { flags, hostPath, distribution } = settings;
+function certificateSteps(
+  { name, settings }: LocalMember,
+  address: string,
+  caKeys: readonly string[],
+): Step[] {
+  const { flags, hostPath, distribution } = declared(settings);
   const pairs = new Map<string, string>();
   for (const prefix of ["", "peer-"]) {
     const [cert, ca] = [flags[`${prefix}cert-file`], flags[`${prefix}trusted-ca-file`]];
@@ -213,7 +218,9 @@ function certificateSteps({ settings }: LocalMember, address: string, caKeys: re
     if (missingHosts(file.certificates[0]!, [address]).length === 0) return [];
     if (ca === "")
       throw new Refusal(`${path} is not valid for ${address}: have it issued again with that address`);
-    const { text } = renewed(file, signerOf(readCertificates(ca), caKeys), 0, [address]);
+    requireOwnFiles(withFiles(name, declared(settings)));
+    const trusted = readCertificates(ca);
+    const { text } = renewed(file, signerOf(trusted, caKeys), () => [trusted], { hosts: [address] });
     return {
       text: `Renew ${path}, with ${address} among its names.`,
       run: async () => replaceFile(file, text),
@@ -246,8 +253,8 @@ function fileSteps({ settings, peerUrls, clientUrls }: LocalMember, old: string,
     async run(report) {
       for (const path of KUBEADM_FILES.filter((one) => existsSync(one))) editFile(path, everywhere, report);
       // They read their kubeconfig only at the start. The kubelet starts them again.
-      for (const { pid, words } of hostProcesses())
-        if (/^kube-(scheduler|controller-manager)$/.test(basename(words[0]!))) signal(pid, "SIGTERM");
+      const pids = nodeProcesses(([name]) => /^kube-(scheduler|controller-manager)$/.test(basename(name!)));
+      for (const pid of pids) signal(pid, "SIGTERM");
     },
   };
   const member: Step = {

@@ -6,7 +6,7 @@ import { errorText } from "../../../base/error-text.ts";
 import type { Attempt } from "../attempt.ts";
 import { type ChildOptions, runChild } from "../collect/child.ts";
 import { known } from "../collect/known.ts";
-import { leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";
+import { foreignWriter, leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";
 import {
   type Environment,
   findKubectl,
@@ -132,11 +132,12 @@ export async function tryDefault(
   // A mistake in the doctor's flags, or a file that only root may read, is not a fault of the cluster.
   if ("problem" in read && flags.length > 0) return undefined;
   const line = parseCommand(["kubectl", ...flags, "get", "nodes"]);
-  if (findKubectl(environment) !== undefined) {
-    const examined = { ...environment, KUBECONFIG: source.paths.join(delimiter) };
+  const examined = { ...environment, KUBECONFIG: source.paths.join(delimiter) };
+  // kubectl runs whatever plugin its kubeconfig names.
+  const isSafe = foreignWriter(source, [kubectlUser(source.kubectlFlag, examined).uid ?? 0]) === undefined;
+  if (findKubectl(environment) !== undefined && isSafe)
     return { ...(await tryCommand(line, waitMillis, examined)), source: "default" };
-  }
-  if ("problem" in read || (source === own.source && own.isAnotherUsers && read.access.exec))
+  if ("problem" in read || (read.access.exec && (!isSafe || (source === own.source && own.isAnotherUsers))))
     return undefined;
   const { listNodes } = await import("./list-nodes.ts");
   const result = await listNodes(read.access, waitMillis);

@@ -5,22 +5,48 @@ import { isSamePath } from "../../../node/host/same-path.ts";
 import { readText } from "../../../node/read-text.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../../host/settings/discovery.ts";
-import type { Flags, MemberSettings } from "../../host/settings/member-settings.ts";
+import type { Flags, FoundMembers, MemberSettings } from "../../host/settings/member-settings.ts";
 import { defaultDirectory, memberPaths, readState } from "../../lab-state/layout.ts";
 import { parseFlags } from "../../lab-state/member-flags.ts";
 import type { MemberView } from "../observation.ts";
 
 export type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 
+type Named = {
+  readonly configFile?: string;
+  readonly dataDirectory?: string;
+  readonly walDirectory?: string;
+};
+
+/** The members of the machine, including a process of any user that runs the member that the flags name. */
+export async function findWithNamed(
+  root: string,
+  { configFile, dataDirectory, walDirectory }: Named,
+): Promise<FoundMembers> {
+  return findMembers(root, [
+    ...(configFile ? [await settingsOfFile(configFile)] : []),
+    ...(dataDirectory
+      ? [{ dataDirectory: root + dataDirectory, walDirectory: walDirectory ? root + walDirectory : "" }]
+      : []),
+  ]);
+}
+
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
 export async function localMembers(
   root: string,
-  configFile = "",
-): Promise<{ members: readonly LocalMember[]; problems: readonly string[] }> {
-  const { members, problems } = await findMembers(root);
-  if (configFile !== "") return { members: [await configuredMember(configFile, members)], problems: [] };
-  const lab = labMembers(members.filter(({ kind }) => kind === "process"));
-  return lab === undefined ? { members: merged(members), problems } : { members: lab, problems: [] };
+  named: Named = {},
+): Promise<Omit<FoundMembers, "members"> & { members: readonly LocalMember[] }> {
+  const found = await findWithNamed(root, named);
+  const chosen = named.configFile
+    ? [await configuredMember(named.configFile, found.members)]
+    : labMembers(found.members.filter(({ kind }) => kind === "process"));
+  return chosen
+    ? { members: chosen, problems: [], ignored: [] }
+    : { ...found, members: merged(found.members) };
+}
+
+function settingsOfFile(path: string): Promise<MemberSettings> {
+  return settingsOfCommand(path, [`--config-file=${resolve(path)}`], {});
 }
 
 /** The member of --config-file, with its unit and its process if they are found. */
@@ -28,7 +54,7 @@ export async function configuredMember(
   path: string,
   found: readonly MemberSettings[],
 ): Promise<MemberSettings> {
-  const named = await settingsOfCommand(path, [`--config-file=${resolve(path)}`], {});
+  const named = await settingsOfFile(path);
   return (
     merged([...found, named]).find(
       ({ kind, dataDirectory }) => kind !== "process" && dataDirectory === named.dataDirectory,

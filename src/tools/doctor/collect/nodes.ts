@@ -1,7 +1,7 @@
 // Collects data about the machine on which the doctor runs, if it runs members of the cluster: their disk,
 // log, certificates and limits. `begin` and `end` mark the interval over which shares of time are measured.
 
-import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { hostname, uptime } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { stuckConnections } from "../../../node/host/connections.ts";
@@ -9,12 +9,14 @@ import { type CpuTime, cpuTime, pressure } from "../../../node/host/load.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { readRegularFile } from "../../../node/read-text.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
-import type { Flags, LogSource } from "../../host/settings/member-settings.ts";
+import type { Flags, IgnoredProcess, LogSource } from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
+import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
@@ -71,6 +73,7 @@ export class Nodes {
   readonly #ownUsage = new UsageMeter(process.pid);
   readonly #cpu: CpuTime | undefined = cpuTime();
   readonly #problems: string[] = [];
+  #ignored: readonly IgnoredProcess[] = [];
   readonly #candidates: Promise<readonly Candidate[]>;
 
   constructor(options: NodeOptions) {
@@ -79,8 +82,9 @@ export class Nodes {
   }
 
   async #find(): Promise<readonly Candidate[]> {
-    const { dataDirectory, walDirectory, root = "", configFile } = this.#options;
-    const { members: found, problems } = await localMembers(root, configFile);
+    const { dataDirectory, walDirectory, root = "" } = this.#options;
+    const { members: found, problems, ignored } = await localMembers(root, this.#options);
+    this.#ignored = ignored;
     this.#problems.push(...problems);
     const named = found.filter((member) => usesDirectory(member, dataDirectory));
     const flags = { "data-dir": dataDirectory, ...(walDirectory && { "wal-dir": walDirectory }) };
@@ -144,6 +148,16 @@ export class Nodes {
         what: "a file with settings",
         why,
         advice: why.includes("EACCES") ? NODE_ADVICE : "correct the file",
+      });
+    for (const why of own.flatMap(({ distrust }) => distrust ?? []))
+      gaps.push({ what: "whether the member's settings are genuine", why, advice: DISTRUST_ADVICE });
+    const serving = members.filter(({ reachable }) => reachable).map(({ endpoint }) => endpoint);
+    const ignored = this.#ignored.filter(({ claims }) => claims(serving));
+    if (ignored.length > 0 && own.every(({ pid }) => pid === undefined))
+      gaps.push({
+        what: "a process that looks like a member",
+        why: ignoredText(ignored),
+        advice: "if it is this node's member, name its directory on the host with --data-dir",
       });
     return { nodes, gaps };
   }
@@ -328,7 +342,7 @@ function certificates(flags: Flags, inside: (path: string) => string, gaps: Gap[
     try {
       const file = inside(path);
       const modified = statSync(file).mtime.toISOString();
-      return [{ ...certificateView(readFileSync(file), path), modified }];
+      return [{ ...certificateView(readRegularFile(file).bytes, path), modified }];
     } catch (error) {
       gaps.push({ ...gapOf(`certificate ${path}`, error), advice: NODE_ADVICE });
       return [];

@@ -1,10 +1,10 @@
 // Tries every path that must work from this machine, each with the certificate of the program that uses it: to the
 // client and peer URLs of all members, and from the API server to etcd. Keys are used, but never kept.
 
-import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { readRegularFile } from "../../../node/read-text.ts";
 import { probePath } from "../../host/path-probe.ts";
 import { withoutScheme } from "../addresses.ts";
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
@@ -154,7 +154,7 @@ function apiServerPaths(
 
 function credentials({ ca, cert, key }: Files, root: string): Credentials {
   const read = (path: string | undefined): Buffer | undefined =>
-    path ? readFileSync(root + path) : undefined;
+    path ? readRegularFile(root + path).bytes : undefined;
   const tls = known<TlsOptions>({ ca: read(ca), cert: read(cert), key: read(key) });
   try {
     return { tls, certificate: certificateView(tls.cert ?? "", cert ?? "") };

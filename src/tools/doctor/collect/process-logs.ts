@@ -1,8 +1,9 @@
 // Reads the last lines of a process's log from a file, a static pod's log or systemd's journal, and what the kernel and
 // the kubelet have logged about it.
-import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { closeSync, fstatSync, readSync } from "node:fs";
 import { uptime } from "node:os";
 import { dirname } from "node:path";
+import { openRegularFile } from "../../../node/read-text.ts";
 import { tryProgram } from "../../host/procedure/programs.ts";
 import type { LogSource } from "../../host/settings/member-settings.ts";
 import { podLogFiles } from "./static-pods.ts";
@@ -71,7 +72,7 @@ export async function kernelKills(name: string, root: string, timeoutMillis: num
 }
 
 export function tail(path: string): string[] {
-  const file = openSync(path, "r");
+  const file = openRegularFile(path);
   try {
     const { size } = fstatSync(file);
     const bytes = Buffer.alloc(Math.min(size, TAIL_BYTES));

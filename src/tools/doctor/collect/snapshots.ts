@@ -1,8 +1,9 @@
 // Finds backups on this machine: files of `etcdctl snapshot save`, k3s and RKE2 in the usual directories.
 import { createHash } from "node:crypto";
-import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { closeSync, readdirSync, readSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { openRegularFile } from "../../../node/read-text.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import type { NodeView } from "../observation.ts";
@@ -67,7 +68,7 @@ function snapshotFiles(directory: string): string[] {
 function isIntact(path: string, bytes: number, isNewest: boolean): boolean | undefined {
   if (path.endsWith(".part") || bytes % PAGE_BYTES !== HASH_BYTES) return false;
   if (!isNewest || bytes > HASHED_BYTES_MAX) return undefined;
-  const file = openSync(path, "r");
+  const file = openRegularFile(path);
   try {
     const hash = createHash("sha256");
     const chunk = Buffer.alloc(CHUNK_BYTES);
@@ -90,7 +91,7 @@ function isIntact(path: string, bytes: number, isNewest: boolean): boolean | und
 function revisionOf(path: string, size: number): { revision?: number } {
   let file: number | undefined;
   try {
-    file = openSync(path, "r");
+    file = openRegularFile(path);
     const read = (offset: number, length: number): Uint8Array => {
       const bytes = Buffer.alloc(length);
       return bytes.subarray(0, readSync(file!, bytes, 0, length, offset));

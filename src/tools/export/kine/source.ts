@@ -7,7 +7,7 @@ import { basename, join } from "node:path";
 import type * as Sqlite from "node-sqlite3-wasm";
 import { errorText } from "../../../base/error-text.ts";
 import { fileCall } from "../../../cli/exit.ts";
-import { filesOpenForWriting, hostProcesses } from "../../../node/host/processes.ts";
+import { filesOpenForWriting, processIds } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { driverFor } from "../../../node/postgres/open.ts";
 import { Session } from "../../../node/postgres/session.ts";
@@ -70,12 +70,12 @@ async function openPostgres(url: string): Promise<KineSource> {
 function openSqlite(typed: string): KineSource {
   // The WAL is next to the target of a symlink.
   const path = fileCall("open", typed, () => fs.realpathSync(typed));
-  const user = hostProcesses().find(({ pid }) =>
+  const user = processIds().find((pid) =>
     filesOpenForWriting(pid).some(
       (open) => basename(open.path) === basename(path) && isSamePath(open.link, path),
     ),
   );
-  if (user !== undefined) refuse(`process ${user.pid} has ${path} open: ${STILL_RUNS}`);
+  if (user !== undefined) refuse(`process ${user} has ${path} open: ${STILL_RUNS}`);
   const stat = (suffix: string) => fs.statSync(path + suffix, { bigint: true, throwIfNoEntry: false });
   if (stat("-journal")?.size)
     refuse(`${path} has an unfinished transaction: start kine once and stop it, then run this command again`);

@@ -1,7 +1,7 @@
 // Finds out whether a member has a data directory open. It creates no file and keeps no lock.
 import { basename, dirname, join, resolve } from "node:path";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
-import { filesOpenForWriting, hostProcesses } from "../../../node/host/processes.ts";
+import { filesOpenForWriting, processIds } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { hasSocketLock } from "../../../node/socket-lock.ts";
 import { whyEtcdMayRun } from "../../../storage/etcdfile/import.ts";
@@ -21,9 +21,7 @@ export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise
       basename(lock) === name ? isSamePath(link, lock) : path === `${resolve(lock)} (deleted)`,
     );
   };
-  const pids = hostProcesses()
-    .map(({ pid }) => pid)
-    .filter((pid) => filesOpenForWriting(pid).some(isOurs));
+  const pids = processIds().filter((pid) => filesOpenForWriting(pid).some(isOurs));
   if (pids.length > 0) return { state: "in-use", pids };
   // A process of another user or container can be detected only through its locks.
   const states = await Promise.all(locks.map(probe));

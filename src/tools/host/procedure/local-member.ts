@@ -16,6 +16,7 @@ import { inspectDirectory } from "../data-directory/inspect.ts";
 import { dialable, urlsOf } from "../settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../settings/discovery.ts";
 import type { Flags, MemberSettings } from "../settings/member-settings.ts";
+import { DISTRUST_ADVICE, ignoredText } from "../settings/trust.ts";
 import { variablesIn } from "../settings/units.ts";
 import { Refusal } from "./plan.ts";
 import { commandService, type Service, serviceOf } from "./service.ts";
@@ -80,6 +81,10 @@ export async function findLocalMember(
   );
   const settings = labFile === undefined ? await select(described, flags, isOptional, root) : described;
   check(settings);
+  if (settings.distrust !== undefined)
+    throw new Refusal(
+      `the member's settings are not trusted, because ${settings.distrust}: ${DISTRUST_ADVICE}`,
+    );
   if (settings.isAssumed)
     throw new Refusal(
       `the member's settings cannot be read: ${settings.defects?.[0]?.text ?? settings.source}`,
@@ -120,7 +125,7 @@ async function select(
   isOptional: boolean,
   root: string,
 ): Promise<MemberSettings> {
-  const { members, problems } = await findMembers(root);
+  const { members, problems, ignored } = await findMembers(root, hasPlace(described) ? [described] : []);
   const name = flags.string("name");
   const matching = merged(members).filter((member) =>
     hasPlace(described)
@@ -143,9 +148,13 @@ async function select(
   }
   if (found !== undefined) return refuseContradiction(found, described, flags);
   if (hasPlace(described) || isOptional) return refuseUnknownPlace(described);
+  const foreign =
+    ignored.length === 0
+      ? ""
+      : ` These count only if --data-dir names their directory: ${ignoredText(ignored)}.`;
   const unread = problems.length === 0 ? "" : ` These files could not be read: ${problems.join("; ")}.`;
   throw new Refusal(
-    `no member${name && ` named ${name}`} was found on this node.${unread} Run this command with sudo on a member's node, or describe ` +
+    `no member${name && ` named ${name}`} was found on this node.${unread}${foreign} Run this command with sudo on a member's node, or describe ` +
       "the member with --config-file, or with --name, --data-dir and --initial-advertise-peer-urls",
   );
 }

@@ -40,7 +40,7 @@ export async function neighboursOf(place: DataPlace): Promise<Neighbour[]> {
     const vote = await readVote({ dataDirectory: path, walDirectory: "" });
     if (vote !== undefined && vote.clusterId === clusterId) siblings.push({ id: vote.memberId, path });
   }
-  const running = await runningMembers();
+  const running = await runningMembers(place);
   const found: Neighbour[] = [];
   for (const { id, name, peerUrls } of near) {
     const used = running.filter(({ flags }) => isAt(flags, peerUrls)).map((one) => one.dataDirectory);

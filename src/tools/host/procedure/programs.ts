@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { shellWords } from "../../../base/shell.ts";
+import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
 import { Refusal } from "./plan.ts";
 
 export type Outcome =
@@ -10,10 +11,21 @@ export type Outcome =
 
 const OUTPUT_BYTES_MAX = 256 << 20;
 
+const NOBODY = 65534;
+
+/** A program that another user can replace, such as a member's executable, gets neither root's rights nor its variables. */
+function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.ProcessEnv } {
+  if (process.geteuid?.() !== 0 || !program.includes("/")) return {};
+  const writers = otherWriters(program, privilegedUsers());
+  const [uid, ...more] = new Set(writers.map(({ by, status }) => (by === "owner" ? status.uid : NOBODY)));
+  if (uid === undefined) return {};
+  return { uid: more.length === 0 ? uid : NOBODY, gid: NOBODY, env: { PATH: process.env["PATH"] } };
+}
+
 /** Never rejects. `problem` has the command line and the last line of its error output. */
 export function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
   const [program, ...args] = command;
-  const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX };
+  const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
     execFile(program!, args, options, (error, output, errors) => {
       if (error === null) return resolve({ ok: true, output });

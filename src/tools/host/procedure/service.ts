@@ -101,7 +101,7 @@ function staticPod(pod: Pod, { flags }: MemberSettings, place: DataPlace): Servi
 /** The processes of the member. A starting member holds no lock yet, and one in another container may be invisible. */
 export async function processesOf(place: DataPlace): Promise<{ isRunning: boolean; pids: number[] }> {
   const { state, pids, doubt } = await useOf(place);
-  const starting = (await runningMembers())
+  const starting = (await runningMembers(place))
     .filter(({ dataDirectory }) => isSamePath(dataDirectory, place.dataDirectory))
     .map(({ pid }) => pid!);
   const all = [...new Set([...pids, ...starting])];

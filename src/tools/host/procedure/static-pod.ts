@@ -2,7 +2,7 @@
 import { existsSync, renameSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";
-import { hostProcesses } from "../../../node/host/processes.ts";
+import { nodeProcesses } from "../../../node/host/processes.ts";
 import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import { isAt } from "../settings/client-access.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
@@ -78,13 +78,10 @@ export async function startPod(
 /** It has no state to save, and after SIGTERM it would serve stale lists for half a minute. The kubelet restarts it. */
 export async function killApiServer(report: Print): Promise<void> {
   const running = (): number[] =>
-    hostProcesses()
-      .filter(
-        ({ words }) =>
-          basename(words[0]!) === "kube-apiserver" &&
-          words.some((word) => word.includes("=/etc/kubernetes/")),
-      )
-      .map(({ pid }) => pid);
+    nodeProcesses(
+      (words) =>
+        basename(words[0]!) === "kube-apiserver" && words.some((word) => word.includes("=/etc/kubernetes/")),
+    );
   const old = running();
   for (const pid of old) signal(pid, "SIGKILL");
   const left = async (): Promise<string | undefined> =>

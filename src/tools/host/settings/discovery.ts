@@ -2,13 +2,7 @@
 // files of distributions. Only reads files, and never throws for an unreadable or invalid file.
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import {
-  hostProcesses,
-  outputFile,
-  pathInside,
-  processVariables,
-  systemdUnit,
-} from "../../../node/host/processes.ts";
+import { outputFile, pathInside, processVariables, systemdUnit } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { endpointOf, isAt, urlsOf } from "./client-access.ts";
 import {
@@ -18,14 +12,18 @@ import {
   rancherLaunches,
   serviceLaunches,
 } from "./distributions.ts";
-import { flagsIn, flagsOfConfiguration, flagsOfVariables, type Launch, serverArgs } from "./flags.ts";
+import { flagsIn, flagsOfConfiguration, flagsOfVariables, type Launch } from "./flags.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { Flags, FoundMembers, LogSource, MemberSettings } from "./member-settings.ts";
 import { KUBEADM_MANIFEST, podLaunches } from "./static-pods.ts";
+import { type Known, type MemberProcess, memberProcesses, withWriters } from "./trust.ts";
 import { unitLaunches } from "./units.ts";
 
-/** `root` is the directory in which the machine's file system is mounted; "" for this host. */
-export async function findMembers(root = ""): Promise<FoundMembers> {
+/**
+ * `root` is the directory in which the machine's file system is mounted; "" for this host. `named` has the members
+ * that the operator has named, whose processes count as those of a declared member do.
+ */
+export async function findMembers(root = "", named: readonly Known[] = []): Promise<FoundMembers> {
   const [here, files] = [new MachineFiles(""), new MachineFiles(root)];
   const pods = await podLaunches(files);
   const kubernetes = [
@@ -39,24 +37,31 @@ export async function findMembers(root = ""): Promise<FoundMembers> {
   );
   const configured = [...kubernetes, ...(units.length > 0 ? units : serviceLaunches(files))];
   if (configured.length === 0) configured.push(...kubeadmRemains(files));
-  const members = await Promise.all([
-    ...processLaunches(root).map((launch) => settingsFrom(launch, here)),
-    ...configured.map((launch) => settingsFrom(launch, files)),
-  ]);
-  return { members, problems: [...here.problems, ...files.problems] };
+  const declared = await Promise.all(
+    configured.map(async (launch) => withWriters(await settingsFrom(launch, files), files, named)),
+  );
+  const known = [...declared.filter(({ distrust }) => distrust === undefined), ...named];
+  const { believed, ignored } = memberProcesses(known, here);
+  const running = await Promise.all(
+    believed.map(async (one) =>
+      withWriters(await settingsFrom(launchOf(one, root), here), here, named, one.uid),
+    ),
+  );
+  return { members: [...running, ...declared], ignored, problems: [...here.problems, ...files.problems] };
 }
 
-/** The members of this host that are running now. */
-export function runningMembers(): Promise<MemberSettings[]> {
+/** The members of this host that are running now, for a command that works on the member at `place`. */
+export function runningMembers(place: Known): Promise<MemberSettings[]> {
   const here = new MachineFiles("");
-  return Promise.all(processLaunches("").map((launch) => settingsFrom(launch, here)));
+  return Promise.all(
+    memberProcesses([place], here).believed.map((one) => settingsFrom(launchOf(one, ""), here)),
+  );
 }
 
 /** Returns the settings of the member that uses this directory, even if the member refers to it by another path. */
 export async function settingsOf(dataDirectory: string, root = ""): Promise<MemberSettings | undefined> {
-  return (await findMembers(root)).members.find(
-    (member) => !member.isAssumed && isSamePath(member.dataDirectory, dataDirectory),
-  );
+  const { members } = await findMembers(root, [{ dataDirectory, walDirectory: "" }]);
+  return members.find((member) => !member.isAssumed && isSamePath(member.dataDirectory, dataDirectory));
 }
 
 /** Joins each process with the manifest or unit that has started it. Kubernetes' member is first, bare processes last. */
@@ -73,15 +78,17 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
       );
       if (running === undefined) return member;
       processes.delete(running);
-      const { flags, pid, log, dataDirectory } = running;
+      const { flags, pid, log, dataDirectory, distrust } = running;
       const hostPath =
         existsSync(dataDirectory) && !isSamePath(dataDirectory, member.dataDirectory)
           ? running.hostPath
           : member.hostPath;
       return {
+        ...(distrust !== undefined && { distrust }),
         ...member,
         flags,
         nextFlags: member.flags,
+        nextHostPath: member.hostPath,
         pid,
         hostPath,
         isAssumed: false,
@@ -127,7 +134,7 @@ async function settingsFrom(
   const problem = path && (files.exists(path) ? files.syntaxProblem(path) : `${path} does not exist`);
   return {
     ...origin,
-    ...(path ? { file: { path, form: "yaml" } } : {}),
+    ...(path ? { file: { path, form: "yaml" }, flagFiles: [...(origin.flagFiles ?? []), path] } : {}),
     ...(problem
       ? { isAssumed: true, defects: [...(origin.defects ?? []), { reason: "settings", text: problem }] }
       : {}),
@@ -139,17 +146,13 @@ async function settingsFrom(
   };
 }
 
-function processLaunches(root: string): Launch[] {
-  return hostProcesses().flatMap(({ pid, words: all }) => {
-    const args = serverArgs(all);
-    if (args === undefined) return [];
-    return {
-      origin: { kind: "process", source: `process ${pid}`, pid, log: logOf(pid, root) },
-      args,
-      variables: processVariables(pid, "ETCD_"),
-      hostPath: (path: string) => pathInside(pid, path),
-    };
-  });
+function launchOf({ pid, args }: MemberProcess, root: string): Launch {
+  return {
+    origin: { kind: "process", source: `process ${pid}`, pid, log: logOf(pid, root) },
+    args,
+    variables: processVariables(pid, "ETCD_"),
+    hostPath: (path) => pathInside(pid, path),
+  };
 }
 
 function logOf(pid: number, root: string): LogSource | undefined {

@@ -1,7 +1,7 @@
 // Finds members that a distribution or a package starts without a manifest or unit of their own.
 import { hostname } from "node:os";
 import { resolve } from "node:path";
-import { hostProcesses } from "../../../node/host/processes.ts";
+import { nodeProcesses } from "../../../node/host/processes.ts";
 import type { Launch } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Distribution, Flags } from "./member-settings.ts";
@@ -38,7 +38,10 @@ export function serviceLaunches(files: MachineFiles): Launch[] {
     if (text === undefined) return [];
     const variables = path.endsWith(".yml") ? { ETCD_CONFIG_FILE: path } : variablesIn(text);
     return {
-      ...launch("systemd", path, "etcd.service", [], { file: { path, form: "environment" } }),
+      ...launch("systemd", path, "etcd.service", [], {
+        file: { path, form: "environment" },
+        flagFiles: [path],
+      }),
       variables,
     };
   });
@@ -56,8 +59,8 @@ export async function rancherLaunches(name: "k3s" | "rke2", files: MachineFiles)
     `/var/lib/rancher/${name}`;
   const source = `${top}/server/db/etcd/config`;
   if (!files.exists(source)) return [];
-  const server = hostProcesses().find(({ words: args }) => /^(\S*\/)?k3s[ -]server\b/.test(args.join(" ")));
-  const more = name === "k3s" ? { pid: server?.pid } : ({ log: { kind: "static-pod" } } as const);
+  const [pid] = nodeProcesses((args) => /^(\S*\/)?k3s[ -]server\b/.test(args.join(" ")));
+  const more = name === "k3s" ? { pid } : ({ log: { kind: "static-pod" } } as const);
   return [launch(name, source, unit, ["--config-file", source], more)];
 }
 
@@ -75,6 +78,7 @@ export function microk8sLaunches(files: MachineFiles): Launch[] {
   return [
     launch("microk8s", path, "snap.microk8s.daemon-etcd.service", args, {
       file: { path, form: "arguments" },
+      flagFiles: [path],
     }),
   ];
 }

@@ -5,7 +5,7 @@ import { readlinkSync, statSync } from "node:fs";
 import { posix } from "node:path";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
-import { hostProcesses } from "../../../node/host/processes.ts";
+import { nodeProcesses } from "../../../node/host/processes.ts";
 import { keyPairProblem } from "./client-access.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
@@ -55,7 +55,7 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
   const isAlone =
     hasKubelet &&
     member.pid === undefined &&
-    !hostProcesses().some(({ words }) => words[0]!.endsWith("kubelet"));
+    nodeProcesses((words) => words[0]!.endsWith("kubelet")).length === 0;
   return [
     ...missingMounts(dataDirectory, files),
     ...(member.defects ?? []),
@@ -140,14 +140,8 @@ function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFile
 }
 
 function wrongOwner(user: string | undefined, directory: string, files: MachineFiles): Blocker[] {
-  const uid = Number(
-    files
-      .text("/etc/passwd")
-      ?.split("\n")
-      .find((line) => line.startsWith(`${user}:`))
-      ?.split(":")[2],
-  );
-  if (!(uid > 0)) return [];
+  const [uid = 0] = files.userIds(user);
+  if (uid === 0) return [];
   const path = ["", "/member", "/member/wal", "/member/snap/db"]
     .map((part) => directory + part)
     .find((one) => {

@@ -1,7 +1,9 @@
 // Reads the configuration files of a machine. A file that cannot be read or parsed adds a line to `problems`.
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { parseYaml } from "../../../config/yaml-text.ts";
+import { isSamePath } from "../../../node/host/same-path.ts";
+import { readRegularFile, readText } from "../../../node/read-text.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 
 export class MachineFiles {
@@ -14,7 +16,18 @@ export class MachineFiles {
   }
 
   text(path: string): string | undefined {
-    return this.attempt(path, () => readFileSync(this.root + path, "utf8"));
+    // A link to /dev/null is systemd's way to switch a file off.
+    if (isSamePath(this.root + path, "/dev/null")) return "";
+    return this.attempt(path, () => readRegularFile(this.root + path).bytes.toString());
+  }
+
+  /** The id of a local user, who is given by name or number. Empty if there is none. */
+  userIds(user = ""): number[] {
+    if (/^\d+$/.test(user)) return [Number(user)];
+    return readText(`${this.root}/etc/passwd`)
+      .split("\n")
+      .filter((line) => line.startsWith(`${user}:`))
+      .map((line) => Number(line.split(":")[2]));
   }
 
   /** Also returns true if that is unknown, because of a missing permission or an I/O error. */

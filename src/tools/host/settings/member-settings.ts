@@ -37,6 +37,8 @@ export type MemberSettings = {
   readonly flags: Flags;
   /** For a running member, the flags that its manifest or unit has now. */
   readonly nextFlags?: Flags;
+  /** The `hostPath` for `nextFlags`. */
+  readonly nextHostPath?: (path: string) => string;
   /** Returns the arguments and the environment from which the flags were read. They may contain passwords. */
   readonly launch?: () => { readonly args: readonly string[]; readonly variables: Flags };
   /** Absolute paths as this process sees them. `walDirectory` is "" without a --wal-dir. */
@@ -69,6 +71,14 @@ export type MemberSettings = {
     readonly path: string;
     readonly form: "manifest" | "unit" | "environment" | "yaml" | "arguments";
   };
+  /** The unit with its drop-ins, or the manifest. */
+  readonly definitions?: readonly string[];
+  /** The environment and configuration files. */
+  readonly flagFiles?: readonly string[];
+  /** Says who can change one of these files and should not. No command acts on such settings, or logs in by them. */
+  readonly distrust?: string;
+  /** The user who can choose the flags, unless only root and the operator can. It is usually the member's own. */
+  readonly author?: number;
   readonly defects?: readonly Defect[];
   /**
    * True if the flags are the distribution's defaults or come from a broken file. Such flags are reliable enough for
@@ -77,7 +87,16 @@ export type MemberSettings = {
   readonly isAssumed?: boolean;
 };
 
+/** A process that looks like a member, without the kernel's evidence that it is this node's. */
+export type IgnoredProcess = {
+  /** "process 4711 runs as user 1000". It contains nothing that the process has chosen. */
+  readonly text: string;
+  /** Whether its command line has one of these URLs. */
+  readonly claims: (urls: readonly string[]) => boolean;
+};
+
 export type FoundMembers = {
+  readonly ignored: readonly IgnoredProcess[];
   /**
    * Running members come first. Each is listed a second time with its manifest or unit, which may have changed since
    * the member started.

@@ -1,7 +1,7 @@
 // The programs besides etcd that a request to Kubernetes depends on, and how this machine is set up to run them. Only
 // reads files and /proc. A program that is merely installed must not count as one that should run.
 import { basename } from "node:path";
-import { type HostProcess, hostProcesses } from "../../../node/host/processes.ts";
+import { nodeProcesses } from "../../../node/host/processes.ts";
 import type { TlsFiles } from "./client-access.ts";
 import { flagsIn } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
@@ -71,29 +71,30 @@ export type Program = {
 
 /** Empty unless the machine is set up to run an API server, or etcd as a static pod. */
 export async function findPrograms(files: MachineFiles): Promise<Program[]> {
-  const running = hostProcesses();
-  const found = (await Promise.all(PROGRAMS.map((row) => programOf(row, files, running)))).flat();
+  const found = (await Promise.all(PROGRAMS.map((row) => programOf(row, files)))).flat();
   const hasPods = found.some(({ manifest }) => manifest !== undefined) || files.exists(KUBEADM_MANIFEST);
   const hasKubelet = hasPods && found.some(({ name }) => name === "kubelet");
   if (!hasKubelet && !found.some(({ name, role }) => role === "apiserver" || name === "rke2")) return [];
   return found.filter(({ name, role }) => hasKubelet || (role !== "runtime" && name !== "kubelet"));
 }
 
-async function programOf(row: Row, files: MachineFiles, running: readonly HostProcess[]): Promise<Program[]> {
+async function programOf(row: Row, files: MachineFiles): Promise<Program[]> {
   const { name, role, command } = row;
-  const pidOf = (executable = name): number | undefined =>
-    running.find(({ words }) =>
-      // A script is an argument of its interpreter, and nginx has a colon in its title.
-      command === undefined
-        ? [name, executable].includes(basename(words[0]!.split(/[ :]/)[0]!)) || words[1] === executable
-        : command.test(words.join(" ")),
-    )?.pid;
+  const unitName = `${row.unit ?? name}.service`;
+  const pidOf = (executable = name, user?: string): number | undefined =>
+    nodeProcesses(
+      (words) =>
+        // A script is an argument of its interpreter, and nginx has a colon in its title.
+        command === undefined
+          ? [name, executable].includes(basename(words[0]!.split(/[ :]/)[0]!)) || words[1] === executable
+          : command.test(words.join(" ")),
+      { users: files.userIds(user), isUnit: (each) => each === unitName },
+    )[0];
   const pod = role === "apiserver" || role === "balancer" ? await staticPodOf(name, files) : undefined;
   if (pod !== undefined) return [{ name, role, ...pod, settings: pod.manifest, pid: pidOf("\0") }];
-  const unitName = `${row.unit ?? name}.service`;
   const unit = readUnit(unitName, files);
   if (unit === undefined || command?.test(unit.words.join(" ")) === false) return [];
-  const pid = pidOf(unit.words[0]);
+  const pid = pidOf(unit.words[0], unit.list("User").at(-1));
   // kubeadm works with a kubelet that was started and never enabled, until the next reboot.
   const isMeant =
     pid !== undefined || isEnabled(unitName, files) || !["balancer", "apiserver"].includes(role);

@@ -13,7 +13,7 @@ export const KUBEADM_ASIDE = "/etc/kubernetes/etcd.yaml";
 const RKE2_MANIFEST = "/var/lib/rancher/rke2/agent/pod-manifests/etcd.yaml";
 const OPENSHIFT_MANIFEST = "/etc/kubernetes/manifests/etcd-pod.yaml";
 const DIRECTORIES = [dirname(KUBEADM_MANIFEST), dirname(RKE2_MANIFEST)];
-/** Locations to which guides and scripts move a manifest. Only root can write to them. */
+/** Locations to which guides and scripts move a manifest. */
 const ASIDE = [KUBEADM_ASIDE, "/etc/kubernetes/etcd-pod.yaml", "/var/lib/etcd-backup/etcd-pod.yaml"];
 
 type Container = {
@@ -184,6 +184,7 @@ function launchOf(
     image: container.image,
     memoryLimitBytes: quantityBytes(String(container.resources?.limits?.memory)),
     file: { path: source, form: "manifest" },
+    definitions: [source],
     defects,
   };
   return { origin, args, variables, hostPath };

@@ -170,9 +170,8 @@ function launchOf(name: string, files: MachineFiles): Launch | undefined {
   const { paths, command, variables, list } = unit;
   const directory = list("WorkingDirectory").at(-1)?.replace(/^-/, "") ?? "/";
   const program = splitArgs(command)[0]!;
-  const environment = list("EnvironmentFile")
-    .map((path) => path.replace(/^-/, ""))
-    .findLast((path) => files.exists(path));
+  const flagFiles = list("EnvironmentFile").map((path) => path.replace(/^-/, ""));
+  const environment = flagFiles.findLast((path) => files.exists(path));
   const file =
     environment === undefined || / --(name|initial-cluster)[= ][^$\\"]/.test(command)
       ? ({
@@ -193,6 +192,8 @@ function launchOf(name: string, files: MachineFiles): Launch | undefined {
         program: command.split(/[\s"']+/).find((word) => serverArgs([word]) !== undefined) ?? program,
       },
       file,
+      definitions: paths,
+      flagFiles,
       memoryLimitBytes: memoryLimitOf(unit),
       defects: unitDefects(name, unit, files),
     },

@@ -7,6 +7,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../../base/error-text.ts";
 import { fileCall } from "../../../cli/exit.ts";
+import { readText } from "../../../node/read-text.ts";
 import { runProgram, tryProgram } from "../../host/procedure/programs.ts";
 import { variablesIn } from "../../host/settings/units.ts";
 import { failureText } from "./failure.ts";
@@ -89,8 +90,7 @@ async function observe(name: string, url: string, signal: AbortSignal): Promise<
   let outcome: { readonly problem?: string } | undefined;
   for (;;) {
     const state = variablesIn(await runProgram(["systemctl", "show", properties, `${name}.service`]));
-    const failure = (problem?: string): string =>
-      failureText(state, fs.readFileSync(`/run/${name}.log`, "utf8"), problem);
+    const failure = (problem?: string): string => failureText(state, readText(`/run/${name}.log`), problem);
     if (/^(failed|inactive)$/.test(state["ActiveState"]!) && !Number(state["Job"])) return failure();
     if (outcome?.problem !== undefined) return failure(outcome.problem);
     if (outcome !== undefined && state["ActiveState"] === "active") return undefined;

@@ -1,9 +1,9 @@
 // Calls AWS through its official clients, with the same credentials and profiles as the `aws` command. Only
 // read operations can be called. Every call has a timeout, also if a credential helper or a login hangs.
 
-import { readFileSync } from "node:fs";
 import { httpsAgent } from "../../../../client/transport/https-agent.ts";
 import { installCommand, loadAwsPackage } from "../../../../node/aws-package.ts";
+import { readFileOrOwnPipe } from "../../../../node/read-text.ts";
 import { globalRegion, SERVICES, type ServiceName } from "../../facts/aws-services.ts";
 import type { Deadline } from "../deadline.ts";
 import { ownClock } from "../own-delay.ts";
@@ -103,7 +103,7 @@ export class AwsReader {
     const client = new sdk[service.client]!({
       maxAttempts: ATTEMPTS,
       // The SDK reads neither HTTPS_PROXY nor AWS_CA_BUNDLE; the aws command reads both.
-      requestHandler: { httpsAgent: httpsAgent(bundle ? { ca: readFileSync(bundle) } : {}, {}) },
+      requestHandler: { httpsAgent: httpsAgent(bundle ? { ca: readFileOrOwnPipe(bundle) } : {}, {}) },
       ...(region === "" ? {} : { region }),
       ...(profile === "" ? {} : { profile }),
       ...(endpoint === undefined ? {} : { endpoint }),

@@ -18,6 +18,11 @@ export async function runExecPlugin(
   const fail = (why: string, advice = `run it by hand: ${line}`): { readonly problem: Gap } => ({
     problem: { what: "the Kubernetes API server", why, advice },
   });
+  if (plugin.distrust !== undefined)
+    return fail(
+      `the credential plugin was not run, because ${plugin.distrust}`,
+      "if you trust that kubeconfig, name it with --kubeconfig",
+    );
   if (plugin.isInteractive)
     return fail(`${plugin.command} wants to ask questions`, "use a kubeconfig with a token or certificate");
   try {

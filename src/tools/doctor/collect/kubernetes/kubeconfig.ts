@@ -2,12 +2,14 @@
 // paths are relative to their file. Returns the API server and the credentials. Starts no plugin and opens no
 // connection.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { sh } from "../../../../base/shell.ts";
 import { parseYaml } from "../../../../config/yaml-text.ts";
+import { otherWriters, privilegedUsers, type Writer, writerText } from "../../../../node/host/file-trust.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
+import { readFileOrOwnPipe, readRegularFile } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
 import { asFields, asList, type Fields, textOf } from "./fields.ts";
 
@@ -50,13 +52,15 @@ export type ExecPlugin = {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   readonly installHint: string;
+  /** Says which less privileged user can choose the command. It is then never run. */
+  readonly distrust?: string;
   readonly isInteractive: boolean;
   /** Information about the cluster for the plugin, if the kubeconfig asks for it. */
   readonly cluster?: Readonly<Record<string, unknown>>;
 };
 
 /** An entry, and the directory to which its paths are relative. */
-type Entry = { readonly fields: Fields; readonly folder: string };
+type Entry = { readonly fields: Fields; readonly folder: string; readonly writer?: Writer | undefined };
 type Merged = {
   readonly clusters: Map<string, Entry>;
   readonly users: Map<string, Entry>;
@@ -110,6 +114,14 @@ export function readKubeconfig(source: KubeSource): KubeconfigRead {
   }
 }
 
+/** Who else can change a kubeconfig that was found. One that the operator has named is trusted as kubectl trusts it. */
+export function foreignWriter(
+  { paths, foundBy }: Pick<KubeSource, "paths" | "foundBy">,
+  users: readonly number[] = [],
+): Writer | undefined {
+  return foundBy === paths[0] ? otherWriters(foundBy, [...privilegedUsers(), ...users])[0] : undefined;
+}
+
 export function isOtherCluster(one: KubeAccess, other: KubeAccess): boolean {
   return one.server !== other.server && !(one.tls.ca && other.tls.ca?.equals(one.tls.ca));
 }
@@ -155,18 +167,18 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
       foundBy === paths[0] ? "name one with --kubeconfig" : `check ${foundBy}`,
     );
   for (const path of present) {
-    const folder = dirname(resolve(path));
+    const origin = { folder: dirname(resolve(path)), writer: foreignWriter({ paths, foundBy }) };
     const content = asFields(parseFile(path));
     merged.current ||= textOf(content, "current-context");
-    addEntries(merged.clusters, content["clusters"], "cluster", folder);
-    addEntries(merged.users, content["users"], "user", folder);
-    addEntries(merged.contexts, content["contexts"], "context", folder);
+    addEntries(merged.clusters, content["clusters"], "cluster", origin);
+    addEntries(merged.users, content["users"], "user", origin);
+    addEntries(merged.contexts, content["contexts"], "context", origin);
   }
   return merged;
 }
 
 function parseFile(path: string): unknown {
-  const content = readFileSync(path, "utf8");
+  const content = readFileOrOwnPipe(path).toString();
   try {
     return parseYaml(content);
   } catch (error) {
@@ -176,10 +188,15 @@ function parseFile(path: string): unknown {
   }
 }
 
-function addEntries(into: Map<string, Entry>, list: unknown, field: string, folder: string): void {
+function addEntries(
+  into: Map<string, Entry>,
+  list: unknown,
+  field: string,
+  origin: Omit<Entry, "fields">,
+): void {
   for (const item of asList(list)) {
     const name = textOf(asFields(item), "name");
-    if (!into.has(name)) into.set(name, { fields: asFields(asFields(item)[field]), folder });
+    if (!into.has(name)) into.set(name, { fields: asFields(asFields(item)[field]), ...origin });
   }
 }
 
@@ -251,22 +268,32 @@ function tlsOf(cluster: Entry, user: Entry): KubeTls {
 }
 
 /** `NAME-data` in base64 wins over the file `NAME`. */
-function material({ fields, folder }: Entry, name: string): Buffer | undefined {
+function material({ fields, folder, writer }: Entry, name: string): Buffer | undefined {
   const data = textOf(fields, `${name}-data`);
   if (data !== "") return Buffer.from(data, "base64");
   const path = textOf(fields, name);
   if (path === "") return undefined;
-  return readFileSync(resolve(folder, path));
+  return readFor(name === "client-key" ? writer : undefined, resolve(folder, path));
 }
 
-function tokenOf({ fields, folder }: Entry): { readonly token?: string } {
+/** Another user's kubeconfig must not make root send one of root's secrets to a server of that user's choice. */
+function readFor(writer: Writer | undefined, path: string): Buffer {
+  const { bytes, status } = readRegularFile(path);
+  if (writer === undefined || (writer.by === "owner" && status.uid === writer.status.uid)) return bytes;
+  throw new KubeconfigError(
+    `${path} is not used, because ${writerText(writer)}`,
+    "if you trust that kubeconfig, name it with --kubeconfig",
+  );
+}
+
+function tokenOf({ fields, folder, writer }: Entry): { readonly token?: string } {
   const path = textOf(fields, "tokenFile");
   // The file takes precedence, because it is renewed.
-  const token = path === "" ? textOf(fields, "token") : readFileSync(resolve(folder, path), "utf8");
+  const token = path === "" ? textOf(fields, "token") : readFor(writer, resolve(folder, path)).toString();
   return token.trim() === "" ? {} : { token: token.trim() };
 }
 
-function execOf({ fields, folder }: Entry, cluster: Entry): { readonly exec?: ExecPlugin } {
+function execOf({ fields, folder, writer }: Entry, cluster: Entry): { readonly exec?: ExecPlugin } {
   const exec = asFields(fields["exec"]);
   const command = textOf(exec, "command");
   if (command === "") return {};
@@ -280,6 +307,7 @@ function execOf({ fields, folder }: Entry, cluster: Entry): { readonly exec?: Ex
       command: command.includes("/") ? resolve(folder, command) : command,
       args: asList(exec["args"]).map(String),
       env: Object.fromEntries(env) as Record<string, string>,
+      ...(writer && { distrust: writerText(writer) }),
       installHint: textOf(exec, "installHint"),
       isInteractive: textOf(exec, "interactiveMode") === "Always",
       ...(exec["provideClusterInfo"] === true ? { cluster: cluster.fields } : {}),

@@ -1,0 +1,116 @@
+// Finds out who can change what a path leads to, from the owners and modes of all its directories and links. It never
+// opens the file itself.
+import * as fs from "node:fs";
+import { basename, dirname, isAbsolute, join } from "node:path";
+import { readText } from "../read-text.ts";
+import { isSamePath } from "./same-path.ts";
+import { unlessRefused } from "./unless-refused.ts";
+
+/** The kernel's limit. */
+const LINKS_MAX = 40;
+/** The owner that a user namespace shows for users that it does not map, such as the host's root. */
+const OVERFLOW_UID = 65534;
+const STICKY = 0o1000;
+/** Opens a directory that may be entered but not listed. Node does not export this flag of Linux. */
+const O_PATH = 0o10000000;
+const THROUGH_PROCESS = /^\/proc\/\d+\/(root|cwd)(?=\/|$)/;
+
+/** Root and this process's user gain nothing by misleading it. */
+export function privilegedUsers(): number[] {
+  return [0, process.geteuid?.() ?? 0];
+}
+
+/** Adds the user who has called sudo, and who has thus chosen the command's flags. */
+export function operators(): number[] {
+  const caller = process.env["SUDO_UID"];
+  return [...privilegedUsers(), ...(caller ? [Number(caller)] : [])];
+}
+
+type Entry = { readonly path: string; readonly status: fs.Stats };
+
+/** Resolves a path, and returns every existing entry on the way. A path into a container stays in that container. */
+function walk(given: string): { real: string; entries: Entry[] } {
+  const path = isAbsolute(given) ? given : `${process.cwd()}/${given}`;
+  const prefix = THROUGH_PROCESS.exec(path)?.[0];
+  const root = prefix?.replace(/cwd$/, "root") ?? "/";
+  const start = prefix?.endsWith("cwd") ? fs.readlinkSync(prefix) : "";
+  const names = (start + path.slice(prefix?.length)).split("/");
+  const entries: Entry[] = [];
+  let [inside, links] = ["/", 0];
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    inside = join(inside, name);
+    if (inside === "/") continue;
+    const status = unlessRefused(() => fs.lstatSync(join(root, inside)));
+    if (status !== undefined) entries.push({ path: join(root, inside), status });
+    if (!status?.isSymbolicLink()) continue;
+    if (++links > LINKS_MAX) throw new Error("too many levels of symbolic links");
+    const target = fs.readlinkSync(join(root, inside));
+    names.unshift(...target.split("/"));
+    inside = isAbsolute(target) ? "/" : dirname(inside);
+  }
+  const real = join(root, inside);
+  return { real: isSamePath(dirname(real), dirname(inside)) ? inside : real, entries };
+}
+
+export type Writer = Entry & { readonly by: "owner" | "group" | "everyone" };
+
+/** The entries through which somebody other than `users` can change the file, or put another one in its place. */
+export function otherWriters(path: string, users: readonly number[]): Writer[] {
+  if (process.platform === "win32") return [];
+  const mapsOneUser = /^\s*\d+\s+\d+\s+1\s*$/.test(readText("/proc/self/uid_map"));
+  // A path that cannot be resolved cannot be read either.
+  return (unlessRefused(() => walk(path))?.entries ?? []).flatMap((entry): Writer[] => {
+    const { status } = entry;
+    const hasMode = status.isFile() || (status.isDirectory() && (status.mode & STICKY) === 0);
+    if (hasMode && status.mode & 0o002) return [{ ...entry, by: "everyone" }];
+    if (mapsOneUser && status.uid === OVERFLOW_UID) return [];
+    if (!users.includes(status.uid)) return [{ ...entry, by: "owner" }];
+    return hasMode && isSharedWithGroup(status) ? [{ ...entry, by: "group" }] : [];
+  });
+}
+
+/** Many systems give each user a private group, with the umask 002. */
+function isSharedWithGroup({ mode, uid, gid }: fs.Stats): boolean {
+  return (mode & 0o020) !== 0 && ![0, uid, process.getegid?.()].includes(gid);
+}
+
+/** Whether only `users` can have written the content of this file. */
+export function isWrittenOnlyBy(status: fs.Stats, users: readonly number[]): boolean {
+  if (process.platform === "win32") return true;
+  return users.includes(status.uid) && (status.mode & 0o002) === 0 && !isSharedWithGroup(status);
+}
+
+export function writerText({ path, status, by }: Writer): string {
+  const who = { owner: `user ${status.uid}`, group: `group ${status.gid}`, everyone: "every user" }[by];
+  return `${who} can change ${path}`;
+}
+
+/** Follows symbolic links. Throws if another user's link leads to something that is not that user's. */
+export function resolveLinks(path: string): string {
+  if (process.platform === "win32") return unlessRefused(() => fs.realpathSync(path)) ?? path;
+  const { real, entries } = walk(path);
+  const allowed = [...operators(), entries.findLast(({ status }) => !status.isSymbolicLink())?.status.uid];
+  const link = entries.find(({ status }) => status.isSymbolicLink() && !allowed.includes(status.uid));
+  if (link === undefined) return real;
+  throw new Error(
+    `${link.path} is a link of user ${link.status.uid}, who does not own ${real}. If the link is right, give it to root with chown -h`,
+  );
+}
+
+/**
+ * Resolves the path as `resolveLinks` does. On Linux, `use` gets a path that stays in the same directory even if
+ * another user replaces a directory by a link meanwhile. It must not follow a link in the last component.
+ */
+export function inPinnedDirectory<T>(path: string, use: (pinned: string, real: string) => T): T {
+  const real = resolveLinks(path);
+  if (!fs.existsSync("/proc/self/fd")) return use(real, real);
+  const fd = fs.openSync(dirname(real), O_PATH | fs.constants.O_DIRECTORY);
+  try {
+    const [pinned, expected] = [`/proc/self/fd/${fd}`, dirname(real)];
+    const inRoot = expected.replace(THROUGH_PROCESS, (root) => fs.readlinkSync(root)).replace("//", "/");
+    if (fs.readlinkSync(pinned) !== inRoot) throw new Error(`${expected} was replaced while it was opened`);
+    return use(join(pinned, basename(real)), real);
+  } finally {
+    fs.closeSync(fd);
+  }
+}

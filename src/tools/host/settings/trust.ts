@@ -1,0 +1,112 @@
+// Decides which processes and files may describe a member of this node (decision 385). Of any other process, only the
+// command line is read, and only to tell the operator about it.
+import { statSync } from "node:fs";
+import { basename, join } from "node:path";
+import { operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
+import { evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
+import { filesOpenForWriting, unverifiedProcesses } from "../../../node/host/processes.ts";
+import { isSamePath } from "../../../node/host/same-path.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
+import { isAt } from "./client-access.ts";
+import { flagsIn, serverArgs } from "./flags.ts";
+import type { MachineFiles } from "./machine-files.ts";
+import type { IgnoredProcess, MemberSettings } from "./member-settings.ts";
+
+/** A member that the node's files declare, or that the operator has named. */
+export type Known = Pick<MemberSettings, "dataDirectory" | "walDirectory" | "user" | "unit" | "file">;
+
+export type MemberProcess = { readonly pid: number; readonly uid: number; readonly args: readonly string[] };
+
+/** The account that packages, k0s and RKE2 create for the member. */
+const SERVICE_USER = "etcd";
+
+/** A process that holds a known directory comes before one that only has the right user. */
+export function memberProcesses(
+  known: readonly Known[],
+  files: MachineFiles,
+): { believed: MemberProcess[]; ignored: IgnoredProcess[] } {
+  const expected = {
+    users: [...files.userIds(SERVICE_USER), ...known.flatMap((member) => usersOf(member, files))],
+    // A unit that starts the member through a script is recognized only by its name.
+    isUnit: (name: string) => /^[^@]*(etcd|cairn)/.test(name) || known.some(({ unit }) => unit === name),
+  };
+  const holders: MemberProcess[] = [];
+  const others: MemberProcess[] = [];
+  const ignored: IgnoredProcess[] = [];
+  for (const { pid, words } of unverifiedProcesses()) {
+    const args = serverArgs(words);
+    const evidence = args && evidenceOf(pid);
+    if (args === undefined || evidence === undefined) continue;
+    const why = whyForeign(evidence, expected);
+    const found = { pid, uid: evidence.uids[0]!, args };
+    if (holdsAny(pid, known)) holders.push(found);
+    else if (why === undefined) others.push(found);
+    else ignored.push({ text: `process ${pid} ${why}`, claims: (urls) => isAt(flagsIn(args), urls) });
+  }
+  return { believed: [...holders, ...others], ignored };
+}
+
+/** The owner of the data controls the member anyway, unless any user could have created the directory. */
+function usersOf({ user, unit, dataDirectory }: Known, files: MachineFiles): number[] {
+  const [own, parent] = [dataDirectory, `${dataDirectory}/..`].map((path) =>
+    unlessRefused(() => statSync(path)),
+  );
+  const isOpen = unit !== undefined && ((parent?.mode ?? 0) & 0o002) !== 0;
+  return [...files.userIds(user), ...(own === undefined || isOpen ? [] : [own.uid])];
+}
+
+/** Compares inodes, because a process with a mount namespace can give its files any path. */
+function holdsAny(pid: number, known: readonly Known[]): boolean {
+  const locks = known.flatMap(({ dataDirectory, walDirectory }) => [
+    `${dataDirectory}/member/snap/db`,
+    join(logDirectory(dataDirectory, walDirectory), LOCK_NAME),
+  ]);
+  return (
+    locks.length > 0 &&
+    filesOpenForWriting(pid).some(({ link, path }) =>
+      locks.some((lock) => basename(lock) === basename(path) && isSamePath(link, lock)),
+    )
+  );
+}
+
+/** A busy node may have hundreds of pods with an etcd. */
+const MENTIONED_MAX = 3;
+
+export function ignoredText(ignored: readonly IgnoredProcess[]): string {
+  const texts = ignored.slice(0, MENTIONED_MAX).map(({ text }) => text);
+  return [...texts, ...(ignored.length > MENTIONED_MAX ? ["there are more"] : [])].join("; ");
+}
+
+/**
+ * Adds who else can change the member's settings. Its own user may write its flags, but not its unit or manifest, which
+ * decide what root runs. `uid` is the user of its process, if the settings are those of a process.
+ */
+export function withWriters(
+  member: MemberSettings,
+  files: MachineFiles,
+  named: readonly Known[],
+  uid?: number,
+): MemberSettings {
+  const { definitions = [], flagFiles = [], source, pod } = member;
+  const writersOf = (paths: readonly string[], users: readonly number[]) =>
+    paths.flatMap((path) => otherWriters(files.root + path, [...operators(), ...users]));
+  const own = uid === undefined ? [...files.userIds(SERVICE_USER), ...usersOf(member, files)] : [uid];
+  const unnamed = flagFiles.filter((path) => !named.some(({ file }) => file && isSamePath(file.path, path)));
+  // Write access for a group is an administrator's decision, as in MicroK8s. That does not hold for the directories
+  // in which a moved manifest is only looked for.
+  const [stranger] = [...writersOf(definitions, []), ...writersOf(unnamed, own)].filter(
+    ({ by, path }) => by !== "group" || (source === pod?.aside && !path.startsWith(`${files.root}/etc/`)),
+  );
+  const author =
+    uid !== undefined && !operators().includes(uid)
+      ? uid
+      : writersOf(flagFiles, []).find(({ by }) => by === "owner")?.status.uid;
+  return {
+    ...member,
+    ...(stranger && { distrust: writerText(stranger) }),
+    ...(author !== undefined && { author }),
+  };
+}
+
+export const DISTRUST_ADVICE = "check the content, then give that path to root with chown and chmod go-w";
