@@ -117,7 +117,7 @@ export interface Engine {
   readonly flushingSince: number | undefined;
   /** The engine's status as JSON, for /debug/vars. */
   statusJson(): string;
-  proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
+  proposeMemberChange(encoded: Uint8Array, checkedIndex?: number): EtcdError | undefined;
   /** The target gets an election timeout plus `catchUpMillis` to store the leader's entries. */
   transferLeader(to: MemberId, catchUpMillis?: number): void;
   stop(): void;

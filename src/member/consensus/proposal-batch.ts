@@ -33,9 +33,9 @@ export class ProposalBatch {
     this.#timeoutMillis = timeoutMillis;
   }
 
-  /** The leader assigns term and index. */
-  add(type: EntryType, data: Uint8Array, isWithdrawn?: () => boolean): void {
-    const entry = newEntry(0, 0, type, data);
+  /** The leader assigns term and index. Until then, the index of a membership change says when it was checked. */
+  add(type: EntryType, data: Uint8Array, isWithdrawn?: () => boolean, checkedIndex = 0): void {
+    const entry = newEntry(0, checkedIndex, type, data);
     this.#batch.push(entry);
     if (isWithdrawn !== undefined) this.#withdrawals.set(entry, isWithdrawn);
   }

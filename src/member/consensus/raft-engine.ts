@@ -49,6 +49,7 @@ import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { Inbox } from "./inbox.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { type FlushGate, LogThread, type VoteStore } from "./log-thread.ts";
+import { OutdatedChanges } from "./outdated-changes.ts";
 import { removes } from "./own-removal.ts";
 import { ProposalBatch } from "./proposal-batch.ts";
 import { ReadRounds } from "./read-rounds.ts";
@@ -121,6 +122,7 @@ export class RaftEngine implements Engine {
   readonly #log: LogThread;
   readonly #reads: ReadRounds;
   readonly #proposals: ProposalBatch;
+  readonly #outdated: OutdatedChanges;
   readonly #acknowledgements: Acknowledgements;
   readonly #probes = new RepeatedProbes();
   readonly #leaderLog: LeaderLog;
@@ -209,8 +211,13 @@ export class RaftEngine implements Engine {
       if (!this.#stopped) this.#transport?.send([message]);
     });
     this.#responses = new Responses(options.id, clock);
-    const take = (entries: readonly Entry[]) =>
-      this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined;
+    this.#outdated = new OutdatedChanges(options.logger);
+    const take = (proposals: readonly Entry[]): boolean => {
+      const entries = this.#outdated.filter(proposals);
+      return (
+        entries.length === 0 || (this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined)
+      );
+    };
     this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, onLimit);
     this.#node = new RawNode({
       id: options.id,
@@ -304,9 +311,9 @@ export class RaftEngine implements Engine {
     return undefined;
   }
 
-  proposeMemberChange(encoded: Uint8Array): EtcdError | undefined {
+  proposeMemberChange(encoded: Uint8Array, checkedIndex?: number): EtcdError | undefined {
     if (this.#stopped) return errors.stopped;
-    this.#proposals.add(EntryType.ConfChange, encoded);
+    this.#proposals.add(EntryType.ConfChange, encoded, undefined, checkedIndex);
     this.#wake();
     return undefined;
   }
@@ -322,8 +329,8 @@ export class RaftEngine implements Engine {
     this.#acknowledgements.received(message, this.committedIndex);
     this.#staleProgress?.received(message);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
-    // until there is a leader.
-    if (message.type === MessageType.MsgProp && !this.#mayPropose(message.entries))
+    // until there is a leader. A membership change always takes that way, which checks it.
+    if (message.type === MessageType.MsgProp && !(this.#takesProposals && message.entries.every(isNormal)))
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
     else if (this.isLeader && message.term === this.term)
       this.#node.step(this.#responses.received(message, this.#confState));
@@ -611,6 +618,7 @@ export class RaftEngine implements Engine {
   #applied(entries: readonly Entry[]): void {
     const last = entries.at(-1)!;
     this.#history.applied(entries);
+    this.#outdated.applied(entries);
     if (this.isLeader && last.term === this.#node.term && this.#readableTerm !== last.term) {
       this.#readableTerm = last.term;
       this.#events.leadershipProved(true);

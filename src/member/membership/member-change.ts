@@ -30,10 +30,18 @@ export interface ChangeWaiter {
 }
 
 /** Proposes a membership change. The waiter is called when the change is applied. */
-export function proposeMemberChange(replica: Replica, change: MemberChange, waiter: ChangeWaiter): void {
+export function proposeMemberChange(
+  replica: Replica,
+  change: MemberChange,
+  waiter: ChangeWaiter,
+  isChecked = false,
+): void {
   const { engine, proposals, clock, options } = replica;
   const id = replica.nextRequestId();
-  const refused = engine.proposeMemberChange(encodeConfChange(encodeMemberChange(change, id)));
+  const refused = engine.proposeMemberChange(
+    memberChangeEntry(change, id),
+    isChecked ? engine.appliedIndex : 0,
+  );
   if (refused !== undefined) {
     waiter.failed(refused);
     return;

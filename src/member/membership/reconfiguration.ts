@@ -84,14 +84,14 @@ export interface Probe {
 
 export class Reconfiguration {
   readonly #host: ReconfigurationHost;
-  readonly #propose: (change: MemberChange, waiter: ChangeWaiter) => void;
+  readonly #propose: (change: MemberChange, waiter: ChangeWaiter, isChecked: boolean) => void;
   readonly #rootToken: () => Promise<string | undefined>;
   readonly #probe: Probe;
 
   /** `rootToken` authenticates requests that this member forwards without a client's token. */
   constructor(
     host: ReconfigurationHost,
-    propose: (change: MemberChange, waiter: ChangeWaiter) => void,
+    propose: (change: MemberChange, waiter: ChangeWaiter, isChecked: boolean) => void,
     probe: Probe,
     rootToken: () => Promise<string | undefined> = async () => undefined,
   ) {
@@ -192,7 +192,7 @@ export class Reconfiguration {
 
   #configureIfSafe(change: MemberChange, waiter: MembersWaiter): void {
     this.#requireSafe(change).then(
-      () => this.#configure(change, waiter),
+      () => this.#configure(change, waiter, { isChecked: true }),
       (error: unknown) => waiter.failed(etcdErrorOf(error)),
     );
   }
@@ -238,7 +238,8 @@ export class Reconfiguration {
     return errors.unhealthy;
   }
 
-  #configure(change: MemberChange, waiter: MembersWaiter): void {
+  /** A checked change is dropped if another one is applied before it reaches the leader. */
+  #configure(change: MemberChange, waiter: MembersWaiter, { isChecked = false } = {}): void {
     const { localId, logger, membership } = this.#host;
     const refused = membership.validateProposal(change);
     if (refused !== undefined) {
@@ -252,13 +253,14 @@ export class Reconfiguration {
         "raft-conf-change": type,
         "raft-conf-change-node-id": hexId(id),
       });
-    this.#propose(change, {
+    const applied: ChangeWaiter = {
       changed: () => {
         logApplied();
         waiter.changed(this.#host.membership.members());
       },
       failed: (error) => waiter.failed(error),
-    });
+    };
+    this.#propose(change, applied, isChecked);
   }
 
   #mayAdd(member: ClusterMember): EtcdError | undefined {

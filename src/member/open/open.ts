@@ -203,7 +203,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   const network = world.connect?.(receiver, new MemberPeerService(member, holder)) ?? LONE_NETWORK;
   const requests = new Reconfiguration(
     replica,
-    (change, waiter) => proposeMemberChange(replica, change, waiter),
+    (change, waiter, isChecked) => proposeMemberChange(replica, change, waiter, isChecked),
     new WriteProbe(replica, () => member.health.report),
     () => rootToken(member),
   );

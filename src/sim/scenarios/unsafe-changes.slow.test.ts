@@ -95,6 +95,20 @@ for (const [state, fail] of Object.entries(FAULTS)) {
   });
 }
 
+test("of two overlapping removals that are each safe alone, only one takes effect", async () => {
+  for (const gap of [300, 450, 600, 750, 900]) {
+    const { cluster, leader, followers } = await connected(4);
+    const [first, second, dead] = followers as [Machine, Machine, Machine];
+    dead.kill();
+    cluster.network.sendDelays.set(leader.id, 300);
+    leader.call("/etcdserverpb.Cluster/MemberRemove", encodeMemberRemoveRequest({ id: first.id }), () => {});
+    await cluster.pass(gap);
+    await remove(cluster, second, second);
+    await cluster.pass(2000);
+    assert.equal(leader.member.replica.membership.voters.length, 3, `${gap} ms apart`);
+  }
+});
+
 test("a member with a stalled disk does not count itself", async () => {
   const { cluster, followers } = await connected(3);
   FAULTS.stalled(followers[0]!);
