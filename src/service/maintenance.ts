@@ -1,5 +1,4 @@
-// The Maintenance service: status, alarms, hashes, snapshots, leadership transfer, downgrades. Defragment
-// only starts a reclaim of space.
+// The Maintenance service: status, alarms, hashes, snapshots, leadership transfer, downgrades and Defragment.
 
 import { Code, errors, etcdError, isEtcdError } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
@@ -29,7 +28,7 @@ import type { Waiter } from "../member/requests/proposals.ts";
 import { RequestField } from "../member/requests/request.ts";
 import { BackendHash } from "../member/snapshot/backup.ts";
 import { runHash } from "../member/upkeep/hash-run.ts";
-import type { Housekeeping } from "../member/upkeep/housekeeping.ts";
+import { Defragmenter, type DefragmenterJobs } from "../member/upkeep/defragmenter.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Histogram } from "../ports/metrics.ts";
@@ -60,18 +59,18 @@ const DOWNGRADE_ACTIONS: ReadonlySet<number> = new Set(Object.values(DowngradeAc
 const UNKNOWN_METHOD = etcdError(Code.Unknown, "etcdserver: unknown method");
 
 /** The parts of a member that this service needs. */
-type MaintenanceParts = {
+type MaintenanceParts = DefragmenterJobs & {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly digest: Digest;
   readonly random: (bound: number) => number;
   readonly health: Pick<Health, "stalls">;
-  readonly housekeeping: Pick<Housekeeping, "reclaimNow">;
 };
 
 export class MaintenanceService {
   readonly #replica: Replica;
   readonly #snapshots: Snapshots;
+  readonly #defragmenter: Defragmenter;
   readonly #parts: MaintenanceParts;
   readonly #headers: Headers;
   readonly #writes: CostlyWrites;
@@ -80,6 +79,7 @@ export class MaintenanceService {
     this.#replica = parts.replica;
     this.#parts = parts;
     this.#snapshots = new Snapshots(parts);
+    this.#defragmenter = new Defragmenter(parts.replica, parts);
     this.#headers = headers;
     this.#writes = writes;
   }
@@ -210,7 +210,7 @@ export class MaintenanceService {
   /** Space is reclaimed continuously, without blocking requests; this call only starts it immediately. */
   defragment(call: ServerCall): void {
     this.#replica.logger.info("starting defragment");
-    this.#parts.housekeeping.reclaimNow().then(
+    this.#defragmenter.run().then(
       () => {
         this.#replica.logger.info("finished defragment");
         call.send(encodeDefragmentResponse({ header: undefined }));

@@ -14,6 +14,7 @@ import type { SnapshotBody } from "../network/transport.ts";
 import { peerTimeoutMillis } from "../options.ts";
 import { repeatWhileCold } from "../reads/retry-later.ts";
 import type { Replica } from "../replica.ts";
+import { KEEP_MILLIS, keepWhileCatchingUp } from "../upkeep/catch-up.ts";
 import { type Backup, openBackup } from "./backup.ts";
 import { COPY_FORMAT } from "./copy-format.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -27,11 +28,6 @@ const WAITING_MAX = 16;
 const CHUNK_BYTES = 256 << 10;
 /** Rows planned between two readings of the clock. */
 const ROWS_PER_READING = 512;
-/**
- * As in etcd, the log retains the entries that follow a snapshot for this long after it was sent. The duration of the
- * transfer is added, because a longer transfer leaves the receiver more entries to catch up on.
- */
-const KEEP_MILLIS = 30_000;
 /** Timeout of the request for the snapshot format that the receiver accepts. */
 const ASK_TIMEOUT_MILLIS = 3000;
 /**
@@ -214,6 +210,7 @@ export class SnapshotSender {
     const release = replica.log.keepEntriesAfter(index);
     const began = replica.clock.now();
     return new PeerBody(replica, to, state, (complete) => {
+      // A longer transfer leaves the receiver more entries to catch up on.
       const millis = (KEEP_MILLIS + replica.clock.now() - began) as Millis;
       if (complete) replica.clock.after(millis, () => keepWhileCatchingUp(replica, to, index, release));
       else release();
@@ -230,30 +227,6 @@ export class SnapshotSender {
   #failed(to: MemberId): void {
     this.#replica.clock.endOfTurn(() => this.#raft.reportSnapshot(to, true));
   }
-}
-
-/**
- * Takes over the retention of the entries after `index`, which `release` ends, and moves it along with the receiver until
- * that has caught up or stopped advancing. On a link that is barely faster than the writes, catching up takes much longer
- * than the snapshot did. The log's disk budget still limits what is retained.
- */
-function keepWhileCatchingUp(replica: Replica, to: MemberId, index: number, release: () => void): void {
-  const { clock, engine, log, options } = replica;
-  let kept = { index, release, since: clock.now() };
-  const check = (goal: number): void => {
-    const match = replica.stopped ? undefined : engine.progress().get(to)?.match;
-    if (match === undefined || match >= goal || clock.now() - kept.since > KEEP_MILLIS) {
-      kept.release();
-      return;
-    }
-    if (match > kept.index) {
-      kept.release();
-      kept = { index: match, release: log.keepEntriesAfter(match as Index), since: clock.now() };
-    }
-    const { appliedIndex } = engine;
-    clock.after(options.electionMillis as Millis, () => check(appliedIndex));
-  };
-  check(engine.appliedIndex);
 }
 
 /** A pinned state in one of the two forms: a DatabaseState or a CopyWriter. */

@@ -82,9 +82,7 @@ export class Housekeeping implements Job {
     try {
       await this.#replica.log.reclaim(this.source, forced, () => this.#replica.stopped);
     } catch (error) {
-      if (forced && error instanceof DiskError)
-        throw new EtcdFault(etcdError(Code.Unknown, `${error.message}. ${diskStep(error)}`));
-      if (!(error instanceof CorruptionError)) throw error;
+      if (!(error instanceof CorruptionError)) throw forced ? asDefragmentFault(error) : error;
       this.#isCorrupt = true;
       this.#replica.logger.error("found corrupt data", { error: error.message });
       throw new EtcdFault(errors.corrupt);
@@ -113,6 +111,12 @@ export class Housekeeping implements Job {
       if (!(error instanceof EtcdFault)) this.#replica.fatal(error);
     }
   }
+}
+
+/** Turns a disk error into the error for the client of Defragment. */
+export function asDefragmentFault(error: unknown): unknown {
+  if (!(error instanceof DiskError)) return error;
+  return new EtcdFault(etcdError(Code.Unknown, `${error.message}. ${diskStep(error)}`));
 }
 
 /**

@@ -21,7 +21,6 @@ import type {
   LogWriter,
   ReclaimStore,
 } from "./contract.ts";
-import { describeLog } from "./describe.ts";
 import { type DiskBudget, diskBudget, type LogLimits } from "./disk-budget.ts";
 import { CorruptionError, diskStep, isDiskErrorCode } from "./errors.ts";
 import { BlockCache } from "./files/block-cache.ts";
@@ -43,7 +42,14 @@ import { LogRepair } from "./repair/log-repair.ts";
 import { Checkpointer, type SnapshotPoint } from "./runs/checkpointer.ts";
 import { readImageChunks } from "./runs/image.ts";
 import { ImageDraft } from "./runs/image-draft.ts";
-import { chooseVictims, copyLive, type ReclaimOptions, sharesOf, takeRound } from "./runs/reclaim.ts";
+import {
+  chooseVictims,
+  copyLive,
+  filesToErase,
+  type ReclaimOptions,
+  sharesOf,
+  takeRound,
+} from "./runs/reclaim.ts";
 import { RunWriter } from "./runs/run.ts";
 import { RunCopies } from "./runs/run-copy.ts";
 import { Appender } from "./write/appender.ts";
@@ -357,13 +363,46 @@ export class Log {
         try {
           await copyLive(round, source.store, { ...this.#reclaimOptions(), stopped });
         } catch (error) {
+          // Copies that free nothing must not fill the disk again and again.
+          if (isDiskErrorCode(error, "ENOSPC")) for (const file of this.#files.files) file.mustErase = false;
           const sound = round.filter(isSound);
           if (!(error instanceof CorruptionError) || sound.length === round.length) throw error;
           victims.unshift(...sound);
         }
         await this.#checkpoint(source);
+        // An emptied segment may have to stay behind an earlier one, and is deleted with it.
+        for (const file of round) file.mustErase &&= source.store.liveBytesOf(file.number) > 0;
       } while (victims.length > 0 && !stopped());
     }, forced);
+  }
+
+  /**
+   * Seals the current segment, and marks all files that may hold deleted values. Reclaim replaces each one as soon as its
+   * entries are applied, and not kept for another member. Returns a function that counts the files that are left, or
+   * undefined if the disk has no room for the copies. Rejects with a DiskError.
+   */
+  async beginErasure(source: LogSource): Promise<(() => number) | undefined> {
+    const { disk, directory, limits } = this.#options;
+    const { appender, spares } = this.#run;
+    const select = (): LogFile[] => filesToErase(this.#files.files, source.store, limits.segmentBytesMax);
+    let marked: ReadonlySet<LogFile> | undefined;
+    await this.#jobs.runRepeatable(async () => {
+      const { roundBytes, segmentBytes } = this.#budget;
+      const copied = Math.min(
+        sharesOf(select(), source.store).liveBytes,
+        roundBytes + limits.segmentBytesMax,
+      );
+      if (this.full || (await disk.freeBytes(directory)) < copied + 2 * segmentBytes) return;
+      const current = appender.file;
+      if (current.firstIndex > 0) {
+        await spares.prepare();
+        if (!current.sealed && !appender.rotate()) return;
+        await this.#flushed(appender, false);
+      }
+      marked = new Set(select().filter((file) => file.sealedBytes > 0));
+      for (const file of marked) file.mustErase = true;
+    }, true);
+    return marked && (() => this.#files.files.filter((file) => marked!.has(file)).length);
   }
 
   /** A writer for values without log entries (a snapshot, an imported database); see adoptRuns. */
@@ -412,20 +451,6 @@ export class Log {
   /** Retains all files until the returned function is called. Needed to hold value positions for more than one turn. */
   pin(): () => void {
     return this.#files.pin();
-  }
-
-  /** One line per file, then totals, for diagnostics. */
-  describe(store: ReclaimStore | undefined): string {
-    return describeLog({
-      files: this.#files.files,
-      table: this.#table,
-      store,
-      cacheBytes: this.#cache.bytes,
-      cacheMisses: this.#cache.misses,
-      bytesSinceCheckpoint: this.#running?.checkpointer.bytesSince ?? 0,
-      imageBytes: this.#running?.checkpointer.imageBytes ?? 0,
-      full: this.#running?.space.full ?? false,
-    });
   }
 
   /** Waits for the background job and the flush, then closes all files. Records that were not flushed are lost. */

@@ -123,10 +123,7 @@ test("a start deletes the leftovers of a crash and no other files", async () => 
   assert.ok(names.includes("notes.txt"), "an unknown file is not deleted");
   assert.ok(!names.some((name) => /MANIFEST\.tmp|90[012]\.(run|image)|0900/.test(name)), names.join());
   assert.equal(found.applied, model.applied);
-  assert.match(
-    log.describe(found),
-    /\.segment open 8192 bytes entries \d+\.\.40 live \d+ %\n.*entries 1\.\.40/s,
-  );
+  assert.deepEqual([log.raft.firstIndex(), log.raft.lastIndex()], [1, 40]);
   await log.close();
 });
 

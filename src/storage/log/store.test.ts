@@ -165,7 +165,7 @@ test("checkpoints, reclaims during writes, and restarts keep every value", async
   }
   await member.log.reclaim(member, true);
   const live = member.revisions.liveBytes;
-  assert.ok(disk.usedBytes < 2 * live + 6 * limits.segmentBytesMax, member.log.describe(member.store));
+  assert.ok(disk.usedBytes < 2 * live + 6 * limits.segmentBytesMax, `${disk.usedBytes} bytes are used`);
   await member.stop();
 });
 

@@ -41,6 +41,8 @@ export class LogFile {
    * not be deleted.
    */
   adopted = false;
+  /** True if reclaim must replace the file however little that frees, because it may hold deleted values. */
+  mustErase = false;
   /** First and last entry in the file; 0 when it has none. */
   firstIndex = 0;
   lastIndex = 0;

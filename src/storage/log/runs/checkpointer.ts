@@ -144,12 +144,8 @@ export class Checkpointer {
     return this.#writeCopies();
   }
 
-  get imageBytes(): number {
-    return this.#imageBytes;
-  }
-
   /** Bytes of log since the last checkpoint, which a restart has to replay. */
-  get bytesSince(): number {
+  get #bytesSince(): number {
     return this.#options.appendedBytes() - this.#since;
   }
 
@@ -158,7 +154,7 @@ export class Checkpointer {
    * most double the bytes written.
    */
   get due(): boolean {
-    const bytes = this.bytesSince;
+    const bytes = this.#bytesSince;
     if (this.isDamaged || this.#options.table.startIndex < this.#droppedIndex) return true;
     const { table, checkpointEntries } = this.#options;
     const entries = table.lastIndex - this.#sinceIndex;
@@ -282,7 +278,7 @@ export class Checkpointer {
 
   /**
    * Returns the index after which a checkpoint at `appliedIndex` retains entries. It retains as many for slow followers
-   * as etcd does, up to a size limit.
+   * as etcd does, up to a size limit, except in files that must be erased.
    */
   startFor(appliedIndex: number): number {
     return Math.max(this.#wantedStartFor(appliedIndex), Math.min(this.#droppedIndex, appliedIndex));
@@ -300,8 +296,12 @@ export class Checkpointer {
   }
 
   #usualStartFor(appliedIndex: number): number {
-    const { table, catchUpEntries, catchUpBytesMax } = this.#options;
-    const lowest = Math.max(table.startIndex, appliedIndex - catchUpEntries);
+    const { table, files, catchUpEntries, catchUpBytesMax } = this.#options;
+    const erased = files.files.reduce(
+      (last, file) => (file.mustErase ? Math.max(last, file.lastIndex) : last),
+      0,
+    );
+    const lowest = Math.max(table.startIndex, appliedIndex - catchUpEntries, Math.min(erased, appliedIndex));
     const bytesMax = catchUpBytesMax();
     let bytes = 0;
     for (let index = appliedIndex; index > lowest; index--) {

@@ -92,7 +92,7 @@ test("the disk usage stays below twice the live bytes plus a fixed amount, howev
   assert.ok(most <= retained, `${most} bytes more than twice the live ones, ${retained} are allowed`);
   assert.equal(model.wrongRow(log), undefined);
   await log.reclaim(model, true);
-  assert.ok(disk.usedBytes <= 1.2 * model.liveBytes + retained, log.describe(model));
+  assert.ok(disk.usedBytes <= 1.2 * model.liveBytes + retained, `${disk.usedBytes} bytes are used`);
   assert.equal(model.wrongRow(log), undefined);
   await log.close();
 });
@@ -108,7 +108,7 @@ test("a reclaim needs much less free space than it copies", async () => {
   const { log, model, disk } = await fragmented(6_500_000);
   const before = disk.usedBytes;
   await log.reclaim(model, true);
-  assert.ok(disk.usedBytes < before - 500_000, log.describe(model));
+  assert.ok(disk.usedBytes < before - 500_000, `${disk.usedBytes} bytes are used`);
   assert.equal(model.wrongRow(log), undefined);
   await log.close();
 });
@@ -164,7 +164,7 @@ test("a small store uses little disk space, however much was written", async () 
   const { segmentBytes, reserveBytes, catchUpBytes, slackBytes } = diskBudget(LOG_LIMITS, model.liveBytes);
   const allowed = 3 * segmentBytes + reserveBytes + catchUpBytes + slackBytes + 2 * model.liveBytes;
   assert.ok(allowed < 64 << 20, `${allowed} bytes are allowed for ${model.liveBytes} live ones`);
-  assert.ok(disk.usedBytes <= allowed, log.describe(model));
+  assert.ok(disk.usedBytes <= allowed, `${disk.usedBytes} bytes are used`);
   assert.equal(model.wrongRow(log), undefined);
   await log.close();
 });
@@ -204,7 +204,10 @@ test("values that were overwritten before the reclaim are never copied", async (
   const runs = (await disk.list(directory)).filter((name) => name.endsWith(".run"));
   for (const name of runs)
     assert.ok(disk.sizeOf(`${directory}/${name}`) < 8000, "a run holds live values only");
-  assert.ok(disk.usedBytes < 6 * limits.segmentBytesMax + limits.reserveBytes, log.describe(model));
+  assert.ok(
+    disk.usedBytes < 6 * limits.segmentBytesMax + limits.reserveBytes,
+    `${disk.usedBytes} bytes are used`,
+  );
   await log.close();
 });
 

@@ -8,6 +8,7 @@ import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import { type Clock, sleep } from "../../../ports/clock.ts";
 import type { TimeBudget } from "../../../ports/time-budget.ts";
 import type { EntryPlace, ReclaimStore } from "../contract.ts";
+import { HEADER_BYTES } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
 import { type RunOptions, RunWriter } from "./run.ts";
 
@@ -24,6 +25,7 @@ const MOVES_FIRST = 1 << 10;
 /** Files with a larger share of live values are skipped, because copying them frees too little. */
 const LIVE_SHARE_MAX = 0.8;
 const LIVE_SHARE_MAX_FORCED = 0.95;
+const SMALL_RUN_SHARE = 1 / 4;
 
 export type ReclaimOptions = RunOptions & {
   readonly clock: Clock;
@@ -63,16 +65,28 @@ export function chooseVictims(
   const { liveBytes, diskBytes } = sharesOf(files, store);
   const allowed = Math.max(liveBytes, slackBytes);
   let dead = diskBytes - liveBytes;
-  if (!forced && dead <= allowed) return [];
+  if (!forced && dead <= allowed) return files.filter((file) => file.mustErase);
   const shareMax = forced ? LIVE_SHARE_MAX_FORCED : LIVE_SHARE_MAX;
   const share = (file: LogFile): number => store.liveBytesOf(file.number) / Math.max(1, file.diskBytes);
   const victims: LogFile[] = [];
   for (const file of files.slice().sort((a, b) => share(a) - share(b))) {
-    if (share(file) > shareMax || (!forced && dead <= allowed / 2)) break;
+    if (!file.mustErase && (share(file) > shareMax || (!forced && dead <= allowed / 2))) continue;
     victims.push(file);
     dead -= file.diskBytes - store.liveBytesOf(file.number);
   }
   return victims;
+}
+
+/**
+ * Selects every file with a byte that is not a live value. Small runs are rewritten with them, because otherwise each
+ * Defragment could leave one more.
+ */
+export function filesToErase(files: readonly LogFile[], store: ReclaimStore, runBytesMax: number): LogFile[] {
+  const isClean = ({ kind, dataEnd, number }: LogFile): boolean =>
+    kind === "run" && dataEnd - HEADER_BYTES === store.liveBytesOf(number);
+  const used = files.filter((file) => !file.adopted && (file.sealed || file.firstIndex > 0));
+  if (used.every(isClean)) return [];
+  return used.filter((file) => !isClean(file) || file.dataEnd < SMALL_RUN_SHARE * runBytesMax);
 }
 
 /** Removes and returns files from the front of `victims`, until the removed files hold `bytes` of live values. */
