@@ -3,17 +3,18 @@
 import * as fs from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
 import { buildExecutables } from "../executable/build.ts";
-import { ARCHITECTURES, canBuild } from "../executable/node-binary.ts";
+import { ARCHITECTURES, canBuild, nodeDir } from "../executable/node-binary.ts";
 import { sha256Of, writeArchive } from "./archive.ts";
 import { type Artifact, billOfMaterials, nodeComponents, npmComponents } from "./bill-of-materials.ts";
 import { isDebian, writeDebianBase } from "./debian-base.ts";
 import { copyDocuments } from "./documents.ts";
 import { IMAGE_NAME, writeImage } from "./image.ts";
 import { packClient, packServer } from "./npm-packages.ts";
+import { compareWithPublishedNode, MIRROR_VARIABLE } from "./published-node.ts";
 
 const PARTS = ["executable", "image", "npm", "chart"];
 const NAME = `cairn-${CAIRN_VERSION}`;
@@ -28,7 +29,8 @@ const USAGE = `npm run release -- [PART...] [options]   builds the named parts, 
   --arch ARCH  only this one of ${ARCHITECTURES.join(" and ")}
   --out DIR    where the files go (release). Those of the last run are replaced, and all others stay
 
-Each run also writes ${NAME}.cdx.json, the bill of materials, and ${SUMS}.`;
+Each run also writes ${NAME}.cdx.json, the bill of materials, and ${SUMS}. The executable's Node is compared
+with the published one, at nodejs.org or $${MIRROR_VARIABLE}. If that cannot be reached, the last lines say so.`;
 
 /** `work` is for temporary files, and `out` gets the results. */
 type Folders = { readonly work: string; readonly out: string };
@@ -119,6 +121,11 @@ async function main(): Promise<void> {
     );
   if (parts.includes("image") && !isDebian())
     throw new Error("the image is built on Debian. Elsewhere: npm run release -- executable npm chart");
+  const verdicts: string[] = [];
+  for (const arch of needsLinux(parts) ? architectures : []) {
+    console.log(`comparing Node for ${arch} with the published one`);
+    verdicts.push(await compareWithPublishedNode(join(nodeDir(arch, cacheDir), "bin/node"), arch));
+  }
   const target = resolve(process.env["INIT_CWD"] ?? ".", values.out ?? join(projectRoot, "release"));
   fs.mkdirSync(target, { recursive: true });
   // The umask determines the modes of the image's directories.
@@ -133,6 +140,7 @@ async function main(): Promise<void> {
     fs.rmSync(work, { recursive: true, force: true });
   }
   console.log("\nNothing was published. docs/install.md says how each file is installed.");
+  for (const verdict of verdicts) console.log(verdict);
 }
 
 await main().catch((error: unknown) => {

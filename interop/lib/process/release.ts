@@ -17,7 +17,9 @@ let builtForLinux: Promise<string> | undefined;
 /** `args` are passed to `npm run release`. Returns `out`. */
 export async function buildRelease(out: string, ...args: string[]): Promise<string> {
   const script = join(projectRoot, "dist/scripts/release/release.js");
-  await mustRun([process.execPath, script, "--out", out, ...args], { timeoutMs: 900_000 });
+  // A test must not depend on Node's download site.
+  const env = { NODEJS_ORG_MIRROR: "http://127.0.0.1:1" };
+  await mustRun([process.execPath, script, "--out", out, ...args], { env, timeoutMs: 900_000 });
   return out;
 }
 
