@@ -6,9 +6,10 @@ import { configureProcess } from "./config/process.ts";
 import { readProcessMemory } from "./node/host/memory-limit.ts";
 import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
+import { writeHeapSnapshot } from "./node/process/heap-snapshot.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
-import { handleSignals, handleUncaught, ignoreDebuggerSignal } from "./node/process/signals.ts";
+import { handleSignals, handleUncaught } from "./node/process/signals.ts";
 import { allowLeavingDeletedDirectory } from "./node/process/thread.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { tuneEngine, tuneEngineForClients } from "./node/process/v8-flags.ts";
@@ -24,7 +25,6 @@ export const started: Promise<void> = main();
 async function main(): Promise<void> {
   tuneEngine(readProcessMemory().limitBytes);
   reportUnexpected("etcd");
-  ignoreDebuggerSignal();
   const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];
   if (args[1] !== "gateway" && args[1] !== "grpc-proxy") return await serve(args);
   // The proxy code is loaded only for the proxy commands, because a member does not need it.
@@ -40,6 +40,8 @@ async function serve(args: readonly string[]): Promise<void> {
   if ([config.dataDir, config.walDir || "/"].every(isAbsolute)) allowLeavingDeletedDirectory();
   // Debug logging is toggled by a signal, not over HTTP, so that a client cannot fill the disk with log lines.
   process.on("SIGUSR2", () => logger.toggleDebug());
+  const heapFile = process.env["CAIRN_HEAP_SNAPSHOT_FILE"];
+  if (heapFile) process.on("SIGUSR1", () => void writeHeapSnapshot(heapFile, logger));
   try {
     const server = await startServer(config, logger, args);
     tuneEngineForClients();

@@ -26,7 +26,8 @@ function writeBlob(node: string, { assets }: Contents, cwd: string): string {
     main: LAUNCHER_ASSET,
     output: "blob",
     disableExperimentalSEAWarning: true,
-    execArgv: [...START_FLAGS, ...ISOLATING_FLAGS],
+    // Node looks for --env-file in all arguments up to "--", and opens its debugger on SIGUSR1 until a script handles that.
+    execArgv: [...START_FLAGS, ...ISOLATING_FLAGS, "--disable-sigusr1", "--"],
     // Ignores NODE_OPTIONS. "cli" would let any argument, such as the value of a key, pass options to Node.
     execArgvExtension: "none",
     assets,

@@ -40,6 +40,8 @@ async function addressOf(listener: Listener): Promise<string> {
 
 async function commands(program: Programs): Promise<void> {
   match(await mustRun(program("etcd", "grpc-proxy", "--help")), /Usage/, "the proxy");
+  for (const name of ["etcd", "etcdctl"])
+    await prints(program(name, "--env-file=/absent"), /(unknown flag|not defined).*env-file/);
   const help = await mustRun(program("cairn", "--help"));
   for (const command of help.match(/(?<=^ {2})(?!serve|version)[a-z-]+/gm)!)
     match(await mustRun(program("cairn", command, "--help")), new RegExp(`cairn ${command}`), command);
@@ -243,6 +245,7 @@ async function tools(program: Programs): Promise<void> {
   const options = { readyTimeoutMs: 180_000 };
   await withServer({ label: "shipped", argv: program("etcd") }, options, async (server, dir) => {
     equal(readFileSync(`/proc/${server.pid}/comm`, "utf8"), "etcd\n", "the name of the process");
+    process.kill(server.pid, "SIGUSR1");
     for (const [line, output] of ETCDCTL_LINES)
       await prints(program("etcdctl", ...server.clientFlags, ...LONG_TIMEOUTS, ...line.split(" ")), output);
     const dashboard = (address: string) =>
@@ -258,6 +261,7 @@ async function tools(program: Programs): Promise<void> {
     );
     await prints(program("cairn", "lab", "status", `--dir=${dir}/lab`), /no lab is running/);
     await doctor(program, server, dir);
+    check(!/Debugger|inspector/.test(server.log()), "SIGUSR1 opens no debugger");
     writeFileSync(`${dir}/state.db`, "");
     await prints(
       program("cairn", "export", `--kine-endpoint=${dir}/state.db`, `${dir}/kine.db`),

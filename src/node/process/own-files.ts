@@ -16,9 +16,11 @@ export function readOwnFile(url: URL): Buffer {
   return Buffer.from(getAsset(url.href.slice(EXECUTABLE_ROOT.length)));
 }
 
-/** Returns the first two arguments of a command line that runs `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
-export function ownCommand(name: string): readonly [string, string] {
-  return [process.execPath, IS_EXECUTABLE ? PROGRAM_FLAG + name : join(packageRoot(), "bin", name)];
+/** Returns the beginning of a command line that runs `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
+export function ownCommand(name: string): readonly [string, ...string[]] {
+  if (IS_EXECUTABLE) return [process.execPath, PROGRAM_FLAG + name];
+  // Node looks for some of its own options in all arguments up to "--".
+  return [process.execPath, "--", join(packageRoot(), "bin", name)];
 }
 
 /** The files and directories that a process needs to run `ownCommand`. */

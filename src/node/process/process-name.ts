@@ -36,7 +36,7 @@ function typedCommand(): string | undefined {
   if (IS_EXECUTABLE) return undefined;
   try {
     const args = readFileSync("/proc/self/cmdline", "utf8").split("\0");
-    return args[1 + process.execArgv.length] || undefined;
+    return args.slice(1 + process.execArgv.length).find((word) => word !== "--") || undefined;
   } catch {
     return undefined;
   }

@@ -15,7 +15,7 @@ const SIGNALS = moduleUrl("./signals.ts", import.meta.url).href;
 function runChild(body: string, signals: readonly NodeJS.Signals[]): Promise<End> {
   const script = `
     const { createLogger, DEFAULT_LOGGING } = await import(${JSON.stringify(LOGGER)});
-    const { handleSignals, handleUncaught, ignoreDebuggerSignal } = await import(${JSON.stringify(SIGNALS)});
+    const { handleSignals, handleUncaught } = await import(${JSON.stringify(SIGNALS)});
     const logger = createLogger(DEFAULT_LOGGING, "main.ts");
     const alive = setInterval(() => {}, 1000);
     ${body}`;
@@ -75,13 +75,4 @@ test("an uncaught exception is logged as fatal and makes the process exit with c
   const rejected = await runChild('handleUncaught(logger); Promise.reject(new Error("lost"));', []);
   assert.equal(rejected.code, 2);
   assert.match(rejected.log, /"error":"lost"/);
-});
-
-test("SIGUSR1 does not open the debugger", posixOnly("POSIX signals"), async () => {
-  const body = `
-    ignoreDebuggerSignal();
-    process.on("SIGUSR2", () => clearInterval(alive));
-    process.kill(process.pid, "SIGUSR1");
-    console.log("sent");`;
-  assert.deepEqual(await runChild(body, ["SIGUSR2"]), { code: 0, signal: null, log: "" });
 });

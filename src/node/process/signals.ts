@@ -84,8 +84,3 @@ function endOnBug(logger: NodeLogger, message: string, error: unknown): never {
   logger.flushSync();
   process.exit(PANIC_EXIT_CODE);
 }
-
-/** etcd ignores SIGUSR1, which log rotation scripts send. Node would open its debugger to every local user. */
-export function ignoreDebuggerSignal(): void {
-  process.on("SIGUSR1", () => {});
-}

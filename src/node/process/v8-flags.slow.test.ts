@@ -20,7 +20,7 @@ test("V8 supports every flag that is set", () => {
 test("the scripts that can start a member pass the start flags to Node", () => {
   for (const name of ["etcd", "cairn"]) {
     const script = readFileSync(join(packageRoot(), "bin", name), "utf8");
-    assert.equal(/exec node (.*) "\$0"/.exec(script)?.[1], START_FLAGS.join(" "));
+    assert.equal(/exec node (.*) -- "\$0"/.exec(script)?.[1], START_FLAGS.join(" "));
   }
 });
 

@@ -306,6 +306,7 @@ test("profiles are available when enabled, with their file type", async () => {
   const json: unknown = JSON.parse(profile.body);
   assert(typeof json === "object" && json !== null && "nodes" in json);
   assert.equal((await query("/debug/pprof/goroutine", { headers }, strictPort)).status, 501);
+  assert.equal((await query("/debug/pprof/heap?snapshot=true", { headers }, strictPort)).status, 403);
 });
 
 test("a socket accepted by another listener can be taken over with the bytes already read", async () => {

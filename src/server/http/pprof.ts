@@ -1,10 +1,8 @@
 // /debug/pprof with Go's paths and V8's profiles: CPU profiles (.cpuprofile) and sampled heap profiles
 // (.heapprofile) for Chrome's developer tools, VS Code or speedscope. Only with --enable-pprof or --log-level
-// debug, and one profile at a time.
+// debug, and one profile at a time. They need no login, so they must never contain the contents of memory.
 import type { ServerResponse } from "node:http";
 import { Session } from "node:inspector";
-import { pipeline } from "node:stream";
-import { getHeapSnapshot } from "node:v8";
 import { type Handler, send, sendError, sendText } from "../../node/net/http-reply.ts";
 
 const SECONDS_DEFAULT = 30;
@@ -14,7 +12,6 @@ const INDEX = `Profiles of this server. It runs on V8, not on Go: the files are 
 
 /debug/pprof/profile?seconds=30   CPU profile over that time, a .cpuprofile file
 /debug/pprof/heap?seconds=30      heap allocations sampled over that time, a .heapprofile file
-/debug/pprof/heap?snapshot=true   the whole heap, a .heapsnapshot file. THE SERVER IS BLOCKED while it is taken
 /debug/pprof/cmdline              the command line, arguments separated by zero bytes
 
 Go's goroutine, threadcreate, block, mutex, symbol and trace have no equivalent.
@@ -37,7 +34,12 @@ export function pprofHandlers(args: readonly string[]): Map<string, Handler> {
     profiler.run(response, query, "cpuprofile", "Profiler.start", "Profiler.stop");
   });
   handlers.set("/debug/pprof/heap", (_request, response, query) => {
-    if (query.get("snapshot") === "true") sendSnapshot(response);
+    if (query.get("snapshot") === "true")
+      sendError(
+        response,
+        403,
+        'A heap snapshot contains secrets, and is only written locally. See "Profiles" in docs/operations.md',
+      );
     else {
       const [start, stop] = ["HeapProfiler.startSampling", "HeapProfiler.stopSampling"];
       profiler.run(response, query, "heapprofile", start, stop);
@@ -49,13 +51,6 @@ export function pprofHandlers(args: readonly string[]): Map<string, Handler> {
     });
   }
   return handlers;
-}
-
-function sendSnapshot(response: ServerResponse): void {
-  asFile(response, "heapsnapshot");
-  pipeline(getHeapSnapshot(), response, () => {
-    // An error means that the client has disconnected, so there is nowhere to report it.
-  });
 }
 
 function asFile(response: ServerResponse, kind: string): void {

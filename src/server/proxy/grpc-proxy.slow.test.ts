@@ -13,9 +13,15 @@ test("the proxy logs its endpoints at the start, and when it discovers another",
   timeout: 120_000,
 }, async (t) => {
   const cluster = await startCairn({ members: 3 });
-  const [node, etcd] = ownCommand("etcd");
+  const [node, ...etcd] = ownCommand("etcd");
   const flags = ["--listen-addr=127.0.0.1:0", "--endpoints-auto-sync-interval=200ms"];
-  const proxy = spawn(node, [etcd, "grpc-proxy", "start", `--endpoints=${cluster.endpoints[0]}`, ...flags]);
+  const proxy = spawn(node, [
+    ...etcd,
+    "grpc-proxy",
+    "start",
+    `--endpoints=${cluster.endpoints[0]}`,
+    ...flags,
+  ]);
   t.after(() => {
     proxy.kill("SIGKILL");
     return cluster.close();

@@ -18,9 +18,9 @@ async function startProxy(context: TestContext, endpoints: readonly string[]): P
   const placeholder = createServer();
   const port = await listenOnLoopback(placeholder);
   await once(placeholder.close(), "close");
-  const [node, etcd] = ownCommand("etcd");
+  const [node, ...etcd] = ownCommand("etcd");
   const flags = [`--listen-addr=127.0.0.1:${port}`, `--endpoints=${endpoints}`];
-  const proxy = spawn(node, [etcd, "grpc-proxy", "start", ...flags]);
+  const proxy = spawn(node, [...etcd, "grpc-proxy", "start", ...flags]);
   context.after(() => proxy.kill("SIGKILL"));
   for await (const line of createInterface(proxy.stderr)) {
     const { msg, address } = JSON.parse(line) as { msg: string; address: string };

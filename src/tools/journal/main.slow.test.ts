@@ -29,8 +29,8 @@ for (const [line, expected] of [
   ],
 ] as const)
   test(`cairn ${line}`, () => {
-    const [node, program] = ownCommand("cairn");
-    const { status, stdout, stderr } = spawnSync(node, [program, ...line.split(" ")], {
+    const [node, ...program] = ownCommand("cairn");
+    const { status, stdout, stderr } = spawnSync(node, [...program, ...line.split(" ")], {
       encoding: "utf8",
     });
     assert.notEqual(status, 0);
