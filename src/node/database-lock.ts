@@ -6,7 +6,7 @@
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { unlessRefused } from "./host/unless-refused.ts";
-import { type LockMode, openLocking, openUnlessHeld } from "./locking-open.ts";
+import { type LockFiles, type LockMode, openLocking, openUnlessHeld, PLAIN_FILES } from "./locking-open.ts";
 import { readText } from "./read-text.ts";
 
 export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Promise<void> };
@@ -23,9 +23,13 @@ const HOST_PID_NAMESPACE = "pid:[4026531836]";
  * Tries once to lock the file. Returns undefined if another process holds a conflicting lock. Several processes can
  * hold a shared lock.
  */
-export function tryLockDatabase(path: string, mode: LockMode): DatabaseLock | undefined {
+export function tryLockDatabase(
+  path: string,
+  mode: LockMode,
+  files: LockFiles = PLAIN_FILES,
+): DatabaseLock | undefined {
   if (process.platform === "win32") return probeOnWindows(path);
-  const opened = openLocking(path, fs.constants.O_RDONLY, mode);
+  const opened = openLocking(path, fs.constants.O_RDONLY, mode, files);
   if (opened === undefined) return undefined;
   const { fd, isLocked } = opened;
   if (isLocked) return { state: "locked", unlock: async () => fs.closeSync(fd) };
@@ -76,10 +80,11 @@ export async function lockDatabase(
   path: string,
   mode: LockMode,
   timeoutMillis: number,
+  files: LockFiles = PLAIN_FILES,
 ): Promise<DatabaseLock | undefined> {
   const started = performance.now();
   for (;;) {
-    const lock = tryLockDatabase(path, mode);
+    const lock = tryLockDatabase(path, mode, files);
     if (lock !== undefined) return lock;
     if (timeoutMillis > 0 && performance.now() - started > timeoutMillis) return undefined;
     await new Promise((resolve) => setTimeout(resolve, RETRY_MILLIS));

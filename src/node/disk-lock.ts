@@ -11,7 +11,7 @@ import { dirname } from "node:path";
 import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
 import { isFlocked, seesAllFlocks, tryLockDatabase } from "./database-lock.ts";
-import { openLocking, openUnlessHeld } from "./locking-open.ts";
+import { type LockFiles, openLocking, openUnlessHeld, PLAIN_FILES } from "./locking-open.ts";
 import { hasSocketLock, type Lock, tryLockWithSocket } from "./socket-lock.ts";
 
 /** At this size of the lock file, every holder has a socket. Unlike content, a size needs no space on a full disk. */
@@ -40,8 +40,8 @@ function tryFlock(fd: number): "locked" | "held" | "missing" {
 }
 
 /** Returns undefined if a flock is held, perhaps only by a reader. */
-async function tryLock(path: string): Promise<Lock | undefined> {
-  const opened = openLocking(path, fs.constants.O_RDWR | fs.constants.O_CREAT, "exclusive");
+async function tryLock(path: string, files: LockFiles): Promise<Lock | undefined> {
+  const opened = openLocking(path, fs.constants.O_RDWR | fs.constants.O_CREAT, "exclusive", files);
   if (opened === undefined) return undefined;
   const { fd, isLocked } = opened;
   let socket: Lock | undefined;
@@ -58,7 +58,7 @@ async function tryLock(path: string): Promise<Lock | undefined> {
     if (outcome === "locked") await refuseSocketHolder(path);
     if (outcome === "locked" && !isMarked()) return { unlock };
     try {
-      socket = await tryLockWithSocket(dirname(path));
+      socket = await tryLockWithSocket(dirname(path), files);
     } catch (error) {
       if (outcome !== "locked") throw socketError(path, error);
       // Without the mark, the flock is enough.
@@ -82,18 +82,18 @@ async function tryLock(path: string): Promise<Lock | undefined> {
 }
 
 /** Without flock(1), a new lock file appears together with its mark, so that nobody can hold it with a flock alone. */
-function createMarked(path: string): void {
+function createMarked(path: string, files: LockFiles): void {
   const draft = `${path}-${randomUUID()}.tmp`;
-  const fd = fs.openSync(draft, "wx", 0o600);
+  const fd = files.open(draft, fs.constants.O_WRONLY | fs.constants.O_CREAT | fs.constants.O_EXCL);
   try {
     fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
     fs.fsyncSync(fd);
-    fs.linkSync(draft, path);
+    files.link(draft, path);
   } catch (error) {
     if (!fs.existsSync(path)) throw error;
   } finally {
     fs.closeSync(fd);
-    fs.rmSync(draft, { force: true });
+    files.remove(draft);
   }
 }
 
@@ -111,19 +111,19 @@ function socketError(path: string, error: unknown): DiskError {
 }
 
 /** Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member. */
-async function isHeldByReader(path: string): Promise<boolean> {
+async function isHeldByReader(path: string, files: LockFiles): Promise<boolean> {
   if (process.platform === "win32") {
     // Every open handle acts as a shared lock there, including that of a virus scanner.
     const fd = openUnlessHeld(path, fs.constants.O_RDONLY);
     if (fd !== undefined) fs.closeSync(fd);
     return fd !== undefined;
   }
-  const shared = tryLockDatabase(path, "shared");
+  const shared = tryLockDatabase(path, "shared", files);
   await shared?.unlock();
   return shared?.state === "locked";
 }
 
-export async function lockFile(path: string): Promise<Lock> {
+export async function lockFile(path: string, files: LockFiles = PLAIN_FILES): Promise<Lock> {
   let directory: number | undefined;
   const release = (): void => {
     if (directory !== undefined) fs.closeSync(directory);
@@ -131,15 +131,15 @@ export async function lockFile(path: string): Promise<Lock> {
   try {
     if (process.platform === "linux") {
       // Operators delete lock files that they take for stale. The directory's own flock survives that.
-      directory = fs.openSync(dirname(path), "r");
+      directory = files.open(dirname(path), fs.constants.O_RDONLY);
       const outcome = tryFlock(directory);
       if (outcome === "held") throw held(path);
-      if (outcome === "missing" && !fs.existsSync(path)) createMarked(path);
+      if (outcome === "missing" && !fs.existsSync(path)) createMarked(path, files);
     }
     for (let waits = 0; ; waits++) {
-      const lock = await tryLock(path);
+      const lock = await tryLock(path, files);
       if (lock !== undefined) return { unlock: () => lock.unlock().finally(release) };
-      if (waits === READER_WAITS_MAX || !(await isHeldByReader(path))) throw held(path);
+      if (waits === READER_WAITS_MAX || !(await isHeldByReader(path, files))) throw held(path);
       await new Promise((resolve) => setTimeout(resolve, READER_WAIT_MILLIS));
     }
   } catch (error) {

@@ -35,12 +35,13 @@ const RENAME_RETRY_MILLIS = 50;
 
 type Identity = Pick<fs.Stats, "ino" | "dev">;
 /** What the files of one disk share. */
-type Shared = { readonly flushes: boolean; readonly thread: FlushThread };
+type Shared = { readonly flushes: boolean; readonly thread: FlushThread; readonly open: Open | undefined };
+type Open = (path: string, flags: number) => Promise<number>;
 type Errno = NodeJS.ErrnoException;
 type Callback<T> = (error: Errno | null, value: T) => void;
 
 /** Converts an fs error. An exhausted disk quota (EDQUOT) is reported as a full disk. */
-function diskError(error: unknown, path: string): DiskError {
+export function diskError(error: unknown, path: string): DiskError {
   const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
   return new DiskError(code === "EDQUOT" ? "ENOSPC" : code, path, errorText(error));
 }
@@ -328,7 +329,10 @@ const openFlags = {
 } as const;
 
 async function open(path: string, mode: "read" | "write" | "create", shared: Shared): Promise<DiskFile> {
-  const fd = await call<number>(path, (done) => fs.open(path, openFlags[mode], FILE_MODE, done));
+  const fd = await (shared
+    .open?.(path, openFlags[mode])
+    .catch((error) => Promise.reject(diskError(error, path))) ??
+    call<number>(path, (done) => fs.open(path, openFlags[mode], FILE_MODE, done)));
   return new NodeFile(path, fd, shared);
 }
 
@@ -380,8 +384,10 @@ function parallelReads(): number {
 /**
  * With `flushes: false` (--unsafe-no-fsync) a power loss can lose data, but a killed process loses nothing.
  */
-export function nodeDisk(options: { readonly flushes: boolean } = { flushes: true }): Disk {
-  const shared = { flushes: options.flushes, thread: new FlushThread() };
+export function nodeDisk(
+  options: { readonly flushes: boolean; readonly open?: Open } = { flushes: true },
+): Disk {
+  const shared = { flushes: options.flushes, thread: new FlushThread(), open: options.open };
   return {
     parallelReads: parallelReads(),
     open: (path, mode) => open(path, mode, shared),

@@ -12,6 +12,22 @@ export const O_EXLOCK = 0x20;
 const UV_FS_O_EXLOCK = 0x1000_0000;
 const FILE_MODE = 0o600;
 
+/** The calls by which a lock reaches its files. The tools pass those of guarded/disk.ts. */
+export type LockFiles = {
+  open(path: string, flags: number): number;
+  link(from: string, to: string): void;
+  remove(path: string): void;
+  /** Node sets the mode of a new socket by its name, which a user who can write the directory could make a link. */
+  listenIn(directory: number, listen: () => void): void;
+};
+
+export const PLAIN_FILES: LockFiles = {
+  open: (path, flags) => fs.openSync(path, flags, FILE_MODE),
+  link: (from, to) => fs.linkSync(from, to),
+  remove: (path) => fs.rmSync(path, { force: true }),
+  listenIn: (_, listen) => listen(),
+};
+
 /** Returns 0 if the system has no such lock. */
 function lockFlags(mode: LockMode): number {
   if (process.platform === "win32") return mode === "exclusive" ? UV_FS_O_EXLOCK : 0;
@@ -20,9 +36,13 @@ function lockFlags(mode: LockMode): number {
 }
 
 /** Returns undefined if a lock prevents the open. */
-export function openUnlessHeld(path: string, flags: number): number | undefined {
+export function openUnlessHeld(
+  path: string,
+  flags: number,
+  files: LockFiles = PLAIN_FILES,
+): number | undefined {
   try {
-    return fs.openSync(path, flags, FILE_MODE);
+    return files.open(path, flags);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (process.platform === "darwin" && code === "EAGAIN") return undefined;
@@ -39,13 +59,14 @@ export function openLocking(
   path: string,
   flags: number,
   mode: LockMode,
+  files: LockFiles = PLAIN_FILES,
 ): { readonly fd: number; readonly isLocked: boolean } | undefined {
   const locking = lockFlags(mode);
-  const fd = openUnlessHeld(path, flags | locking);
+  const fd = openUnlessHeld(path, flags | locking, files);
   if (fd === undefined) return undefined;
   if (locking === 0) return { fd, isLocked: false };
   try {
-    const second = openUnlessHeld(path, fs.constants.O_RDONLY | lockFlags("exclusive"));
+    const second = openUnlessHeld(path, fs.constants.O_RDONLY | lockFlags("exclusive"), files);
     if (second !== undefined) fs.closeSync(second);
     return { fd, isLocked: second === undefined };
   } catch (error) {

@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import * as fs from "node:fs";
 import { connect, createServer } from "node:net";
+import { type LockFiles, PLAIN_FILES } from "./locking-open.ts";
 
 export type Lock = { unlock(): Promise<void> };
 
@@ -12,18 +13,22 @@ export type Lock = { unlock(): Promise<void> };
 const ADDRESS_BYTES_MAX = 100;
 /** The types of NFS, SMB, CIFS, Ceph, 9P and FUSE. A holder on another host would look dead there. */
 const SHARED_FILE_SYSTEMS = [0x6969, 0xfe534d42, 0xff534d42, 0xc36400, 0x1021997, 0x65735546];
+const AS_DIRECTORY = fs.constants.O_RDONLY | (fs.constants.O_DIRECTORY ?? 0);
 
 export function isLockSocket(name: string): boolean {
   return /^LOCK-[0-9a-f]{12}\.sock$/.test(name);
 }
 
 /** Returns undefined if another process holds the lock. Rejects if the host or the file system does not allow it. */
-export async function tryLockWithSocket(directory: string): Promise<Lock | undefined> {
+export async function tryLockWithSocket(
+  directory: string,
+  files: LockFiles = PLAIN_FILES,
+): Promise<Lock | undefined> {
   if (SHARED_FILE_SYSTEMS.includes(fs.statfsSync(directory).type))
     throw new Error("other hosts may share its file system");
   const own = `LOCK-${randomBytes(6).toString("hex")}.sock`;
   const server = createServer((socket) => socket.destroy()).unref();
-  const fd = fs.openSync(directory, "r");
+  const fd = files.open(directory, AS_DIRECTORY);
   const unlock = async (): Promise<void> => {
     // Closing deletes the socket by its address, which needs the descriptor.
     await new Promise((resolve) => server.close(resolve));
@@ -36,12 +41,14 @@ export async function tryLockWithSocket(directory: string): Promise<Lock | undef
       "listening",
     );
     // Without `exclusive`, the workers of node:cluster would share the socket.
-    server.listen({ path: addressOf(directory, fd, own), exclusive: true, writableAll: true });
+    files.listenIn(fd, () =>
+      server.listen({ path: addressOf(directory, fd, own), exclusive: true, writableAll: true }),
+    );
     if (!server.listening) await listening;
     const others = fs.readdirSync(directory).filter((name) => isLockSocket(name) && name !== own);
     // A rival that has looked between bind() and listen() has taken this socket for a dead one, and deleted it.
     if (!(await hasSocketLock(directory, others)) && fs.existsSync(`${directory}/${own}`)) {
-      for (const name of others) fs.rmSync(`${directory}/${name}`, { force: true });
+      for (const name of others) files.remove(`${directory}/${name}`);
       return { unlock };
     }
   } catch (error) {
@@ -58,7 +65,7 @@ export async function hasSocketLock(
   names: readonly string[] = fs.readdirSync(directory).filter(isLockSocket),
 ): Promise<boolean> {
   for (const name of names) {
-    const fd = fs.openSync(directory, "r");
+    const fd = fs.openSync(directory, AS_DIRECTORY);
     try {
       const socket = connect(addressOf(directory, fd, name));
       await once(socket, "connect");

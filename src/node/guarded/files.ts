@@ -1,0 +1,233 @@
+// The file calls of the tools, named as in node:fs. Under root, no link of another user leads them anywhere that this user
+// could not go (walk.ts), and `asOwner` creates files with their owner's rights. They never wait for a FIFO or a device.
+import * as fs from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { syncName } from "../durable-files.ts";
+import { fsyncDirectoryBlocking } from "../sync-directory.ts";
+import { asUser, isRoot, type User } from "./user.ts";
+import { codeOf, descriptorPath, fileError, type Goal, reach } from "./walk.ts";
+
+const {
+  O_RDONLY,
+  O_WRONLY,
+  O_RDWR,
+  O_CREAT,
+  O_EXCL,
+  O_DIRECTORY,
+  O_NONBLOCK = 0,
+  O_NOCTTY = 0,
+} = fs.constants;
+const FLAGS = { r: O_RDONLY, wx: O_WRONLY | O_CREAT | O_EXCL, "wx+": O_RDWR | O_CREAT | O_EXCL };
+/** These flags have no effect on a regular file. */
+export const NO_WAIT: number = O_NONBLOCK | O_NOCTTY;
+/** Far more than any record or configuration file has. */
+const TEXT_BYTES_MAX = 16 << 20;
+
+/** Set only during a call of `asOwner`. */
+let creator: User | undefined;
+
+/** What the synchronous `work` creates through this module belongs to `owner`. Without root, it changes nothing. */
+export function asOwner<T>(owner: User | undefined, work: () => T extends Promise<unknown> ? never : T): T {
+  const outer = creator;
+  creator = isRoot() ? owner : undefined;
+  try {
+    return work();
+  } finally {
+    creator = outer;
+  }
+}
+
+function at<T>(path: string, goal: Goal, call: (path: string) => T): T {
+  return reach(path, goal, (reached) => asUser(reached.user, () => call(reached.path)));
+}
+
+/** `make` must fail if the name exists. */
+function create<T>(given: string, make: (path: string) => T): T {
+  return reach(given, "entry", ({ path, user }) => {
+    const owner = creator;
+    if (user !== undefined || owner === undefined || owner.uid === 0) return asUser(user, () => make(path));
+    // The owner may not be allowed to enter the parents of the directory.
+    return closing(fs.openSync(dirname(path), O_RDONLY | O_DIRECTORY), (directory) => {
+      const entry = `${descriptorPath(directory) ?? dirname(path)}/${basename(path)}`;
+      const { uid, gid, mode } = fs.fstatSync(directory);
+      if (uid === 0 && (mode & 0o022) === 0) {
+        // Only root can add a name here, as on a new volume, so no other user can replace it before the chown.
+        const made = make(path);
+        giveTo(owner, path);
+        return made;
+      }
+      try {
+        // A volume is often writable through its group, which gives no other right during this one call.
+        return asUser(
+          { uid: owner.uid, gid: owner.gid, groups: [gid] },
+          () => make(entry),
+          () => make(entry),
+        );
+      } catch (error) {
+        if (error instanceof Error) error.message = error.message.replace(entry, () => given);
+        throw error;
+      }
+    });
+  });
+}
+
+/** Root cannot change owners on NFS with root_squash, or in a container without capabilities. */
+function giveTo({ uid, gid }: User, path: string): void {
+  try {
+    fs.lchownSync(path, uid, gid);
+  } catch (error) {
+    if (!["EPERM", "EINVAL", "ENOTSUP"].includes(codeOf(error))) throw error;
+  }
+}
+
+export function closing<T>(fd: number, use: (fd: number) => T): T {
+  try {
+    return use(fd);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+export function refuseSpecial(path: string, stats: fs.Stats | undefined): void {
+  if (stats !== undefined && !stats.isFile() && !stats.isDirectory())
+    throw fileError("ENOTREGULAR", `${path} is a FIFO, a socket or a device, where a regular file must be`);
+}
+
+/** Opens a regular file or a directory. It creates no file through a link. */
+export function openSync(path: string, how: keyof typeof FLAGS | number, mode = 0o600): number {
+  const flags = typeof how === "number" ? how : FLAGS[how];
+  if (flags & O_CREAT) {
+    try {
+      return create(path, (entry) => fs.openSync(entry, flags | O_EXCL, mode));
+    } catch (error) {
+      if (flags & O_EXCL || codeOf(error) !== "EEXIST") throw error;
+    }
+  }
+  return at(path, "target", (target) => {
+    // Merely opening a device can have an effect.
+    if (fs.existsSync(target)) refuseSpecial(path, fs.statSync(target));
+    return fs.openSync(target, (flags & ~O_CREAT) | NO_WAIT);
+  });
+}
+
+export function readFileSync(path: string, bytesMax: number = TEXT_BYTES_MAX): Buffer {
+  return closing(openSync(path, "r"), (fd) => {
+    if (fs.fstatSync(fd).size > bytesMax) throw fileError("EFBIG", `${path} has more than ${bytesMax} bytes`);
+    return fs.readFileSync(fd);
+  });
+}
+
+/** The content of a small file; "" if it does not exist or cannot be read. */
+export function readRecord(path: string): string {
+  try {
+    return readFileSync(path).toString();
+  } catch {
+    return "";
+  }
+}
+
+/** Creates a file that must not exist, and fsyncs it. With `like`, it gets that owner and mode. */
+export function writeNewFile(
+  path: string,
+  data: Uint8Array | string,
+  mode: number,
+  like?: Partial<fs.Stats>,
+): void {
+  closing(openSync(path, "wx", mode), (fd) => {
+    fs.writeFileSync(fd, data);
+    if (like?.uid !== undefined) fs.fchownSync(fd, like.uid, like.gid ?? -1);
+    if (like?.mode !== undefined) fs.fchmodSync(fd, like.mode);
+    fs.fsyncSync(fd);
+  });
+}
+
+/** The copy is fsynced, and has the owner and times of the original, so that it shows nobody anything new. */
+export function copyFileSync(from: string, to: string): void {
+  closing(openSync(from, "r"), (source) => {
+    const stats = fs.fstatSync(source);
+    closing(
+      asOwner(stats, () => openSync(to, "wx")),
+      (target) => {
+        fs.copyFileSync(
+          descriptorPath(source) ?? from,
+          descriptorPath(target) ?? to,
+          fs.constants.COPYFILE_FICLONE,
+        );
+        fs.fchmodSync(target, 0o600);
+        fs.futimesSync(target, stats.atimeMs / 1000, stats.mtimeMs / 1000);
+        fs.fsyncSync(target);
+      },
+    );
+  });
+}
+
+export function statSync(path: string): fs.Stats {
+  return at(path, "target", (target) => fs.statSync(target));
+}
+
+export function lstatSync(path: string): fs.Stats {
+  return at(path, "entry", (entry) => fs.lstatSync(entry));
+}
+
+export function readdirSync(path: string): string[] {
+  return at(path, "target", (target) => fs.readdirSync(target));
+}
+
+export function unlinkSync(path: string): void {
+  at(path, "entry", (entry) => fs.unlinkSync(entry));
+}
+
+export function rmdirSync(path: string): void {
+  at(path, "entry", (entry) => fs.rmdirSync(entry));
+}
+
+/** Removes a link itself, never its target. */
+export function rmSync(path: string, options: { recursive?: boolean; force?: boolean } = {}): void {
+  try {
+    if (options.recursive && lstatSync(path).isDirectory()) {
+      for (const name of readdirSync(path)) rmSync(join(path, name), options);
+      rmdirSync(path);
+    } else unlinkSync(path);
+  } catch (error) {
+    if (!options.force || codeOf(error) !== "ENOENT") throw error;
+  }
+}
+
+function between(from: string, to: string, call: (from: string, to: string) => void): void {
+  reach(from, "entry", (source) =>
+    reach(to, "entry", (target) => {
+      if (source.user && target.user && source.user.uid !== target.user.uid)
+        throw fileError("EACCES", `${from} and ${to} are behind links of different users`);
+      asUser(source.user ?? target.user, () => call(source.path, target.path));
+    }),
+  );
+}
+
+export function renameSync(from: string, to: string): void {
+  between(from, to, fs.renameSync);
+}
+
+export function linkSync(from: string, to: string): void {
+  between(from, to, fs.linkSync);
+}
+
+export function syncDirectory(path: string): void {
+  // The slash makes the open fail for anything but a directory.
+  at(path, "target", (target) => fsyncDirectoryBlocking(target === path ? path : `${target}/`));
+}
+
+/** Creates a directory with its missing parents, durably. Returns the absolute paths of the new ones, innermost first. */
+export function createDirectories(given: string, mode = 0o700): string[] {
+  const path = resolve(given);
+  if (fs.existsSync(path) && statSync(path).isDirectory()) return [];
+  const parent = dirname(path);
+  const parents = parent === path || fs.existsSync(parent) ? [] : createDirectories(parent, mode);
+  try {
+    create(path, (entry) => fs.mkdirSync(entry, { mode }));
+  } catch (error) {
+    if (codeOf(error) === "EEXIST" && statSync(path).isDirectory()) return parents;
+    throw error;
+  }
+  at(path, "entry", syncName);
+  return [path, ...parents];
+}
