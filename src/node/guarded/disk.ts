@@ -54,3 +54,16 @@ export function guardedDisk(owner?: User): Disk {
     syncDirectory: (path) => call(path, files.syncDirectory),
   };
 }
+
+/** The asynchronous calls that the Disk port lacks. */
+export async function link(from: string, to: string): Promise<void> {
+  return isRoot() ? files.linkSync(from, to) : await fs.promises.link(from, to);
+}
+
+export async function lstat(path: string): Promise<fs.Stats> {
+  return isRoot() ? files.lstatSync(path) : await fs.promises.lstat(path);
+}
+
+export async function rmdir(path: string): Promise<void> {
+  return isRoot() ? files.rmdirSync(path) : await fs.promises.rmdir(path);
+}

@@ -111,10 +111,12 @@ export function openSync(path: string, how: keyof typeof FLAGS | number, mode = 
 }
 
 export function readFileSync(path: string, bytesMax: number = TEXT_BYTES_MAX): Buffer {
-  return closing(openSync(path, "r"), (fd) => {
-    if (fs.fstatSync(fd).size > bytesMax) throw fileError("EFBIG", `${path} has more than ${bytesMax} bytes`);
-    return fs.readFileSync(fd);
-  });
+  return closing(openSync(path, "r"), (fd) => readAll(fd, path, bytesMax));
+}
+
+export function readAll(fd: number, path: string, bytesMax: number = TEXT_BYTES_MAX): Buffer {
+  if (fs.fstatSync(fd).size > bytesMax) throw fileError("EFBIG", `${path} has more than ${bytesMax} bytes`);
+  return fs.readFileSync(fd);
 }
 
 /** The content of a small file; "" if it does not exist or cannot be read. */
@@ -141,19 +143,19 @@ export function writeNewFile(
   });
 }
 
-/** The copy is fsynced, and has the owner and times of the original, so that it shows nobody anything new. */
+/** The copy is fsynced, and keeps the times. It is given to the owner only if the original is that user's too. */
 export function copyFileSync(from: string, to: string): void {
   closing(openSync(from, "r"), (source) => {
     const stats = fs.fstatSync(source);
     closing(
-      asOwner(stats, () => openSync(to, "wx")),
+      asOwner(stats.uid === creator?.uid ? creator : undefined, () => openSync(to, "wx")),
       (target) => {
         fs.copyFileSync(
           descriptorPath(source) ?? from,
           descriptorPath(target) ?? to,
           fs.constants.COPYFILE_FICLONE,
         );
-        fs.fchmodSync(target, 0o600);
+        fs.fchmodSync(target, 0o600 | (stats.mode & 0o004));
         fs.futimesSync(target, stats.atimeMs / 1000, stats.mtimeMs / 1000);
         fs.fsyncSync(target);
       },
@@ -163,6 +165,16 @@ export function copyFileSync(from: string, to: string): void {
 
 export function statSync(path: string): fs.Stats {
   return at(path, "target", (target) => fs.statSync(target));
+}
+
+/** The result no longer shows the links, so this fails if one has led out of its owner's files. */
+export function realpathSync(path: string): string {
+  return reach(path, "target", ({ path: target, user }) => {
+    const real = fs.realpathSync.native(target);
+    if (user !== undefined && asUser(user, () => fs.statSync(real).uid) !== user.uid)
+      throw fileError("EACCES", `${real} belongs to another user`);
+    return real;
+  });
 }
 
 export function lstatSync(path: string): fs.Stats {

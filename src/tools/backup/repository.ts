@@ -8,6 +8,7 @@ import { type Delta, decodeDelta, encodeDelta } from "./format/delta.ts";
 import type { Key } from "./format/key.ts";
 import { pack, packStream, sha256, unpack, unpackStream } from "./format/packing.ts";
 import {
+  decodeRecord,
   deltaName,
   type FullSnapshot,
   type Kind,
@@ -34,7 +35,10 @@ export class Repository {
   }
 
   async readRecord<K extends Kind>(kind: K, number: number): Promise<Stored<Records[K]>> {
-    return JSON.parse((await this.#read(recordName(kind, number))).toString());
+    const name = recordName(kind, number);
+    const record = decodeRecord(kind, number, (await this.#read(name)).toString());
+    if (record === undefined) throw new DamageError(`${name} is not a valid record`);
+    return record;
   }
 
   async writeRecord<K extends Kind>(kind: K, record: Stored<Records[K]>): Promise<Stored<Records[K]>> {
@@ -45,7 +49,9 @@ export class Repository {
   async readDelta(timeline: number, first: number): Promise<HashedDelta> {
     const name = deltaName(timeline, first);
     const content = await this.#read(name).catch((error: unknown) => missingIsDamage(name, error));
-    return { ...decodeDelta(content), sha256: sha256(content) };
+    const delta = decodeDelta(content);
+    if (delta === undefined) throw new DamageError(`${name} is not a valid delta`);
+    return { ...delta, sha256: sha256(content) };
   }
 
   /** Returns the hash to which the next delta is chained. May be retried with the same delta. */

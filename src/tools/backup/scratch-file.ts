@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import type { ByteSource } from "../../storage/bbolt/reader.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
 import { readOnlyFile, writeAll } from "../datafile/database.ts";
@@ -12,10 +13,10 @@ import { BackupError } from "./errors.ts";
 
 export class ScratchFile {
   readonly #path = join(tmpdir(), `cairn-backup-${randomBytes(8).toString("hex")}`);
-  readonly #fd = explained(() => fs.openSync(this.#path, "wx+", 0o600));
+  readonly #fd = explained(() => guarded.openSync(this.#path, "wx+", 0o600));
 
   private constructor() {
-    fs.unlinkSync(this.#path);
+    guarded.unlinkSync(this.#path);
   }
 
   /** The file exists while `use` runs. */

@@ -7,7 +7,8 @@ import { dirname, join } from "node:path";
 import { FormatError } from "../../base/format-error.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { lockDatabase } from "../../node/database-lock.ts";
-import { fsyncDirectoryBlocking } from "../../node/sync-directory.ts";
+import { guardedLocks } from "../../node/guarded/disk.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource } from "../../storage/bbolt/rows.ts";
@@ -53,8 +54,8 @@ export async function openDatabase(
   timeoutMillis: number,
   failure: number = Exit.Error,
 ): Promise<OpenDatabase> {
-  const fd = fileCall("open", path, () => fs.openSync(path, "r"));
-  const locked = await lockDatabase(path, lock, timeoutMillis);
+  const fd = fileCall("open", path, () => guarded.openSync(path, "r"));
+  const locked = await lockDatabase(path, lock, timeoutMillis, guardedLocks());
   if (locked === undefined) {
     fs.closeSync(fd);
     throw new ExitError(
@@ -100,7 +101,7 @@ export async function withDatabase<T>(
 export function writeDatabase(path: string, buckets: readonly BucketSource[], hash?: Hash): void {
   const writer = new BoltWriter(buckets, { chunkBytes: 1 << 20 });
   while (!writer.plan(PLAN_ROWS));
-  const fd = fileCall("open", path, () => fs.openSync(path, "wx", FILE_MODE));
+  const fd = fileCall("open", path, () => guarded.openSync(path, "wx", FILE_MODE));
   try {
     fileCall("write", path, () => {
       for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
@@ -122,7 +123,7 @@ export function writeAll(fd: number, bytes: Uint8Array): void {
 /** Writes these bytes to a new file of `size` bytes, and fsyncs it. */
 export function writeFile(path: string, bytes: Uint8Array, mode: number, size: number = bytes.length): void {
   fileCall("write", path, () => {
-    const fd = fs.openSync(path, "wx", mode);
+    const fd = guarded.openSync(path, "wx", mode);
     try {
       writeAll(fd, bytes);
       if (size > bytes.length) fs.ftruncateSync(fd, size);
@@ -134,7 +135,7 @@ export function writeFile(path: string, bytes: Uint8Array, mode: number, size: n
 }
 
 export function syncDirectory(path: string): void {
-  fileCall("fsync", path, () => fsyncDirectoryBlocking(path));
+  fileCall("fsync", path, () => guarded.syncDirectory(path));
 }
 
 /**
@@ -144,12 +145,12 @@ export function syncDirectory(path: string): void {
 export function replaceDatabase(path: string, buckets: readonly BucketSource[]): void {
   const directory = dirname(path);
   const fresh = join(directory, `db.tmp.${process.pid}`);
-  fs.rmSync(fresh, { force: true });
+  guarded.rmSync(fresh, { force: true });
   try {
     writeDatabase(fresh, buckets);
-    fileCall("rename", fresh, () => fs.renameSync(fresh, path));
+    fileCall("rename", fresh, () => guarded.renameSync(fresh, path));
   } catch (error) {
-    fs.rmSync(fresh, { force: true });
+    guarded.rmSync(fresh, { force: true });
     throw error;
   }
   syncDirectory(directory);

@@ -6,17 +6,18 @@ import { tmpdir } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
-import { DATABASE, isMarked, lastLogDirectory, MARKER } from "../../member/directory/layout.ts";
+import { DATABASE, isMarked, lastLogDirectory, MARKER, NOTICE_NAME } from "../../member/directory/layout.ts";
 import { layoutOf } from "../../member/directory/start-check.ts";
 import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
 import { nodeDigest } from "../../node/digest.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { readCairn } from "../host/data-directory/cairn-contents.ts";
 import { readSoundEtcd } from "../host/data-directory/etcd-salvage/hidden-damage.ts";
 import type { Contents, DataPlace } from "../host/data-directory/facts.ts";
-import { locate } from "../host/data-directory/guards.ts";
+import { locate, recordedWalDirectory } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { readOnlyDisk } from "../host/data-directory/read-only-disk.ts";
 import { useOf } from "../host/data-directory/use.ts";
@@ -44,7 +45,8 @@ export function cairnDirectoryOf(path: string): string | undefined {
 export async function lastWalDirectory(dataDirectory: string): Promise<string> {
   if (fs.existsSync(logDirectory(dataDirectory, ""))) return "";
   const last = (await lastLogDirectory(readOnlyDisk(), dataDirectory)) ?? "";
-  return isAbsolute(last) && !last.endsWith(logDirectory("", "")) ? dirname(last) : "";
+  if (!isAbsolute(last) || last.endsWith(logDirectory("", ""))) return "";
+  return recordedWalDirectory(dataDirectory, join(dataDirectory, MARKER, NOTICE_NAME), dirname(last));
 }
 
 /** Creates the file `path`. The caller removes it after a failure. */
@@ -109,6 +111,6 @@ export async function openCurrent(
     return await open(join(folder, "db"));
   } finally {
     // The exported file is open, so it stays readable after this deletion.
-    fs.rmSync(folder, { recursive: true, force: true });
+    guarded.rmSync(folder, { recursive: true, force: true });
   }
 }

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
+import * as guarded from "../../node/guarded/files.ts";
 
 const SHA256_BYTES = 32;
 /** A database file consists of whole sectors; a further 32 bytes are its checksum. */
@@ -13,7 +14,7 @@ const READ_BYTES = 1 << 20;
  * with etcd's error message.
  */
 export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (step: string) => void): void {
-  const fd = fileCall("open", path, () => fs.openSync(path, "r"));
+  const fd = fileCall("open", path, () => guarded.openSync(path, "r"));
   try {
     const stats = fs.fstatSync(fd);
     if (stats.isDirectory()) fail(Exit.Error, `read ${path}: is a directory`);

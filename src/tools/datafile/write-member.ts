@@ -5,7 +5,7 @@ import { latin1ToBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import { createDirectories } from "../../node/guarded/files.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";

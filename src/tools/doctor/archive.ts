@@ -5,7 +5,8 @@ import { gzipSync } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
 import { otherFormatText } from "../../base/format-version.ts";
 import { ExitError } from "../../cli/exit.ts";
-import { writeFileDurably } from "../../node/durable-files.ts";
+import { syncName } from "../../node/durable-files.ts";
+import { writeNewFile } from "../../node/guarded/files.ts";
 import { DoctorExit } from "./exit.ts";
 import { OBSERVATION_FORMAT, type Observation } from "./observation.ts";
 
@@ -15,7 +16,8 @@ const FILE_MODE = 0o600;
 export function writeArchive(path: string, observation: Observation): number {
   const bytes = gzipSync(`${JSON.stringify(observation)}\n`);
   try {
-    writeFileDurably(path, bytes, FILE_MODE);
+    writeNewFile(path, bytes, FILE_MODE);
+    syncName(path);
   } catch (error) {
     const why = (error as NodeJS.ErrnoException).code === "EEXIST" ? "it exists already" : errorText(error);
     const next = "name a new file in a directory that exists: cairn doctor collect FILE";

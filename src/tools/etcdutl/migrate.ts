@@ -1,7 +1,7 @@
 // `etcdutl migrate`: raises or lowers the storage version of an etcd data directory, one minor version at a time. Only
 // the stored version field changes, which exists since 3.6. Rejects a version that is too old for entries in the log.
 
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { goQuote } from "../../base/go/quote.ts";
@@ -9,6 +9,7 @@ import { strconvError } from "../../base/go/values.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { goFileError } from "../../node/go-file-error.ts";
+import { readdirSync, readFileSync } from "../../node/guarded/files.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { type BackendTables, BucketName, MetaKey, readTables } from "../../storage/etcdfile/backend.ts";
@@ -100,7 +101,9 @@ function walVersion(directory: string, log: ConsoleLog): Version | undefined {
   if (names.length === 0) failure("failed to get the lastest snapshot: wal: file not found", log);
   const segment = (name: string): WalSegment => {
     const source = bytesSource(
-      fileCall("open", join(directory, name), () => readFileSync(join(directory, name))),
+      fileCall("open", join(directory, name), () =>
+        readFileSync(join(directory, name), Number.POSITIVE_INFINITY),
+      ),
     );
     return { name, source };
   };

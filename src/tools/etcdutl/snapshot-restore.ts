@@ -6,7 +6,7 @@ import { goQuote } from "../../base/go/quote.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
@@ -18,7 +18,7 @@ const CALLER = "tools/etcdutl/snapshot-restore.ts";
 
 function isEmptyDirectory(path: string): boolean {
   try {
-    return fs.readdirSync(path).length === 0;
+    return guarded.readdirSync(path).length === 0;
   } catch {
     return false;
   }
@@ -34,14 +34,14 @@ function targetOf(dataDirectory: string, walDirectory: string): Target {
 
 /** Creates a directory durably. Returns the directories that had to be created, innermost first. */
 function makeDirectories(path: string): string[] {
-  return fileCall("mkdir", path, () => createDirectories(path));
+  return fileCall("mkdir", path, () => guarded.createDirectories(path));
 }
 
 function removeDirectories(paths: readonly string[]): void {
   for (const path of paths) {
     // Another restore may have started under the same parent directory.
     if (!isEmptyDirectory(path)) return;
-    fileCall("remove", path, () => fs.rmdirSync(path));
+    fileCall("remove", path, () => guarded.rmdirSync(path));
     syncDirectory(dirname(path));
   }
 }

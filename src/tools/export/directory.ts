@@ -1,12 +1,13 @@
 // `cairn export --data-dir`: saves a stopped member's data as a snapshot of etcd.
 
-import { existsSync, renameSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { NoStateError } from "../../member/damage/salvage/newest-state.ts";
+import { renameSync, rmSync } from "../../node/guarded/files.ts";
 import { progressLines } from "../backup/progress.ts";
 import { createFile } from "../backup/store/directory.ts";
 import { syncDirectory } from "../datafile/database.ts";

@@ -9,7 +9,7 @@ import { describeCommitted, problemOf } from "../../member/apply/describe-commit
 import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/apply/skipped-entries.ts";
 import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { nodeDigest } from "../../node/digest.ts";
-import { nodeDisk } from "../../node/disk.ts";
+import { guardedDisk } from "../../node/guarded/disk.ts";
 import { DiskError } from "../../ports/disk.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
@@ -17,7 +17,7 @@ import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { openLogForReading } from "../host/data-directory/cairn-contents.ts";
 import type { DataPlace } from "../host/data-directory/facts.ts";
-import { DirectoryRefusal, inspectBeforeChange, locate, ownedDisk } from "../host/data-directory/guards.ts";
+import { DirectoryRefusal, inspectBeforeChange, locate } from "../host/data-directory/guards.ts";
 
 const SHOW_LONG = `
 Shows entries of a member's log: index, term, the request, and whether this version can apply
@@ -103,7 +103,7 @@ async function skip({ flags, output }: Invocation): Promise<void> {
         Exit.Error,
         `entry ${index} can be applied, so it is not skipped. Nothing was changed`,
       );
-    const disk = ownedDisk(facts.owner);
+    const disk = guardedDisk(facts.owner);
     const skipped = await readSkipped(disk, dataDirectory);
     if (!isSkipped(skipped, entry))
       await writeSkipped(disk, dataDirectory, [...skipped, skippedEntry(entry)]);
@@ -148,14 +148,15 @@ async function withLog(
   work: (log: Log) => Promise<void>,
 ): Promise<void> {
   const directory = logDirectory(dataDirectory, walDirectory);
-  if (!(await nodeDisk().exists(directory).catch(fail)))
+  if (!(await guardedDisk().exists(directory).catch(fail)))
     throw new ExitError(
       Exit.Error,
       `${directory} does not exist: no Cairn member has run there, or it has a --wal-dir`,
     );
-  await refuseOtherFormats({ dataDirectory, walDirectory }, { disk: nodeDisk(), digest: nodeDigest() }).catch(
-    fail,
-  );
+  await refuseOtherFormats(
+    { dataDirectory, walDirectory },
+    { disk: guardedDisk(), digest: nodeDigest() },
+  ).catch(fail);
   const log = await openLogForReading(directory).catch(fail);
   try {
     await work(log);

@@ -1,7 +1,7 @@
 // `cairn journal recover`: recovers from an alarm (decision 172). It never changes a data directory, and never drops
 // known writes without --accept-loss. It raises the revision unless it can prove that no write was lost.
 
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compareBytes } from "../../base/bytes.ts";
@@ -11,6 +11,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import { readJournalFile } from "../../member/journal/directory.ts";
 import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { nodeDigest } from "../../node/digest.ts";
+import { rmSync } from "../../node/guarded/files.ts";
 import type { Journal, JournalIdentity } from "../../ports/journal.ts";
 import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { keyRows } from "../backup/rebuild.ts";

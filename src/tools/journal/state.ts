@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { EMPTY } from "../../base/bytes.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource, Row } from "../../storage/bbolt/rows.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
@@ -120,17 +121,17 @@ export async function saveFile(
   check?: (part: string) => Promise<void>,
 ): Promise<void> {
   const part = `${path}.${process.pid}.part`;
-  const fd = fileCall("open", path, () => fs.openSync(part, "wx", 0o600));
+  const fd = fileCall("open", path, () => guarded.openSync(part, "wx", 0o600));
   try {
     for await (const chunk of chunks) fileCall("write", path, () => writeAll(fd, chunk));
     fileCall("fsync", path, () => fs.fsyncSync(fd));
     await check?.(part);
     requireAbsent(path);
-    fileCall("rename", part, () => fs.renameSync(part, path));
+    fileCall("rename", part, () => guarded.renameSync(part, path));
     syncDirectory(dirname(path));
   } finally {
     fs.closeSync(fd);
-    fs.rmSync(part, { force: true });
+    guarded.rmSync(part, { force: true });
   }
 }
 

@@ -1,7 +1,8 @@
 // The files of a lab. All are in one directory, which `stop` deletes.
-import { mkdirSync, readFileSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
+import { Exit, fail } from "../../cli/exit.ts";
 import type { ProcessMark } from "../../node/process/process-mark.ts";
 import { replaceFile } from "./files.ts";
 
@@ -123,8 +124,26 @@ export function memberPaths(directory: string, name: string): NodePaths {
   return pathsBelow(join(directory, name));
 }
 
+/** The default directory has a predictable name, and the state names programs to run and processes to kill. */
+function isPrivate(directory: string): boolean {
+  const own = process.geteuid?.();
+  if (own === undefined) return true;
+  const [entry, { uid, mode }] = [lstatSync(directory), statSync(directory)];
+  // An ordinary user often has a private group, and a umask that lets it write.
+  return [0, own].includes(entry.uid) && uid === own && (mode & (own === 0 ? 0o022 : 0o002)) === 0;
+}
+
+export function requirePrivate(directory: string): void {
+  if (existsSync(directory) && !isPrivate(directory))
+    fail(
+      Exit.Error,
+      `another user can change ${directory}: run the lab as its owner, or choose a new directory with --dir`,
+    );
+}
+
 export function readState(directory: string): LabState | undefined {
   try {
+    if (!isPrivate(directory)) return undefined;
     const state = JSON.parse(readFileSync(paths(directory).state, "utf8")) as LabState;
     // Check the content, so that a directory is not deleted just because another program has a file of the same name.
     return typeof state.lesson === "string" && Array.isArray(state.processes) ? state : undefined;
@@ -135,5 +154,6 @@ export function readState(directory: string): LabState | undefined {
 
 export function writeState(directory: string, state: LabState): void {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
+  requirePrivate(directory);
   replaceFile(paths(directory).state, `${JSON.stringify(state, undefined, 2)}\n`);
 }

@@ -8,7 +8,14 @@ import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { wantsJson } from "../../cli/output-flag.ts";
 import { lastLines } from "../lab-state/files.ts";
-import { defaultDirectory, MEMBER_NAMES, memberPaths, NODE_PATHS, paths } from "../lab-state/layout.ts";
+import {
+  defaultDirectory,
+  MEMBER_NAMES,
+  memberPaths,
+  NODE_PATHS,
+  paths,
+  requirePrivate,
+} from "../lab-state/layout.ts";
 import { ask, type DatabaseVerb, type MemberVerb } from "./engine/control.ts";
 import { serveDashboard } from "./engine/dashboard.ts";
 import { controlDatabase, serveDatabase } from "./engine/database.ts";
@@ -277,7 +284,9 @@ function playOptions(flags: Invocation["flags"], owner: number): PlayOptions {
 
 function directoryOf(flags: Invocation["flags"], suffix = ""): string {
   const given = flags.string("dir");
-  return given === "" ? defaultDirectory() + suffix : resolve(given);
+  const directory = given === "" ? defaultDirectory() + suffix : resolve(given);
+  requirePrivate(directory);
+  return directory;
 }
 
 function readReport(directory: string): ClientReport | undefined {

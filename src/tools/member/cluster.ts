@@ -7,7 +7,7 @@ import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { readJoinMarker } from "../../member/membership/join-marker.ts";
-import { nodeDisk } from "../../node/disk.ts";
+import { guardedDisk } from "../../node/guarded/disk.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, metricsAt, orProblem, releaseOf, withClient } from "../host/cluster/ask.ts";
 import { withHealth } from "../host/cluster/ask-health.ts";
@@ -41,7 +41,7 @@ export async function lookAround(
   const isServing = facts === undefined && (await probe(listedOf(local), access)).members !== undefined;
   const stored = isServing ? [] : storedIn(facts ?? (await inspectDirectory(local))).members;
   // After an interrupted join, only the marker file still knows the other members.
-  const marker = await readJoinMarker(nodeDisk(), local.dataDirectory).catch(() => undefined);
+  const marker = await readJoinMarker(guardedDisk(), local.dataDirectory).catch(() => undefined);
   const behind = await membersBehind(marker?.others ?? [], access);
   const surveyed = await surveyCluster(procedure, [...stored, ...behind]);
   const peers = await Promise.all(surveyed.map((peer) => withHealth(peer, access)));

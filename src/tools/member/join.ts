@@ -11,8 +11,8 @@ import { RpcError } from "../../client/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { lastLogDirectory, namesIn } from "../../member/directory/layout.ts";
 import { readJoinMarker, removeJoinMarker } from "../../member/membership/join-marker.ts";
-import { nodeDisk } from "../../node/disk.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import { guardedDisk } from "../../node/guarded/disk.ts";
+import { asOwner, createDirectories } from "../../node/guarded/files.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { orProblem } from "../host/cluster/ask.ts";
 import { testLearner } from "../host/cluster/ask-health.ts";
@@ -31,13 +31,7 @@ import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts, Owner } from "../host/data-directory/facts.ts";
-import {
-  handOver,
-  ownedDisk,
-  requireKnownFormat,
-  requireOwner,
-  requireRightPlace,
-} from "../host/data-directory/guards.ts";
+import { requireKnownFormat, requireOwner, requireRightPlace } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
@@ -131,8 +125,8 @@ export async function readDirectory({ local, access }: Reach): Promise<Directory
   requireOwner(facts);
   requireRightPlace(facts);
   // A log that is merely in another directory would be used again at the next start. A lost log is a reason to join.
-  const last = facts.isLogMissing ? await lastLogDirectory(nodeDisk(), local.dataDirectory) : undefined;
-  if (last !== undefined && ((await namesIn(nodeDisk(), last)) ?? []).length > 0)
+  const last = facts.isLogMissing ? await lastLogDirectory(guardedDisk(), local.dataDirectory) : undefined;
+  if (last !== undefined && ((await namesIn(guardedDisk(), last)) ?? []).length > 0)
     throw new Refusal(
       `this member's log is in ${last}: specify the same --wal-dir as the member uses, if any`,
     );
@@ -177,7 +171,7 @@ async function admittedId({ procedure, facts, stored, cluster, own }: Joining): 
   const { local, print } = procedure;
   const entry = cluster.members.find((member) => isLocal(member, local));
   if (entry === undefined) return undefined;
-  const marker = await readJoinMarker(nodeDisk(), local.dataDirectory).catch(() => undefined);
+  const marker = await readJoinMarker(guardedDisk(), local.dataDirectory).catch(() => undefined);
   const isPrepared =
     marker?.step === "ready" && hexId(marker.clusterId) === cluster.id && hexId(marker.newId) === entry.id;
   if (isPrepared && entry.name === "") return entry.id;
@@ -228,7 +222,7 @@ const MOVED = {
 
 /** The run that was interrupted had compared the data, and what it has not renamed yet is only a part of it. */
 async function isHalfMoved({ procedure, facts, cluster }: Joining): Promise<boolean> {
-  const marker = await readJoinMarker(nodeDisk(), procedure.local.dataDirectory).catch(() => undefined);
+  const marker = await readJoinMarker(guardedDisk(), procedure.local.dataDirectory).catch(() => undefined);
   return marker?.step === "begun" && hexId(marker.clusterId) === cluster.id && facts.condition !== "whole";
 }
 
@@ -308,7 +302,7 @@ export async function replacement(
         walDirectory: local.walDirectory,
       };
       await prepareDirectory(
-        ownedDisk(prepareDirectories(local, facts)),
+        guardedDisk(prepareDirectories(local, facts)),
         local.dataDirectory,
         marker,
         report,
@@ -378,8 +372,7 @@ function prepareDirectories(local: LocalMember, facts: DirectoryFacts): Owner | 
   for (const path of [local.dataDirectory, local.walDirectory].filter(
     (path) => path !== "" && !existsSync(path),
   )) {
-    createDirectories(path);
-    handOver(owner, [path]);
+    asOwner(owner, () => createDirectories(path));
   }
   return owner;
 }
@@ -473,7 +466,7 @@ async function promote(
       await cluster.call((client) =>
         client.maintenance.alarmDisarm(numericId(old), AlarmType.CORRUPT, options),
       );
-  await removeJoinMarker(nodeDisk(), local.dataDirectory);
+  await removeJoinMarker(guardedDisk(), local.dataDirectory);
   return undefined;
 }
 

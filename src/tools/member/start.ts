@@ -2,7 +2,7 @@
 // local data or form a second cluster, so it is never harmless.
 import { sh } from "../../base/shell.ts";
 import { findJoinMarker } from "../../member/membership/join-marker.ts";
-import { nodeDisk } from "../../node/disk.ts";
+import { guardedDisk } from "../../node/guarded/disk.ts";
 import { type Access, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { ELECTION_MILLIS } from "../host/cluster/rules.ts";
@@ -61,7 +61,7 @@ export async function start(procedure: Procedure): Promise<void> {
   const facts = await inspectDirectory(local);
   const found = await lookAround(procedure, facts);
   const isStarted = await isRunning(local);
-  const isJoining = (await findJoinMarker(nodeDisk(), local.dataDirectory)) !== undefined;
+  const isJoining = (await findJoinMarker(guardedDisk(), local.dataDirectory)) !== undefined;
   const isChecked = !isStarted && !isJoining && !isReplica(local);
   const isBootstrap =
     invocation.flags.lookup("bootstrap") !== undefined && invocation.flags.bool("bootstrap");

@@ -13,7 +13,8 @@ import type { InitialCluster } from "../../member/membership/initial-cluster.ts"
 import { joinMarkerPath } from "../../member/membership/join-marker.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
 import { lockFile } from "../../node/disk-lock.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import { guardedLocks } from "../../node/guarded/disk.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import { isWithin } from "../../node/host/same-path.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
@@ -25,7 +26,6 @@ import { openDatabase, syncDirectory, withDatabase } from "../datafile/database.
 import { hashKvSteps } from "../datafile/hash-kv.ts";
 import { writeMember } from "../datafile/write-member.ts";
 import type { DataPlace, DirectoryFacts, Owner } from "../host/data-directory/facts.ts";
-import { handOver } from "../host/data-directory/guards.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { raiseFence, readFence, removeFence } from "./fence.ts";
 import { type Receipt, writeReceipt } from "./receipt.ts";
@@ -34,7 +34,7 @@ type OwnedPlace = DataPlace & { readonly owner: Owner | undefined };
 
 /** Runs `use` while no member of etcd or Cairn can start on the directory. Rejects if a member is running. */
 async function whileStopped<T>(
-  { dataDirectory, walDirectory }: DataPlace,
+  { dataDirectory, walDirectory, owner }: OwnedPlace,
   use: () => Promise<T>,
 ): Promise<T> {
   const inUse = new BackupError(`${dataDirectory} is in use: stop this member first`);
@@ -43,9 +43,9 @@ async function whileStopped<T>(
   const locks: ({ unlock(): Promise<void> } | undefined)[] = [];
   try {
     if (fs.existsSync(database))
-      locks.push(fileCall("open", database, () => tryLockDatabase(database, "exclusive")));
+      locks.push(fileCall("open", database, () => tryLockDatabase(database, "exclusive", guardedLocks())));
     if (locks.includes(undefined)) throw inUse;
-    if (fs.existsSync(log)) locks.push(await lockFile(join(log, LOCK_NAME)));
+    if (fs.existsSync(log)) locks.push(await lockFile(join(log, LOCK_NAME), guardedLocks(owner)));
     return await use();
   } catch (error) {
     throw isDiskErrorCode(error, "EAGAIN") ? inUse : error;
@@ -70,7 +70,7 @@ function staged(place: DataPlace): { member: string; log: string } {
 
 function discardStaged(place: DataPlace): void {
   for (const path of Object.values(staged(place)))
-    fileCall("remove", path, () => fs.rmSync(path, { recursive: true, force: true }));
+    fileCall("remove", path, () => guarded.rmSync(path, { recursive: true, force: true }));
 }
 
 /** Writes the new data beside the old, and reads it back. It ends by raising the fence. */
@@ -87,10 +87,11 @@ export function stage(
       discardStaged(place);
       requireRoom(place, roomForMember(snapshot.size, place.format));
       const [file, snapDirectory] = [new BoltFile(snapshot), join(member, "snap")];
-      writeMember(file, { snapDirectory, walDirectory: log, cluster, bump: 0 }, () => {});
+      guarded.asOwner(owner, () =>
+        writeMember(file, { snapDirectory, walDirectory: log, cluster, bump: 0 }, () => {}),
+      );
       writeReceipt(member, receipt, owner);
       await readBack(join(snapDirectory, "db"), hashOf(file));
-      handOver(owner, [member, log]);
       // The fence promises that the staged data is complete, also after a power failure.
       for (const path of [member, log]) syncDirectory(dirname(path));
     } catch (error) {
@@ -106,9 +107,10 @@ export function stage(
  * Swaps in the data that `stage` has written, and removes the fence. It can be repeated after an interruption at any
  * point. Returns the new locations of the old data.
  */
-export function replaceData(dataDirectory: string): Promise<string[]> {
-  const fence = must(readFence(dataDirectory), "the data is staged");
-  const place = { ...fence, dataDirectory };
+export function replaceData(local: DataPlace): Promise<string[]> {
+  const { dataDirectory } = local;
+  const fence = must(readFence(local), "the data is staged");
+  const place = { dataDirectory, walDirectory: fence.walDirectory, owner: fence.owner };
   return whileStopped(place, async () => {
     if (!fence.isVacated) {
       // Without this check, a volume that is not mounted would end with neither the old nor the new data in place.
@@ -134,8 +136,7 @@ function hashOf(file: BoltFile): number {
 }
 
 function createDirectory(path: string, owner: Owner | undefined): void {
-  const first = fileCall("mkdir", path, () => createDirectories(path)).at(-1);
-  if (first !== undefined) handOver(owner, [first]);
+  fileCall("mkdir", path, () => guarded.asOwner(owner, () => guarded.createDirectories(path)));
 }
 
 async function readBack(path: string, hashKv: number): Promise<void> {
@@ -149,7 +150,7 @@ async function readBack(path: string, hashKv: number): Promise<void> {
 
 function move(from: string, to: string): void {
   try {
-    fs.renameSync(from, to);
+    guarded.renameSync(from, to);
   } catch (error) {
     throw new BackupError(
       `${errorText(error)}. The member refuses to start until you remove the cause and run this command again`,
@@ -167,7 +168,9 @@ function moveOldData(place: OwnedPlace, label: string): void {
   ];
   for (const path of paths) if (fs.existsSync(path)) move(path, `${path}.${label}`);
   if (!hasOwnLogDirectory(place)) return;
-  const names = fs.readdirSync(walDirectory).filter((name) => /^cairn(\.import)?$|\.wal(\.|$)/.test(name));
+  const names = guarded
+    .readdirSync(walDirectory)
+    .filter((name) => /^cairn(\.import)?$|\.wal(\.|$)/.test(name));
   const old = join(walDirectory, label);
   if (names.length > 0) createDirectory(old, owner);
   for (const name of names) move(join(walDirectory, name), join(old, name));
@@ -179,8 +182,8 @@ function moveNewData(place: DataPlace): void {
   const { dataDirectory, walDirectory } = place;
   const { member, log } = staged(place);
   if (hasOwnLogDirectory(place) && fs.existsSync(log)) {
-    for (const name of fs.readdirSync(log)) move(join(log, name), join(walDirectory, name));
-    fs.rmdirSync(log);
+    for (const name of guarded.readdirSync(log)) move(join(log, name), join(walDirectory, name));
+    guarded.rmdirSync(log);
     syncDirectory(walDirectory);
   }
   if (fs.existsSync(member)) move(member, join(dataDirectory, "member"));

@@ -2,12 +2,17 @@
 // what the next attempt needs to finish the replacement, because the old data may by then have been moved.
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { isBoolean, isText, matching, parseRecord, shape } from "../../base/record-shape.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { RESTORE_FENCE } from "../../member/directory/layout.ts";
+import * as guarded from "../../node/guarded/files.ts";
+import { isSamePath } from "../../node/host/same-path.ts";
 import { BackupError } from "../backup/errors.ts";
 import { syncDirectory } from "../datafile/database.ts";
-import type { Owner } from "../host/data-directory/facts.ts";
-import { type Receipt, replaceJson } from "./receipt.ts";
+import type { DataPlace, Owner } from "../host/data-directory/facts.ts";
+import { recordedWalDirectory } from "../host/data-directory/guards.ts";
+import { Refusal } from "../host/procedure/plan.ts";
+import { isReceipt, type Receipt, replaceJson } from "./receipt.ts";
 
 export type Fence = {
   readonly walDirectory: string;
@@ -19,29 +24,46 @@ export type Fence = {
   readonly receipt: Receipt;
 };
 
-export function readFence(dataDirectory: string): Fence | undefined {
-  const path = join(dataDirectory, RESTORE_FENCE);
+const isFence = shape({
+  walDirectory: isText,
+  label: matching(/^before-restore-[0-9A-Za-z-]+$/),
+  isVacated: isBoolean,
+  receipt: isReceipt,
+});
+
+/** The member's user can write this file, so its text decides neither whose rights are used nor where files go. */
+export function readFence(local: DataPlace): Fence | undefined {
+  const path = join(local.dataDirectory, RESTORE_FENCE);
   if (!fs.existsSync(path)) return undefined;
-  const text = fileCall("open", path, () => fs.readFileSync(path, "utf8"));
-  try {
-    const fence: Fence = JSON.parse(text);
-    if (typeof fence.receipt.source === "string") return fence;
-  } catch {
-    // The error below covers every kind of invalid content.
-  }
-  throw new BackupError(
-    `${path} is damaged: move back the files named before-restore-…, remove it, and run this command again`,
+  const text = fileCall("open", path, () => guarded.readFileSync(path).toString());
+  const fence = parseRecord<Fence>(text, isFence);
+  if (fence === undefined)
+    throw new BackupError(
+      `${path} is damaged: move back the files named before-restore-…, remove it, and run this command again`,
+    );
+  const { uid, gid } = fs.lstatSync(path);
+  return { ...fence, walDirectory: walDirectoryOf(fence, local), owner: { uid, gid } };
+}
+
+function walDirectoryOf({ walDirectory }: Fence, local: DataPlace): string {
+  const { dataDirectory } = local;
+  if (local.walDirectory === "")
+    return recordedWalDirectory(dataDirectory, join(dataDirectory, RESTORE_FENCE), walDirectory);
+  if (isSamePath(walDirectory || join(dataDirectory, "member/wal"), local.walDirectory))
+    return walDirectory && local.walDirectory;
+  throw new Refusal(
+    `an unfinished restore has its log in ${walDirectory || dataDirectory}: finish it with that --wal-dir`,
   );
 }
 
-export function raiseFence(dataDirectory: string, fence: Fence): void {
+export function raiseFence(dataDirectory: string, { owner, ...fence }: Fence): void {
   const note =
     "cairn restore did not finish. Run it again; until then this file keeps the member from starting.";
-  replaceJson(join(dataDirectory, RESTORE_FENCE), { note, ...fence }, fence.owner);
+  replaceJson(join(dataDirectory, RESTORE_FENCE), { note, ...fence }, owner);
 }
 
 export function removeFence(dataDirectory: string): void {
   const path = join(dataDirectory, RESTORE_FENCE);
-  fileCall("remove", path, () => fs.rmSync(path));
+  fileCall("remove", path, () => guarded.rmSync(path));
   syncDirectory(dataDirectory);
 }

@@ -7,7 +7,6 @@ import { sh } from "../../base/shell.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { isSamePath } from "../../node/host/same-path.ts";
 import { timeText } from "../backup/format/records.ts";
 import { listed, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
@@ -32,7 +31,7 @@ export async function finishEarlierRestore(
   facts: DirectoryFacts,
 ): Promise<boolean> {
   const { local, print, invocation } = procedure;
-  const fence = readFence(local.dataDirectory);
+  const fence = readFence(local);
   if (fence !== undefined) {
     await finishReplacement(procedure, source, fence);
     return true;
@@ -61,14 +60,7 @@ export async function finishEarlierRestore(
 
 async function finishReplacement(procedure: Procedure, source: Source, fence: Fence): Promise<void> {
   const { local, print, again } = procedure;
-  const { walDirectory, receipt } = fence;
-  if (
-    local.walDirectory !== "" &&
-    !isSamePath(walDirectory || join(local.dataDirectory, "member/wal"), local.walDirectory)
-  )
-    throw new Refusal(
-      `an unfinished restore has its log in ${walDirectory || local.dataDirectory}: finish it with that --wal-dir`,
-    );
+  const { receipt } = fence;
   const isSame = receipt.source === source.id;
   print(
     `The restore of ${timeText(receipt.time)} was interrupted${isSame ? "" : ". It had another source, and is completed first"}.`,
@@ -110,7 +102,7 @@ export function replaceStep(local: DataPlace): Step {
   return {
     text: "Rename the old data, and put the new data in its place.",
     async run(report) {
-      for (const path of await replaceData(local.dataDirectory)) report(`The old data is now in ${path}.`);
+      for (const path of await replaceData(local)) report(`The old data is now in ${path}.`);
       report(`Restored to ${local.dataDirectory}.`);
     },
   };

@@ -1,12 +1,22 @@
 // The record that a restore leaves in the member directory, where it moves with the data. It lets a repeated command
 // recognize its own result, so that it finishes that restore instead of discarding the writes made since.
-import * as fs from "node:fs";
 import { dirname, join } from "node:path";
+import {
+  type Check,
+  isBoolean,
+  isHex,
+  isNumber,
+  isText,
+  isTime,
+  listOf,
+  optional,
+  parseRecord,
+  shape,
+} from "../../base/record-shape.ts";
 import { fileCall } from "../../cli/exit.ts";
-import { readText } from "../../node/read-text.ts";
+import * as guarded from "../../node/guarded/files.ts";
 import { syncDirectory } from "../datafile/database.ts";
 import type { Owner } from "../host/data-directory/facts.ts";
-import { handOver } from "../host/data-directory/guards.ts";
 
 const RECEIPT_NAME = "restored.json";
 
@@ -32,14 +42,23 @@ export type Receipt = {
   readonly isFinished: boolean;
 };
 
+export const isReceipt: Check = shape({
+  source: isText,
+  time: isTime,
+  clusterId: isHex,
+  revision: isNumber,
+  stopped: listOf(isText),
+  gone: listOf(isText),
+  givesUpNewerWrites: optional(isBoolean),
+  isSalvaged: optional(isBoolean),
+  isBehindBackup: optional(isBoolean),
+  hadAcceptLoss: optional(isBoolean),
+  isFinished: isBoolean,
+});
+
+/** Without a valid receipt, the comparison of the copies still protects the data. */
 export function readReceipt(dataDirectory: string): Receipt | undefined {
-  try {
-    const receipt: Receipt = JSON.parse(readText(join(dataDirectory, "member", RECEIPT_NAME)));
-    return Array.isArray(receipt.stopped) ? receipt : undefined;
-  } catch {
-    // Without a receipt, the comparison of the copies still protects the data.
-    return undefined;
-  }
+  return parseRecord(guarded.readRecord(join(dataDirectory, "member", RECEIPT_NAME)), isReceipt);
 }
 
 export function writeReceipt(memberDirectory: string, receipt: Receipt, owner: Owner | undefined): void {
@@ -50,10 +69,11 @@ export function writeReceipt(memberDirectory: string, receipt: Receipt, owner: O
 export function replaceJson(path: string, content: object, owner: Owner | undefined): void {
   const temporary = `${path}.tmp`;
   fileCall("write", path, () => {
-    fs.rmSync(temporary, { force: true });
-    fs.writeFileSync(temporary, `${JSON.stringify(content, undefined, 2)}\n`, { flag: "wx", flush: true });
-    handOver(owner, [temporary]);
-    fs.renameSync(temporary, path);
+    guarded.rmSync(temporary, { force: true });
+    guarded.asOwner(owner, () =>
+      guarded.writeNewFile(temporary, `${JSON.stringify(content, undefined, 2)}\n`, 0o644),
+    );
+    guarded.renameSync(temporary, path);
   });
   syncDirectory(dirname(path));
 }

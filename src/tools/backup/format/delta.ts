@@ -1,6 +1,8 @@
 // A delta: consecutive complete revisions, stored as the rows that etcd's database has for them. It consists of one
 // line of JSON followed by the rows. A row is the key length (1 byte), the value length (4 bytes), the key and the
 // value.
+
+import { isNumber, isText, isTime, listOf, parseRecord, shape } from "../../../base/record-shape.ts";
 import type { ByteSource } from "../../../storage/bbolt/reader.ts";
 import type { Row } from "../../../storage/bbolt/rows.ts";
 import { decodeRevision, encodeRevision } from "../../../storage/etcdfile/key-row.ts";
@@ -40,10 +42,20 @@ export function encodeDelta({ rows, ...head }: Delta): Buffer {
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), rows]);
 }
 
-/** The bytes must have been verified by `unpack`. */
-export function decodeDelta(bytes: Buffer): Delta {
+const isHead = shape({
+  first: isNumber,
+  last: isNumber,
+  previous: isText,
+  times: listOf(shape({ 0: isNumber, 1: isTime })),
+  leases: shape({}),
+  count: shape({ keys: isNumber, peak: isNumber, peakRevision: isNumber, low: isNumber, lowTime: isTime }),
+});
+
+/** Returns undefined if the first line is invalid. The bytes must have been verified by `unpack`. */
+export function decodeDelta(bytes: Buffer): Delta | undefined {
   const end = bytes.indexOf("\n");
-  return { ...JSON.parse(bytes.toString("utf8", 0, end)), rows: bytes.subarray(end + 1) };
+  const head = parseRecord<Delta>(bytes.toString("utf8", 0, end), isHead);
+  return head && { ...head, rows: bytes.subarray(end + 1) };
 }
 
 /** Returns the time at which a revision of the delta arrived. */

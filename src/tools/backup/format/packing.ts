@@ -54,7 +54,9 @@ export async function unpack(name: string, object: Buffer, key: Key | undefined)
     throw new DamageError(`${name} does not match its checksum`);
   if (version !== BACKUP_FORMAT) throw new BackupError(otherFormatText(name, version, BACKUP_FORMAT));
   if (key !== undefined && start !== AGE)
-    throw new BackupError(`${name} is not encrypted: omit --encryption-key-file, or use an empty store`);
+    throw new BackupError(
+      `${name} is not encrypted: a backup without a key wrote it, or it was forged, so it is not trusted. Check --store and who can write to it. To start encrypting, back up to an empty store`,
+    );
   return promisify(gunzip)(file);
 }
 

@@ -1,5 +1,17 @@
 // The records of a backup, and the names of its objects. A record is JSON, named by its kind and an increasing number.
 // Times are Unix milliseconds on the backup's host, and are never used for ordering.
+import {
+  type Check,
+  isHex,
+  isNumber,
+  isText,
+  isTime,
+  listOf,
+  matching,
+  optional,
+  parseRecord,
+  shape,
+} from "../../../base/record-shape.ts";
 
 /** One unbroken history of one cluster. */
 export type Timeline = {
@@ -84,6 +96,35 @@ export type Stored<T> = T & { readonly number: number; readonly time: number };
 export const RECORD_NAME = /^(timelines|bases|windows|proofs|restores|pins|releases)\/(\d+)$/;
 export const DELTA_NAME = /^log\/(\d+)\/(\d+)$/;
 export const SNAPSHOT_NAME = /^snapshots\/(\d+)-[0-9a-f]+\.db\.gz(\.age)?$/;
+
+const POINT = { timeline: isNumber, revision: isNumber };
+const FIELDS: { readonly [K in Kind]: Record<keyof Records[K], Check> } = {
+  timelines: { clusterId: isHex, revision: isNumber, keys: isNumber, origin: isText, reason: isText },
+  bases: {
+    ...POINT,
+    snapshot: matching(SNAPSHOT_NAME),
+    size: isNumber,
+    sha256: isText,
+    lastRowsSha256: isText,
+    authState: isText,
+    watchId: isText,
+    elapsedMillis: isNumber,
+  },
+  windows: { from: isNumber, kept: listOf(isNumber) },
+  proofs: { ...POINT, base: isNumber, hashKv: isNumber, failure: isText },
+  restores: { clusterId: isHex, revision: isNumber, end: optional(shape(POINT)) },
+  pins: { ...POINT, base: isNumber, until: isNumber, reason: isText },
+  releases: {},
+};
+
+/** Returns undefined for an invalid record. Anybody can compute its checksum, and its fields become names of objects. */
+export function decodeRecord<K extends Kind>(
+  kind: K,
+  number: number,
+  text: string,
+): Stored<Records[K]> | undefined {
+  return parseRecord(text, shape({ ...FIELDS[kind], number: (value) => value === number, time: isTime }));
+}
 
 export function recordName(kind: Kind | "log" | "snapshots", number: number): string {
   return `${kind}/${`${number}`.padStart(6, "0")}`;

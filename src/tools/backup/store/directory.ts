@@ -1,15 +1,15 @@
 // A backup store in a directory. An object is written under a temporary name, fsynced, and then hard-linked to its
 // final name. The link fails if that name exists.
 import { randomBytes } from "node:crypto";
-import { createReadStream } from "node:fs";
-import * as fs from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { errnoText } from "../../../base/go/errno.ts";
-import { fsyncDirectory } from "../../../node/sync-directory.ts";
+import { guardedDisk, link, lstat, rmdir } from "../../../node/guarded/disk.ts";
 import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
 
 const CHUNK_BYTES = 1 << 20;
+const READ_BYTES = 1 << 18;
 const UNFINISHED = ".unfinished";
 const FULL = "free up space, or run cairn backup prune with a shorter --window";
 const ADVICE: Readonly<Record<string, string>> = {
@@ -18,6 +18,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   EROFS: "mount it writable, or choose another --store",
   EACCES: "give this user access, or choose another --store",
   EPERM: "the store must be writable, on a file system with hard links",
+  EFOREIGNLINK: "the backup itself creates no symbolic links",
+  ENOTREGULAR: "remove it",
   ENOTDIR: "--store must be a directory",
 };
 
@@ -30,13 +32,9 @@ function unlessMissing(error: unknown): undefined {
   if (codeOf(error) !== "ENOENT") throw error;
 }
 
-/** Root cannot change owners on NFS with root_squash, or in a container without capabilities. */
-function unlessDenied(error: unknown): void {
-  if (!["EPERM", "EINVAL", "ENOTSUP"].includes(codeOf(error))) throw error;
-}
-
 export class DirectoryStore implements Store {
   readonly url: string;
+  readonly #disk = guardedDisk();
 
   constructor(path: string) {
     this.url = resolve(path);
@@ -44,7 +42,7 @@ export class DirectoryStore implements Store {
 
   async create(name: string, body: Body, signal?: AbortSignal): Promise<void> {
     // Under sudo, a pin release or a restore must still write records that the backup's user can read.
-    const stats = process.geteuid?.() === 0 ? await fs.stat(this.url).catch(() => undefined) : undefined;
+    const stats = process.geteuid?.() === 0 ? await stat(this.url).catch(() => undefined) : undefined;
     const owner = stats?.uid === 0 ? undefined : stats;
     const temporary = join(this.url, UNFINISHED, randomBytes(8).toString("hex"));
     return createFile(join(this.url, name), temporary, body, signal, owner);
@@ -53,7 +51,16 @@ export class DirectoryStore implements Store {
   async *read(name: string): AsyncGenerator<Uint8Array> {
     const path = join(this.url, name);
     try {
-      yield* createReadStream(path, { highWaterMark: 1 << 18 });
+      const file = await this.#disk.open(path, "read");
+      try {
+        const size = await file.size();
+        for (let at = 0; at < size; at += READ_BYTES) {
+          const chunk = Buffer.alloc(Math.min(READ_BYTES, size - at));
+          yield chunk.subarray(0, await file.read(chunk, at));
+        }
+      } finally {
+        await file.close();
+      }
     } catch (error) {
       throw codeOf(error) === "ENOENT"
         ? new StoreError("missing", `${path} is missing`)
@@ -71,20 +78,23 @@ export class DirectoryStore implements Store {
 
   async delete(name: string): Promise<void> {
     const path = join(this.url, name);
-    await fs.rm(path, { force: true }).catch((error: unknown) => {
-      throw failure("delete", path, error);
-    });
+    await this.#disk
+      .remove(path)
+      .catch(unlessMissing)
+      .catch((error: unknown) => {
+        throw failure("delete", path, error);
+      });
     // Removes the parent directory if it is now empty.
-    if (name.includes("/")) await fs.rmdir(dirname(path)).catch(() => {});
+    if (name.includes("/")) await rmdir(dirname(path)).catch(() => {});
   }
 
   async sweep(): Promise<void> {
     const directory = join(this.url, UNFINISHED);
     try {
-      for (const name of (await fs.readdir(directory).catch(unlessMissing)) ?? []) {
-        const stats = await fs.stat(join(directory, name)).catch(unlessMissing);
+      for (const name of (await this.#disk.list(directory).catch(unlessMissing)) ?? []) {
+        const stats = await lstat(join(directory, name)).catch(unlessMissing);
         if (stats !== undefined && Date.now() - stats.mtimeMs > UNFINISHED_MILLIS_MAX)
-          await fs.rm(join(directory, name), { force: true });
+          await this.#disk.remove(join(directory, name)).catch(unlessMissing);
       }
     } catch (error) {
       throw failure("clean", directory, error);
@@ -96,10 +106,10 @@ export class DirectoryStore implements Store {
   }
 
   async #walk(prefix: string, found: StoredObject[]): Promise<void> {
-    for (const entry of (await fs.readdir(join(this.url, prefix)).catch(unlessMissing)) ?? []) {
+    for (const entry of (await this.#disk.list(join(this.url, prefix)).catch(unlessMissing)) ?? []) {
       if (entry.startsWith(".") || entry === "lost+found") continue;
       const name = prefix + entry;
-      const stats = await fs.lstat(join(this.url, name)).catch(unlessMissing);
+      const stats = await lstat(join(this.url, name)).catch(unlessMissing);
       if (stats?.isDirectory() === true) await this.#walk(`${name}/`, found);
       else if (stats !== undefined) found.push({ name, size: stats.size });
     }
@@ -114,24 +124,28 @@ export async function createFile(
   signal?: AbortSignal,
   owner?: Owner,
 ): Promise<void> {
+  const disk = guardedDisk(owner);
   try {
-    await makeDirectory(dirname(temporary), owner);
-    await makeDirectory(dirname(path), owner);
-    const file = await fs.open(temporary, "wx", 0o600);
+    await disk.makeDirectory(dirname(temporary));
+    await disk.makeDirectory(dirname(path));
+    const file = await disk.open(temporary, "create");
     try {
-      if (owner !== undefined) await file.chown(owner.uid, owner.gid).catch(unlessDenied);
-      await fs.writeFile(file, chunksOf(body), { signal });
+      for (let at = 0; at < body.size; at += CHUNK_BYTES) {
+        signal?.throwIfAborted();
+        await file.write([body.read(at, Math.min(CHUNK_BYTES, body.size - at))], at);
+      }
+      signal?.throwIfAborted();
       await file.sync();
     } finally {
       await file.close();
     }
     // Fsync the directory even if the name exists: the attempt that created it may have failed before its fsync.
-    await fs.link(temporary, path).finally(() => fsyncDirectory(dirname(path)));
+    await link(temporary, path).finally(() => disk.syncDirectory(dirname(path)));
   } catch (error) {
     const isTaken = codeOf(error) === "EEXIST" && (error as NodeJS.ErrnoException).syscall === "link";
     throw isTaken ? new StoreError("exists", `${path} exists`) : failure("write", path, error);
   } finally {
-    await fs.unlink(temporary).catch(() => {});
+    await disk.remove(temporary).catch(() => {});
   }
 }
 
@@ -141,18 +155,4 @@ function failure(action: string, path: string, error: unknown): StoreError {
     "failed",
     `cannot ${action} ${path}: ${errnoText(error) ?? errorText(error)}; ${advice}`,
   );
-}
-
-async function makeDirectory(path: string, owner: Owner | undefined): Promise<void> {
-  const first = await fs.mkdir(path, { recursive: true, mode: 0o700 });
-  if (first === undefined) return;
-  for (let made = path; made.length >= first.length; made = dirname(made)) {
-    if (owner !== undefined) await fs.lchown(made, owner.uid, owner.gid).catch(unlessDenied);
-    await fsyncDirectory(dirname(made));
-  }
-}
-
-function* chunksOf(body: Body): Generator<Uint8Array> {
-  for (let at = 0; at < body.size; at += CHUNK_BYTES)
-    yield body.read(at, Math.min(CHUNK_BYTES, body.size - at));
 }

@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { hexId } from "../../../core/cluster/ids.ts";
 import { REBUILDING_NAME, WAITING_NAME } from "../../../member/damage/rebuild/set-aside.ts";
-import { readText } from "../../../node/read-text.ts";
+import { readRecord } from "../../../node/guarded/files.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
 import type { DataPlace } from "../../host/data-directory/facts.ts";
 import { inspectDirectory } from "../../host/data-directory/inspect.ts";
@@ -49,7 +49,7 @@ export function waitingIn({ dataDirectory, walDirectory }: DataPlace): Directory
       command,
       "best-member": name,
       "not-compared": absent,
-    } = JSON.parse(readText(`${directory}/${WAITING_NAME}`));
+    } = JSON.parse(readRecord(`${directory}/${WAITING_NAME}`));
     return {
       why: String(why),
       notCompared: [...absent].map(String),

@@ -1,6 +1,6 @@
 // The command snapshot save: downloads a member's database into a file. It writes to a temporary name first,
 // so that an incomplete download is never mistaken for a backup.
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { type FileHandle, open, rename, rm, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errnoText } from "../../../base/go/errno.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
@@ -25,7 +25,11 @@ const info = (line: number, message: string, fields: Record<string, LogField> = 
 
 async function createPart(path: string): Promise<FileHandle> {
   try {
-    return await open(path, "w", 0o600);
+    // The name is predictable. etcdctl would write into a file or through a link that another user has put there.
+    await unlink(path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+    });
+    return await open(path, "wx", 0o600);
   } catch (error) {
     return fail(
       Exit.Interrupted,

@@ -13,6 +13,7 @@ import { driverFor } from "../../../node/postgres/open.ts";
 import { Session } from "../../../node/postgres/session.ts";
 import { JournalError } from "../../../ports/journal.ts";
 import { refuse } from "../../journal/task.ts";
+import * as guarded from "../../../node/guarded/files.ts";
 
 export type Columns = readonly unknown[];
 
@@ -69,7 +70,7 @@ async function openPostgres(url: string): Promise<KineSource> {
 
 function openSqlite(typed: string): KineSource {
   // The WAL is next to the target of a symlink.
-  const path = fileCall("open", typed, () => fs.realpathSync(typed));
+  const path = fileCall("open", typed, () => guarded.realpathSync(typed));
   const user = processIds().find((pid) =>
     filesOpenForWriting(pid).some(
       (open) => basename(open.path) === basename(path) && isSamePath(open.link, path),
@@ -90,8 +91,7 @@ function openSqlite(typed: string): KineSource {
     const copy = join(folder, "db");
     for (const suffix of ["", "-wal"].filter(stat))
       fileCall("make a copy in TMPDIR of", path + suffix, () => {
-        fs.copyFileSync(path + suffix, copy + suffix, fs.constants.COPYFILE_FICLONE);
-        fs.chmodSync(copy + suffix, 0o600);
+        guarded.copyFileSync(path + suffix, copy + suffix);
       });
     if (mark() !== before) refuse(`kine is still writing: ${STILL_RUNS}`);
     const { Database } = createRequire(import.meta.url)("node-sqlite3-wasm") as typeof Sqlite;
@@ -118,6 +118,6 @@ function openSqlite(typed: string): KineSource {
     };
   } finally {
     // Delete the copy now, so that its secrets do not outlive the process. The open file stays readable.
-    fs.rmSync(folder, { recursive: true, force: true });
+    guarded.rmSync(folder, { recursive: true, force: true });
   }
 }

@@ -16,8 +16,8 @@ import { replayer } from "../../../member/snapshot/replayer.ts";
 import { attachLeases, newSmallTables } from "../../../member/snapshot/small-tables.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
+import { readRecord } from "../../../node/guarded/files.ts";
 import { nodeRandom } from "../../../node/random.ts";
-import { readText } from "../../../node/read-text.ts";
 import { silentLogger } from "../../../ports/logger.ts";
 import { LOG_LIMITS } from "../../../storage/log/disk-budget.ts";
 import { CorruptionError, LogOpenError } from "../../../storage/log/errors.ts";
@@ -210,7 +210,7 @@ function verifyValues(log: Log, store: Store): void {
 
 /** Recovers the ids, even from a manifest with a bad checksum, and the members and keys of the last checkpoint. */
 async function salvage(directory: string, reading: Reading): Promise<void> {
-  const text = readText(`${directory}/${MANIFEST_NAME}`);
+  const text = readRecord(`${directory}/${MANIFEST_NAME}`);
   const [member, cluster] = ["memberId", "clusterId"].map(
     (name) => new RegExp(`"${name}":"([0-9a-f]{16})"`).exec(text)?.[1],
   );

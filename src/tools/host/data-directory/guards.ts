@@ -1,10 +1,9 @@
-// The checks that every command makes before it changes a data directory, and the ownership of the files that it
-// writes.
-import { lchownSync, lstatSync, readdirSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { nodeDisk } from "../../../node/disk.ts";
+// The checks that every command makes before it changes a data directory.
+import { lstatSync, statSync } from "node:fs";
+import { join, relative, resolve, sep } from "node:path";
+import { accountOf, asUser, isRoot } from "../../../node/guarded/user.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
-import type { Disk } from "../../../ports/disk.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { settingsOf } from "../settings/discovery.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import type { DataPlace, DirectoryFacts, Owner } from "./facts.ts";
@@ -58,7 +57,7 @@ export function requireKnownFormat({ hasOtherFormat, problem }: DirectoryFacts):
   if (hasOtherFormat) refuse(`${problem}`);
 }
 
-/** Requires the directory's owner, or root with `handOver`. The member could not open files written by another user. */
+/** Requires the directory's owner, or root. The member could not open files written by another user. */
 export function requireOwner({ dataDirectory, owner, condition, problem }: DirectoryFacts): void {
   const uid = process.geteuid?.() ?? 0;
   // Allow an empty directory owned by root: a volume often belongs to root, but is writable for the member's group.
@@ -95,34 +94,23 @@ export function requireLogPlace({ dataDirectory, logDirectory, isLogMissing }: D
 }
 
 /**
- * When run as root, changes the owner of `paths` recursively to the member's user. Skips symlinks and missing paths.
+ * Returns a WAL directory that is named only by the file `record` of the data directory. Under root, it must belong to
+ * every user who could have written that file.
  */
-export function handOver(owner: Owner | undefined, paths: readonly string[]): void {
-  if (owner === undefined || process.geteuid?.() !== 0) return;
-  for (const path of paths) {
-    const found = lstatSync(path, { throwIfNoEntry: false });
-    if (found === undefined) continue;
-    if (found.isDirectory()) for (const name of readdirSync(path)) handOver(owner, [join(path, name)]);
-    if (found.uid !== owner.uid || found.gid !== owner.gid) lchownSync(path, owner.uid, owner.gid);
-  }
-}
-
-/**
- * A disk that sets the owner of each file on creation, so that an interrupted command leaves no files owned by root.
- */
-export function ownedDisk(owner: Owner | undefined): Disk {
-  const disk = nodeDisk();
-  const owned = async <T>(path: string, creation: Promise<T>): Promise<T> => {
-    const result = await creation;
-    handOver(owner, [path]);
-    return result;
-  };
-  return {
-    ...disk,
-    open: (path, mode) => (mode === "read" ? disk.open(path, mode) : owned(path, disk.open(path, mode))),
-    makeDirectory: (path) => owned(path, disk.makeDirectory(path)),
-    lock: (path) => owned(path, disk.lock(path)),
-  };
+export function recordedWalDirectory(dataDirectory: string, record: string, walDirectory: string): string {
+  if (walDirectory === "" || !isRoot()) return walDirectory;
+  const names = relative(dataDirectory, record).split(sep);
+  const way = names.map((_, at) => join(dataDirectory, ...names.slice(0, at + 1)));
+  const entries = [statSync(dataDirectory), ...way.map((path) => lstatSync(path))];
+  const writers = entries.filter(({ uid }) => uid !== 0);
+  const isOwnedBy = (user: Owner): boolean =>
+    unlessRefused(() => asUser(accountOf(user), () => statSync(walDirectory).uid)) === user.uid;
+  const isShared = entries.some((entry) => !entry.isSymbolicLink() && entry.mode & 0o022);
+  if (writers.length > 0 ? writers.every(isOwnedBy) : !isShared) return walDirectory;
+  return refuse(
+    `${record} names the WAL directory ${walDirectory}, but another user can write that file and does not own that directory. ` +
+      "If the member's log really is there, specify it with --wal-dir",
+  );
 }
 
 function refuse(reason: string): never {

@@ -9,6 +9,7 @@ import { bodyOf, DIRECTORY, fill, newDisk, open } from "../../../member/testing/
 import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { nodeDisk } from "../../../node/disk.ts";
 import { lockFile } from "../../../node/disk-lock.ts";
+import { guardedDisk } from "../../../node/guarded/disk.ts";
 import { linuxOnly, posixOnly } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { WalEncoder } from "../../../storage/etcdfile/wal-encoder.ts";
@@ -18,7 +19,7 @@ import {
   createInternalRaftRequest,
   encodeInternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
-import { inspectBeforeChange, ownedDisk } from "./guards.ts";
+import { inspectBeforeChange } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
 
 const top = temporaryDirectory();
@@ -149,7 +150,7 @@ test(
   async () => {
     const directory = directoryOf({});
     if (process.geteuid?.() === 0) fs.chownSync(directory, 65534, 65534);
-    const file = await ownedDisk((await inspect(directory)).owner).open(`${directory}/note`, "create");
+    const file = await guardedDisk((await inspect(directory)).owner).open(`${directory}/note`, "create");
     await file.close();
     assert.equal(fs.statSync(file.path).uid, fs.statSync(directory).uid);
   },

@@ -1,7 +1,7 @@
 // Reads a data directory of Cairn or etcd, even while it is in use (decision 150). Never changes a file, and reports
 // problems with the directory instead of throwing.
 
-import { type BigIntStats, existsSync, statSync } from "node:fs";
+import { type BigIntStats, existsSync, lstatSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
 import { canRebuild } from "../../../member/damage/rebuild/damaged-log.ts";
@@ -70,9 +70,11 @@ function databaseStats({ dataDirectory }: DataPlace): BigIntStats | undefined {
  * points and files from earlier sudo runs.
  */
 export function ownerOf({ dataDirectory, walDirectory }: DataPlace): Owner | undefined {
-  const owners = [`${dataDirectory}/member`, dataDirectory, walDirectory].flatMap((path) => {
+  const owners = [`${dataDirectory}/member`, dataDirectory, walDirectory].flatMap((path, at) => {
     try {
-      const { uid, gid } = statSync(path);
+      // A user's link to the directory of a third user must not make root act as that third user.
+      const entry = at === 0 ? lstatSync(path) : undefined;
+      const { uid, gid } = entry?.uid ? entry : statSync(path);
       return [{ uid, gid }];
     } catch {
       return [];

@@ -9,6 +9,7 @@ import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import type { DataPlace, Use } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
+import { guardedLocks } from "../../../node/guarded/disk.ts";
 
 export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise<Use> {
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);
@@ -32,7 +33,7 @@ export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise
 
 async function probe(path: string): Promise<Use["state"]> {
   try {
-    const lock = tryLockDatabase(path, "shared");
+    const lock = tryLockDatabase(path, "shared", guardedLocks());
     if (lock === undefined) return "in-use";
     await lock.unlock();
     if (await hasSocketLock(dirname(path))) return "in-use";

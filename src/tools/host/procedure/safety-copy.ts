@@ -5,12 +5,10 @@ import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";
 import { bool } from "../../../cli/specs.ts";
-import { createDirectories } from "../../../node/durable-files.ts";
+import * as guarded from "../../../node/guarded/files.ts";
 import { isWithin } from "../../../node/host/same-path.ts";
 import { isLockSocket } from "../../../node/socket-lock.ts";
-import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import type { DataPlace } from "../data-directory/facts.ts";
-import { handOver } from "../data-directory/guards.ts";
 import { ownerOf } from "../data-directory/inspect.ts";
 import { type Next, Refusal, type Step } from "./plan.ts";
 import { LOG_BYTES, lackOfRoom } from "./room.ts";
@@ -41,7 +39,7 @@ export function safetyCopySteps(place: DataPlace, without: Next): Step[] {
     const stamp = new Date().toISOString().replaceAll(":", "");
     for (const part of partsOf(place)) {
       const to = part.prefix + stamp;
-      fileCall("copy", part.from, () => copy(part, to, place));
+      fileCall("copy", part.from, () => guarded.asOwner(ownerOf(place), () => copy(part, to)));
       report(
         `Kept ${to}. To go back to it, stop the member, and put its files in place of those in ${part.from}.`,
       );
@@ -62,10 +60,12 @@ function partsOf({ dataDirectory, walDirectory }: DataPlace): Part[] {
 function filesIn(directory: string, below = ""): string[] {
   const path = join(directory, below);
   if (!fs.existsSync(path)) return [];
-  return fileCall("open", path, () => fs.readdirSync(path)).flatMap((name) => {
+  return fileCall("open", path, () => guarded.readdirSync(path)).flatMap((name) => {
     const file = join(below, name);
     if (name === "lost+found" || name.endsWith(".tmp") || isLockSocket(name)) return [];
-    return fs.statSync(join(directory, file)).isDirectory() ? filesIn(directory, file) : [file];
+    const stats = fileCall("stat", join(path, name), () => guarded.statSync(join(path, name)));
+    if (stats.isDirectory()) return filesIn(directory, file);
+    return stats.isFile() ? [file] : [];
   });
 }
 
@@ -73,7 +73,7 @@ function filesIn(directory: string, below = ""): string[] {
 function hasCurrentCopy({ from, prefix, files }: Part): boolean {
   if (files.length === 0) return true;
   const parent = dirname(prefix);
-  const copies = fs.readdirSync(parent).map((name) => join(parent, name));
+  const copies = guarded.readdirSync(parent).map((name) => join(parent, name));
   return copies.some(
     (path) =>
       path.startsWith(prefix) &&
@@ -88,30 +88,17 @@ function hasCurrentCopy({ from, prefix, files }: Part): boolean {
   );
 }
 
-function copy({ from, prefix, files }: Part, to: string, place: DataPlace): void {
+function copy({ from, prefix, files }: Part, to: string): void {
   const part = `${prefix}.part`;
-  fs.rmSync(part, { recursive: true, force: true });
-  fs.mkdirSync(part, { mode: 0o700 });
+  guarded.rmSync(part, { recursive: true, force: true });
+  guarded.createDirectories(part);
   for (const name of files) {
     const [source, target] = [join(from, name), join(part, name)];
-    createDirectories(dirname(target));
-    fs.copyFileSync(source, target, fs.constants.COPYFILE_FICLONE);
-    const { atimeMs, mtimeMs } = fs.statSync(source);
-    fs.utimesSync(target, atimeMs / 1000, mtimeMs / 1000);
-    fsyncFile(target);
+    guarded.createDirectories(dirname(target));
+    guarded.copyFileSync(source, target);
   }
-  handOver(ownerOf(place), [part]);
   for (const directory of new Set([part, ...files.map((name) => dirname(join(part, name)))]))
-    fsyncDirectoryBlocking(directory);
-  fs.renameSync(part, to);
-  fsyncDirectoryBlocking(dirname(to));
-}
-
-function fsyncFile(path: string): void {
-  const fd = fs.openSync(path, "r");
-  try {
-    fs.fsyncSync(fd);
-  } finally {
-    fs.closeSync(fd);
-  }
+    guarded.syncDirectory(directory);
+  guarded.renameSync(part, to);
+  guarded.syncDirectory(dirname(to));
 }

@@ -1,0 +1,96 @@
+// Goal: no link, race or FIFO of a user gives that user root's rights, and unusual installations keep working. Method:
+// real files of two users.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import * as fs from "node:fs";
+import { test } from "node:test";
+import { AS_ROOT, SERVICE, serviceDirectory, serviceLink, twoUsers } from "../testing/other-user.ts";
+import { temporaryDirectory } from "../testing/temporary-directory.ts";
+import { guardedDisk } from "./disk.ts";
+import * as guarded from "./files.ts";
+import { reach } from "./walk.ts";
+
+const REFUSED = { code: "EFOREIGNLINK" };
+
+test("no call follows a user's link with the rights of root or of its groups", AS_ROOT, async () => {
+  const { home, secrets } = twoUsers();
+  process.setgroups!([0, 4]);
+  const link = `${home}/link`;
+  serviceLink(secrets, link);
+  serviceLink(`${secrets}/file`, `${home}/LOCK`);
+  fs.symlinkSync("../secrets", `${home}/moved`);
+  fs.writeFileSync(`${home}/own`, "");
+  for (const call of [
+    () => guarded.readFileSync(`${link}/file`),
+    () => guarded.readFileSync(`${home}/moved/file`),
+    () => guarded.readdirSync(link),
+    () => guarded.realpathSync(link),
+    () => guarded.copyFileSync(`${home}/LOCK`, `${home}/copy`),
+    () => guarded.writeNewFile(`${link}/new`, "", 0o600),
+    () => guarded.createDirectories(`${link}/a/b`),
+    () => guarded.renameSync(`${home}/own`, `${link}/file`),
+    () => guarded.linkSync(`${link}/file`, `${home}/second`),
+    () => guarded.rmSync(`${link}/file`, { force: true }),
+  ])
+    assert.throws(call, REFUSED, String(call));
+  await assert.rejects(guardedDisk(SERVICE).open(`${home}/LOCK`, "write"), REFUSED);
+  await assert.rejects(guardedDisk(SERVICE).lock(`${home}/LOCK`), REFUSED);
+  guarded.rmSync(home, { recursive: true });
+  assert.deepEqual(fs.readdirSync(secrets), ["file"]);
+  assert.deepEqual([process.geteuid!(), process.getegid!(), process.getgroups!()], [0, 0, [0, 4]]);
+});
+
+test("a directory that becomes a link after it was checked does not redirect the call", AS_ROOT, () => {
+  const { home, secrets } = twoUsers();
+  serviceDirectory(`${home}/member`);
+  fs.writeFileSync(`${home}/member/file`, "");
+  reach(`${home}/member/file`, "entry", ({ path }) => {
+    fs.renameSync(`${home}/member`, `${home}/away`);
+    serviceLink(secrets, `${home}/member`);
+    fs.unlinkSync(path);
+  });
+  assert.deepEqual([fs.readdirSync(secrets), fs.readdirSync(`${home}/away`)], [["file"], []]);
+});
+
+test("a linked WAL directory works, also with files of root in it", AS_ROOT, () => {
+  const { top, home, secrets } = twoUsers();
+  serviceDirectory(`${top}/wal`);
+  serviceLink("../wal", `${home}/wal`);
+  fs.writeFileSync(`${top}/wal/left`, "log", { mode: 0o600 });
+  guarded.asOwner(SERVICE, () => guarded.copyFileSync(`${home}/wal/left`, `${home}/wal/copy`));
+  assert.equal(guarded.readRecord(`${home}/wal/copy`), "log");
+  assert.equal(fs.statSync(`${top}/wal/copy`).uid, 0, "the user could not read the original");
+  // This is what the refusal of a link advises.
+  fs.symlinkSync(secrets, `${home}/link`);
+  assert.equal(guarded.readRecord(`${home}/link/file`), "secret");
+});
+
+test("new files are the owner's, also below a parent that only root may enter", AS_ROOT, async () => {
+  const { top, home } = twoUsers();
+  fs.chmodSync(top, 0o700);
+  const disk = guardedDisk(SERVICE);
+  await disk.makeDirectory(`${top}/new/member`);
+  const file = await disk.open(`${top}/new/member/LOCK`, "write");
+  // At this size, the lock also needs a socket.
+  await file.truncate(1).finally(() => file.close());
+  const lock = await disk.lock(file.path);
+  const owners = fs
+    .readdirSync(`${top}/new`, { recursive: true })
+    .map((name) => fs.statSync(`${top}/new/${name}`).uid);
+  await lock.unlock();
+  assert.deepEqual(owners, Array(3).fill(SERVICE.uid));
+  guarded.writeNewFile(`${home}/snapshot`, "", 0o600);
+  assert.equal(fs.statSync(`${home}/snapshot`).uid, 0, "an output stays root's");
+  assert.throws(() => guarded.openSync(`${home}/a/b`, "r"), { message: /^ENOENT.*home\/a\/b'$/ });
+});
+
+test("a FIFO, a device and a huge record are errors", { skip: process.platform === "win32" }, async () => {
+  const directory = temporaryDirectory({ huge: "" });
+  execFileSync("mkfifo", [`${directory}/fifo`]);
+  for (const path of [`${directory}/fifo`, "/dev/zero"]) {
+    assert.throws(() => guarded.openSync(path, "r"), { code: "ENOTREGULAR" });
+    await assert.rejects(guardedDisk().open(path, "read"), { code: "ENOTREGULAR" });
+  }
+  fs.truncateSync(`${directory}/huge`, 17 << 20);
+  assert.throws(() => guarded.readFileSync(`${directory}/huge`), { code: "EFBIG" });
+});
