@@ -345,7 +345,9 @@ async function switchesWithQuorum({ subject }: Settings): Promise<void> {
         const text = await apply(member, `member switch ${server}`);
         match(
           text,
-          member === c ? DONE : new RegExp(`^Next, on m\\d: cairn member switch ${server}`, "m"),
+          member === c
+            ? /^Done\. Old files .*cairn member clean/m
+            : new RegExp(`^Next, on m\\d: cairn member switch ${server}`, "m"),
           server,
         );
         equal(await runsCairn(member), server === "cairn", `whether ${member.name} runs Cairn`);

@@ -12,6 +12,7 @@ import { type Loss, writesKept } from "../../member/damage/salvage/loss.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
 import type { DirectoryFacts, Use } from "../host/data-directory/facts.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import {
   keptText,
   lossText,
@@ -164,6 +165,7 @@ function textOf(facts: Inspected): string {
     salvage:
       facts.salvage && `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${salvageWords(facts)}`,
     lost: facts.salvage && lossText(facts.salvage),
+    "old files": facts.condition === "whole" ? oldCopiesNotice(facts) : undefined,
     "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,
   };
   const peers = members.map(

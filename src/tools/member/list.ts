@@ -8,6 +8,7 @@ import { describeTolerance, faultTolerance, impairmentOf } from "../host/cluster
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { countingVoters, isLeader, votersOf } from "../host/cluster/rules.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
+import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
 import { type Procedure, withLocalMember } from "../host/procedure/procedure.ts";
@@ -17,12 +18,20 @@ import { allPeers, NO_OTHER_IS_KNOWN } from "./surroundings.ts";
 /** With --output=json, the text goes to stderr. */
 export function list(invocation: Invocation): Promise<void> {
   const { flags, output } = invocation;
-  if (!wantsJson(flags)) return withLocalMember("list", checkMembers)(invocation);
+  if (!wantsJson(flags)) return withLocalMember("list", listMembers)(invocation);
   const report = (json: object): void => output.out(`${JSON.stringify(json, undefined, 2)}\n`);
-  return withLocalMember("list", (procedure) => checkMembers(procedure, report))({
+  return withLocalMember("list", (procedure) => listMembers(procedure, report))({
     ...invocation,
     output: { ...output, out: output.err },
   });
+}
+
+async function listMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
+  await checkMembers(procedure, report);
+  const { local, print } = procedure;
+  // With only --endpoints, there may be no local member.
+  const notice = local.peerUrls.length === 0 ? undefined : oldCopiesNotice(local);
+  if (notice !== undefined) print(notice);
 }
 
 /** A value that is unknown is null. */
@@ -39,7 +48,7 @@ function memberJson(peer: Peer, counts: boolean): object {
 }
 
 /** Fails unless all members serve in one cluster and can write, so that a script can use it as a check. */
-async function checkMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
+export async function checkMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
   const found = await lookAround(procedure, undefined, { showsReleases: true });
   const peers = allPeers(found);
   const cluster = servingCluster(procedure, peers);

@@ -5,6 +5,7 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
 import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
+import { clean } from "./clean.ts";
 import { join } from "./join.ts";
 import { restart, stop } from "./lifecycle.ts";
 import { list } from "./list.ts";
@@ -152,6 +153,21 @@ needs.`,
     ],
     run: withLocalMember("other", switchServer),
   },
+  {
+    use: "clean",
+    short: "Deletes etcd's old files and the copies that repairs have kept on this node",
+    long: `
+Deletes etcd's database and WAL from before the move to Cairn, and the copies that starts, joins,
+restores and repairs have set aside. They still have values that were deleted since, such as
+Secrets. All members must be healthy, and keep serving. You can still switch back to etcd afterwards.
+
+A copy that was set aside may have writes that the cluster lacks, so deleting it needs --accept-loss.`,
+    example: "  cairn member clean --apply",
+    args: noName,
+    commonFlags: ["apply", "accept-loss"],
+    flags: [APPLY, ACCEPT_LOSS],
+    run: withLocalMember("list", clean),
+  },
 ];
 
 export const ROOT: CommandSpec = {
@@ -163,9 +179,9 @@ export const ROOT: CommandSpec = {
       long: `
 Each command detects this node's member from its static pod, systemd unit or process. A command that
 changes something first prints its plan and what would be lost, and needs --apply to carry it out.
-If it is interrupted, run it again. No command deletes data, or starts a member whose settings are
-dangerous. A command exits with 1 if the member fails its checks after starting, or if you must start
-or restart it manually. The commands need Linux.`,
+If it is interrupted, run it again. Only "clean" deletes data, and no command starts a member whose
+settings are dangerous. A command exits with 1 if the member fails its checks after starting, or if
+you must start or restart it manually. The commands need Linux.`,
       example: `  cairn member list
   cairn member restart --apply`,
       args: args.none,

@@ -7,6 +7,7 @@ import { nodeOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
@@ -113,7 +114,12 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     return needsOf(procedure, found.others);
   };
   await runPlan(
-    { ...plan, steps: isThere ? [] : [...program.preparation, ...downgrade, ...plan.steps], next },
+    {
+      ...plan,
+      steps: isThere ? [] : [...program.preparation, ...downgrade, ...plan.steps],
+      next,
+      reminder: () => oldCopiesNotice(local),
+    },
     procedure,
   );
 }

@@ -32,6 +32,8 @@ export type Plan = {
   readonly alternative?: readonly string[] | undefined;
   /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
   readonly shortfall?: string | undefined;
+  /** Returns a sentence about what is still to be done some day, when `next` is empty. */
+  readonly reminder?: () => string | undefined;
   /** Called after the last step. */
   readonly next: () => readonly Next[] | Promise<readonly Next[]>;
 };
@@ -65,7 +67,17 @@ export function enforce(refusal: Refusal | undefined): void {
 
 /** Prints the plan, and with --apply carries it out. */
 export async function runPlan(
-  { steps, loss, unknownLoss, isLossless, confirmations = [], alternative = [], shortfall, next }: Plan,
+  {
+    steps,
+    loss,
+    unknownLoss,
+    isLossless,
+    confirmations = [],
+    alternative = [],
+    shortfall,
+    reminder,
+    next,
+  }: Plan,
   { print, applies, acceptsLoss, again, onStep }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
@@ -95,7 +107,7 @@ export async function runPlan(
   }
   const left = await next();
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
-  print(left.length === 0 ? "\nDone. Nothing is left to do." : "");
+  print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
   printNext(left, print);
 }
 

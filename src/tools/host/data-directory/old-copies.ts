@@ -1,0 +1,85 @@
+// Lists what a data directory keeps beside its member's data: etcd's files from before an import, and the copies that repairs
+// have set aside. They still have values that were deleted since. It must never list a file that a server would start from.
+import { basename, dirname, join } from "node:path";
+import { DATABASE, FROZEN_DATABASE, MARKER, SET_ASIDE } from "../../../member/directory/layout.ts";
+import { lstatSync, readdirSync, realpathSync } from "../../../node/guarded/files.ts";
+import { codeOf } from "../../../node/guarded/walk.ts";
+import { logDirectory, parseName } from "../../../storage/log/files/paths.ts";
+import { DAMAGED_SUFFIX } from "../../../storage/log/files/set-aside.ts";
+import type { DataPlace } from "./facts.ts";
+
+export type OldCopies = {
+  /** The member's data continues these files. */
+  readonly superseded: readonly string[];
+  /** These may have writes that the cluster has given up. */
+  readonly setAside: readonly string[];
+};
+
+/** The directories that `cairn member start`, `cairn member join` and `cairn restore` leave. */
+const COPY = /^((member|set-aside)\.)?before-(start|restore)-|^(member|cairn|wal)\.healed-/;
+const ETCD_SNAP_FILE = /\.snap(\.db|\.broken)?$|^(db\.)?tmp/;
+const ETCD_WAL_FILE = /\.wal(\.broken)?$|^\d\.tmp$/;
+/** A join leaves a WAL without entries, which is smaller. */
+const USED_WAL_BYTES_MIN = 256;
+
+/** Throws if a directory exists, but cannot be read. */
+export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: DataPlace): OldCopies {
+  const log = logDirectory(data, wal);
+  const snap = dirname(join(data, DATABASE));
+  const has = (path: string): boolean => pathsIn(snap, (name) => name === basename(path)).length > 0;
+  const isImported = has(MARKER) && !has(DATABASE) && pathsIn(log, parseName).length > 0;
+  const etcdFiles = () => [
+    ...pathsIn(wal || join(data, "member/wal"), (name) => ETCD_WAL_FILE.test(name)).filter(
+      (path) => lstatSync(path).size >= USED_WAL_BYTES_MIN,
+    ),
+    ...pathsIn(snap, (name) => ETCD_SNAP_FILE.test(name) || name.startsWith(basename(FROZEN_DATABASE))),
+  ];
+  // An operator may have gone back to a copy with a link.
+  const inUse = [snap, log, wal || join(data, "member/wal")].flatMap((path) =>
+    unlessAbsent(() => [realpathSync(path)]),
+  );
+  const isUnused = (copy: string): boolean =>
+    lstatSync(copy).isDirectory() && !inUse.some((path) => `${path}/`.startsWith(`${realpathSync(copy)}/`));
+  return {
+    superseded: [
+      ...(isImported ? etcdFiles() : []),
+      ...pathsIn(log, (name) => name.endsWith(DAMAGED_SUFFIX)),
+    ],
+    setAside: [...new Set([data, wal || data])]
+      .flatMap((volume) => [
+        ...pathsIn(volume, (name) => COPY.test(name)),
+        ...pathsIn(join(volume, SET_ASIDE), (name) => /^\d+-/.test(name)),
+      ])
+      .filter(isUnused),
+  };
+}
+
+/** A sentence for the reports of other commands; undefined if no old copy can be seen. */
+export function oldCopiesNotice(place: DataPlace): string | undefined {
+  try {
+    const { superseded, setAside } = oldCopiesOf(place);
+    const example = setAside[0] ?? superseded.at(-1);
+    return (
+      example &&
+      `Old files such as ${example} still have values that were deleted since. To remove them, run "cairn member clean" on each node.`
+    );
+  } catch (error) {
+    if (codeOf(error) === "") throw error;
+    return undefined;
+  }
+}
+
+function pathsIn(directory: string, isWanted: (name: string) => unknown): string[] {
+  return unlessAbsent(() => readdirSync(directory))
+    .filter((name) => isWanted(name))
+    .map((name) => join(directory, name));
+}
+
+function unlessAbsent(read: () => string[]): string[] {
+  try {
+    return read();
+  } catch (error) {
+    if (!["ENOENT", "ENOTDIR"].includes(codeOf(error))) throw error;
+    return [];
+  }
+}
