@@ -63,7 +63,7 @@ for (const [system, code, isIgnored] of [
           result.status === "rejected" ? result.reason.code : undefined,
           isIgnored ? undefined : code,
         );
-      assert.deepEqual(modes, Array(3).fill(system === "win32" ? "r+" : "r"));
+      assert.deepEqual(modes, Array(3).fill(system === "win32" ? "r+" : fs.constants.O_DIRECTORY));
     },
   );
 

@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 const UNSUPPORTED_ON_WINDOWS = new Set(["EPERM", "EACCES", "EISDIR", "EINVAL", "ENOTSUP"]);
 
 /** Windows flushes only handles that may write, so etcd's fileutil/dir_windows.go also opens directories for writing. */
-const openMode = (): string => (process.platform === "win32" ? "r+" : "r");
+const openMode = (): string | number => (process.platform === "win32" ? "r+" : fs.constants.O_DIRECTORY);
 
 function throwUnlessUnsupported(error: unknown): void {
   const { code = "" } = error as NodeJS.ErrnoException;

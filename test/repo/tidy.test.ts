@@ -394,10 +394,38 @@ test("tools believe a process only on the kernel's evidence", () => {
 
 test("tools read only regular files of the node, up to a limit", () => {
   const readers = /^src\/(cli|tools\/(host\/(settings|cluster)|audit|cert|dashboard|doctor|member))\//;
-  const unbounded = /\breadFileSync\b|\bopenSync\([^\n]*"r"|\breadFile\b[^;]*"node:fs/;
+  const unbounded = /(?<!guarded\.)\breadFileSync\b|(?<!guarded\.)\bopenSync\([^\n]*"r"|\breadFile\b[^;]*"node:fs/;
   const wrong = product
     .filter(({ path, text }) => readers.test(path) && unbounded.test(text))
     .map(({ path }) => `${path}: use src/node/read-text.ts, because a FIFO would block the command`);
+  none(wrong);
+});
+
+/** The parts of node:fs that only read metadata, use a descriptor, or create a private directory with a random name. */
+const HARMLESS_FILE_CALL =
+  /^(exists|[fl]?stat|statfs|readdir|readlink|realpath|mkdtemp|read|write|close|fsync|ftruncate)(Sync)?$|^constants$|^[A-Z]\w*Fs$|Stats$|^Dirent$/;
+/** The tools that may use all of node:fs, and why that is safe. */
+const UNGUARDED: readonly (readonly [RegExp, string])[] = [
+  [/^src\/tools\/lab(-state)?\//, "the lab's directory is private"],
+  [/^src\/tools\/member\/sandbox\/trial\.ts/, "only root can write /run"],
+  [/^src\/tools\/(cert\/files|member\/configuration)\.ts/, "they work in a pinned directory"],
+  [/^src\/tools\/etcdctl\/run\/snapshot\.ts/, "it creates one new file, at the operator's path"],
+];
+
+test("tools open, create, move and delete files only through src/node/guarded", () => {
+  const wrong: string[] = [];
+  for (const { path, text } of product) {
+    if (folderOf(path) !== "tools" || UNGUARDED.some(([pattern]) => pattern.test(path))) continue;
+    const imported = [...text.matchAll(/^import (?!type |\* as fs )([^;]*) from "node:fs/gm)];
+    const names = [
+      ...imported.flatMap(([, list]) => list!.replace(/type \w+/g, "").match(/\w+/g) ?? []),
+      ...(bare(text).match(/(?<=\bfs\.)\w+/g) ?? []),
+    ].filter((name) => !HARMLESS_FILE_CALL.test(name));
+    const indirect =
+      /\b(nodeDisk|writeFileDurably)\(|createDirectories[^;]*durable-files|\b(lockFile|lockDatabase|tryLockDatabase)\((?![^;]*guardedLocks)/g;
+    for (const name of [...names, ...(text.match(indirect) ?? [])])
+      wrong.push(`${path}: "${name}" follows any user's link as root: see src/tools/host/README.md`);
+  }
   none(wrong);
 });
 

@@ -94,3 +94,21 @@ test("a FIFO, a device and a huge record are errors", { skip: process.platform =
   fs.truncateSync(`${directory}/huge`, 17 << 20);
   assert.throws(() => guarded.readFileSync(`${directory}/huge`), { code: "EFBIG" });
 });
+
+test("a loop of links is listed once", { skip: process.platform === "win32" }, () => {
+  const directory = temporaryDirectory({ "a/file": "" });
+  for (const name of ["b", "c"]) fs.symlinkSync(".", `${directory}/${name}`);
+  assert.deepEqual([...guarded.filesBelow(directory).keys()], ["a/file"]);
+});
+
+test(
+  "a volume is given to its user, but no directory that this user could have put in its place",
+  AS_ROOT,
+  () => {
+    const { home, secrets } = twoUsers();
+    fs.cpSync(secrets, `${home}/wal`, { recursive: true });
+    for (const path of [secrets, `${home}/wal`]) guarded.giveDirectory(path, SERVICE);
+    const owners = [secrets, `${secrets}/file`, `${home}/wal`].map((path) => fs.statSync(path).uid);
+    assert.deepEqual(owners, [SERVICE.uid, 0, 0]);
+  },
+);

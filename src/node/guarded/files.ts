@@ -3,6 +3,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { syncName } from "../durable-files.ts";
+import { FILE_BYTES_MAX } from "../read-text.ts";
 import { fsyncDirectoryBlocking } from "../sync-directory.ts";
 import { asUser, isRoot, type User } from "./user.ts";
 import { codeOf, descriptorPath, fileError, type Goal, reach } from "./walk.ts";
@@ -20,8 +21,8 @@ const {
 const FLAGS = { r: O_RDONLY, wx: O_WRONLY | O_CREAT | O_EXCL, "wx+": O_RDWR | O_CREAT | O_EXCL };
 /** These flags have no effect on a regular file. */
 export const NO_WAIT: number = O_NONBLOCK | O_NOCTTY;
-/** Far more than any record or configuration file has. */
-const TEXT_BYTES_MAX = 16 << 20;
+/** A link may lead to a whole file system. */
+const ENTRIES_MAX = 100_000;
 
 /** Set only during a call of `asOwner`. */
 let creator: User | undefined;
@@ -64,6 +65,11 @@ function create<T>(given: string, make: (path: string) => T): T {
           () => make(entry),
         );
       } catch (error) {
+        if (codeOf(error) === "EACCES")
+          throw fileError(
+            "ENOTOWNER",
+            `user ${owner.uid}, who owns the data, cannot create ${given}: make ${dirname(given)} writable for that user`,
+          );
         if (error instanceof Error) error.message = error.message.replace(entry, () => given);
         throw error;
       }
@@ -80,7 +86,7 @@ function giveTo({ uid, gid }: User, path: string): void {
   }
 }
 
-export function closing<T>(fd: number, use: (fd: number) => T): T {
+function closing<T>(fd: number, use: (fd: number) => T): T {
   try {
     return use(fd);
   } finally {
@@ -90,7 +96,7 @@ export function closing<T>(fd: number, use: (fd: number) => T): T {
 
 export function refuseSpecial(path: string, stats: fs.Stats | undefined): void {
   if (stats !== undefined && !stats.isFile() && !stats.isDirectory())
-    throw fileError("ENOTREGULAR", `${path} is a FIFO, a socket or a device, where a regular file must be`);
+    throw fileError("ENOTREGULAR", `${path} is not a regular file`);
 }
 
 /** Opens a regular file or a directory. It creates no file through a link. */
@@ -110,13 +116,16 @@ export function openSync(path: string, how: keyof typeof FLAGS | number, mode = 
   });
 }
 
-export function readFileSync(path: string, bytesMax: number = TEXT_BYTES_MAX): Buffer {
-  return closing(openSync(path, "r"), (fd) => readAll(fd, path, bytesMax));
+export function readFileSync(path: string, bytesMax: number = FILE_BYTES_MAX): Buffer {
+  return closing(openSync(path, "r"), (fd) => {
+    if (fs.fstatSync(fd).size > bytesMax) throw fileError("EFBIG", `${path} has more than ${bytesMax} bytes`);
+    return fs.readFileSync(fd);
+  });
 }
 
-export function readAll(fd: number, path: string, bytesMax: number = TEXT_BYTES_MAX): Buffer {
-  if (fs.fstatSync(fd).size > bytesMax) throw fileError("EFBIG", `${path} has more than ${bytesMax} bytes`);
-  return fs.readFileSync(fd);
+/** `isPipe` is for a pipe that the operator has named. */
+export function readStream(path: string, isPipe: boolean): fs.ReadStream {
+  return fs.createReadStream(path, isPipe ? {} : { fd: openSync(path, "r") });
 }
 
 /** The content of a small file; "" if it does not exist or cannot be read. */
@@ -128,17 +137,10 @@ export function readRecord(path: string): string {
   }
 }
 
-/** Creates a file that must not exist, and fsyncs it. With `like`, it gets that owner and mode. */
-export function writeNewFile(
-  path: string,
-  data: Uint8Array | string,
-  mode: number,
-  like?: Partial<fs.Stats>,
-): void {
+/** Creates a file that must not exist, and fsyncs it. */
+export function writeNewFile(path: string, data: Uint8Array | string, mode: number): void {
   closing(openSync(path, "wx", mode), (fd) => {
     fs.writeFileSync(fd, data);
-    if (like?.uid !== undefined) fs.fchownSync(fd, like.uid, like.gid ?? -1);
-    if (like?.mode !== undefined) fs.fchmodSync(fd, like.mode);
     fs.fsyncSync(fd);
   });
 }
@@ -150,16 +152,55 @@ export function copyFileSync(from: string, to: string): void {
     closing(
       asOwner(stats.uid === creator?.uid ? creator : undefined, () => openSync(to, "wx")),
       (target) => {
-        fs.copyFileSync(
-          descriptorPath(source) ?? from,
-          descriptorPath(target) ?? to,
-          fs.constants.COPYFILE_FICLONE,
-        );
-        fs.fchmodSync(target, 0o600 | (stats.mode & 0o004));
+        if (isRoot() && ![0, stats.uid].includes(fs.fstatSync(target).uid))
+          throw fileError("EACCES", `${to} would show ${from} to another user`);
+        // Node gives the copy the mode of the original, which could make it readable or setuid for a moment.
+        if ((stats.mode & 0o7177) !== 0) copyBytes(source, target);
+        else
+          fs.copyFileSync(
+            descriptorPath(source) ?? from,
+            descriptorPath(target) ?? to,
+            fs.constants.COPYFILE_FICLONE,
+          );
+
         fs.futimesSync(target, stats.atimeMs / 1000, stats.mtimeMs / 1000);
         fs.fsyncSync(target);
       },
     );
+  });
+}
+
+function copyBytes(source: number, target: number): void {
+  const chunk = Buffer.allocUnsafe(1 << 20);
+  for (let count = fs.readSync(source, chunk); count > 0; count = fs.readSync(source, chunk))
+    fs.writeFileSync(target, chunk.subarray(0, count));
+}
+
+/** The regular files below a directory, by relative path. Node's recursive readdir would go round in a loop of links. */
+export function filesBelow(directory: string): Map<string, fs.Stats> {
+  const [found, seen, names] = [new Map<string, fs.Stats>(), new Set<string>(), [""]];
+  for (const name of names) {
+    const path = join(directory, name);
+    if (!fs.existsSync(path)) continue;
+    const stats = statSync(path);
+    if (stats.isFile()) found.set(name, stats);
+    if (!stats.isDirectory() || seen.has(`${stats.dev} ${stats.ino}`)) continue;
+    seen.add(`${stats.dev} ${stats.ino}`);
+    for (const each of readdirSync(path)) names.push(join(name, each));
+    if (names.length > ENTRIES_MAX)
+      throw fileError("ETOOMANY", `${directory} has more than ${ENTRIES_MAX} entries`);
+  }
+  return found;
+}
+
+/** Gives a directory of root, such as a new volume, to `owner`, but nothing that is in it. */
+export function giveDirectory(path: string, owner: User | undefined): void {
+  if (owner === undefined || !isRoot()) return;
+  at(path, "target", (target) => {
+    const { uid, dev } = fs.statSync(target);
+    // Where another user can rename it, it could be any directory of root, unless it is a mount point.
+    const isMeant = target === path || dev !== fs.statSync(`${target}/..`).dev;
+    if (uid === 0 && (isMeant || fs.readdirSync(target).length === 0)) giveTo(owner, `${target}/.`);
   });
 }
 
@@ -224,8 +265,7 @@ export function linkSync(from: string, to: string): void {
 }
 
 export function syncDirectory(path: string): void {
-  // The slash makes the open fail for anything but a directory.
-  at(path, "target", (target) => fsyncDirectoryBlocking(target === path ? path : `${target}/`));
+  at(path, "target", fsyncDirectoryBlocking);
 }
 
 /** Creates a directory with its missing parents, durably. Returns the absolute paths of the new ones, innermost first. */

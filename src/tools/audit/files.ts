@@ -1,8 +1,9 @@
 // Finds the files that `cairn audit` reads. Each is read once, however often it is named.
-import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { Exit, fail } from "../../cli/exit.ts";
+import { filesBelow, realpathSync } from "../../node/guarded/files.ts";
 import { backupsAmong } from "../../node/logger/rotation.ts";
 import { findMembers } from "../host/settings/discovery.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
@@ -52,7 +53,7 @@ function filesAt(path: string): string[] {
   if (!status.isFile() && !status.isDirectory()) return [path];
   const own = lstatSync(path).isSymbolicLink() ? realpathSync(path) : path;
   const directory = status.isDirectory() ? path : dirname(own);
-  const all = readdirSync(directory, { encoding: "utf8", recursive: status.isDirectory() }).sort();
+  const all = (status.isDirectory() ? [...filesBelow(directory).keys()] : readdirSync(directory)).sort();
   const backups = new Set(backupsAmong(own, all).map(({ name }) => name));
   // logrotate appends a number or a date.
   const isPart = (name: string): boolean =>

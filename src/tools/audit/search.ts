@@ -1,10 +1,11 @@
 // Reads audit files as streams, and keeps only the newest matches. It reports everything that may hide a request: gaps,
 // damaged lines and unreadable files.
-import { createReadStream } from "node:fs";
+import { statSync } from "node:fs";
 import { pipeline, type Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
 import { Exit, fail } from "../../cli/exit.ts";
+import { readStream } from "../../node/guarded/files.ts";
 import {
   beginningOf,
   type GapLine,
@@ -76,7 +77,7 @@ export async function search(
 }
 
 async function* linesOf(file: string): AsyncGenerator<string[]> {
-  let input: Readable = file === STANDARD_INPUT ? process.stdin : createReadStream(file);
+  let input: Readable = file === STANDARD_INPUT ? process.stdin : readStream(file, !statSync(file).isFile());
   // The error also ends the iteration below.
   if (file.endsWith(".gz")) input = pipeline(input, createGunzip(), () => {});
   let rest = "";

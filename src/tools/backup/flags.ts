@@ -1,12 +1,12 @@
 // The flags shared by the backup and restore commands, and the repository that these flags select.
 
-import { readFileSync } from "node:fs";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { Run } from "../../cli/specs.ts";
 import { duration, uint } from "../../cli/specs.ts";
+import { readFileOrOwnPipe } from "../../node/read-text.ts";
 import { isExpected, withAdvice } from "./errors.ts";
 import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
@@ -41,7 +41,7 @@ export function retentionOf(flags: FlagSet): Retention {
 function keyIn(path: string): Promise<Key> {
   return parseKey(
     path,
-    fileCall("open", path, () => readFileSync(path, "latin1")),
+    fileCall("open", path, () => readFileOrOwnPipe(path).toString("latin1")),
   );
 }
 

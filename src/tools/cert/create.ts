@@ -4,7 +4,7 @@ import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import { createDirectories } from "../../node/guarded/files.ts";
 import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { COMMON_NAME } from "../../node/x509/certificate.ts";
 import { canSignWith, type Issuer, issueCertificate } from "../../node/x509/issue.ts";

@@ -3,7 +3,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
-import { createDirectories } from "../../node/durable-files.ts";
+import { createDirectories } from "../../node/guarded/files.ts";
 import { inPinnedDirectory, resolveLinks } from "../../node/host/file-trust.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { syncDirectory } from "../datafile/database.ts";

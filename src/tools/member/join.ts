@@ -7,12 +7,13 @@ import { clusterId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
 import { sh } from "../../base/shell.ts";
+import { fileCall } from "../../cli/exit.ts";
 import { RpcError } from "../../client/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { lastLogDirectory, namesIn } from "../../member/directory/layout.ts";
 import { readJoinMarker, removeJoinMarker } from "../../member/membership/join-marker.ts";
 import { guardedDisk } from "../../node/guarded/disk.ts";
-import { asOwner, createDirectories } from "../../node/guarded/files.ts";
+import { asOwner, createDirectories, giveDirectory } from "../../node/guarded/files.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { orProblem } from "../host/cluster/ask.ts";
 import { testLearner } from "../host/cluster/ask-health.ts";
@@ -369,10 +370,11 @@ function removalOfAbsent({ procedure, cluster, others }: Joining, entries: reado
 /** Creates the missing directories of a new member, and returns their owner. */
 function prepareDirectories(local: LocalMember, facts: DirectoryFacts): Owner | undefined {
   const owner = memberOwner(local.settings, facts);
-  for (const path of [local.dataDirectory, local.walDirectory].filter(
-    (path) => path !== "" && !existsSync(path),
-  )) {
-    asOwner(owner, () => createDirectories(path));
+  for (const path of [local.dataDirectory, local.walDirectory].filter((path) => path !== "")) {
+    fileCall("mkdir", path, () => {
+      asOwner(owner, () => createDirectories(path));
+      giveDirectory(path, owner);
+    });
   }
   return owner;
 }

@@ -19,6 +19,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   EACCES: "give this user access, or choose another --store",
   EPERM: "the store must be writable, on a file system with hard links",
   EFOREIGNLINK: "the backup itself creates no symbolic links",
+  ENOTOWNER: "or choose another --store",
   ENOTREGULAR: "remove it",
   ENOTDIR: "--store must be a directory",
 };

@@ -1,11 +1,11 @@
 // Creates the AWS SDK client for the bucket of an s3:// address, set up so that compatible servers accept its requests.
 // Credentials come from the same sources as for the `aws` command, never from the address.
-import { readFileSync } from "node:fs";
 import type { S3, S3ClientConfig } from "@aws-sdk/client-s3";
 import { errorText } from "../../../base/error-text.ts";
 import { httpsAgent } from "../../../client/transport/https-agent.ts";
 import { installCommand, loadAwsPackage } from "../../../node/aws-package.ts";
 import { httpAgent } from "../../../node/dns/http-agent.ts";
+import { readFileOrOwnPipe } from "../../../node/read-text.ts";
 import { Attempts } from "./s3-attempts.ts";
 import { StoreError } from "./store.ts";
 
@@ -88,7 +88,7 @@ function configOf(options: S3Options, attempts: Attempts): S3ClientConfig {
 function trustOf(caFile: string): { readonly ca?: string } {
   if (caFile === "") return {};
   try {
-    const text = readFileSync(caFile, "utf8");
+    const text = readFileOrOwnPipe(caFile).toString("utf8");
     if (!text.includes("CERTIFICATE-----")) throw new Error("the file contains no PEM certificate");
     return { ca: text };
   } catch (error) {

@@ -4,6 +4,7 @@
 import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { hostname, uptime } from "node:os";
 import { isAbsolute, join } from "node:path";
+import { filesBelow } from "../../../node/guarded/files.ts";
 import { stuckConnections } from "../../../node/host/connections.ts";
 import { type CpuTime, cpuTime, pressure } from "../../../node/host/load.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
@@ -284,8 +285,7 @@ function lastChanges(
 }
 
 function isLarge(directory: string): boolean {
-  const add = (sum: number, name: string): number => sum + statSync(join(directory, name)).size;
-  const size = () => readdirSync(directory, { recursive: true, encoding: "utf8" }).reduce(add, 0);
+  const size = () => [...filesBelow(directory).values()].reduce((sum, { size }) => sum + size, 0);
   return (unlessRefused(size) ?? 0) > RUNNING_BYTES_MAX;
 }
 

@@ -3,7 +3,7 @@
 import { closeSync, fstatSync, readSync } from "node:fs";
 import { uptime } from "node:os";
 import { dirname } from "node:path";
-import { openRegularFile } from "../../../node/read-text.ts";
+import * as guarded from "../../../node/guarded/files.ts";
 import { tryProgram } from "../../host/procedure/programs.ts";
 import type { LogSource } from "../../host/settings/member-settings.ts";
 import { podLogFiles } from "./static-pods.ts";
@@ -72,7 +72,7 @@ export async function kernelKills(name: string, root: string, timeoutMillis: num
 }
 
 export function tail(path: string): string[] {
-  const file = openRegularFile(path);
+  const file = guarded.openSync(path, "r");
   try {
     const { size } = fstatSync(file);
     const bytes = Buffer.alloc(Math.min(size, TAIL_BYTES));

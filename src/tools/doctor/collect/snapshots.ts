@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import { closeSync, readdirSync, readSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import * as guarded from "../../../node/guarded/files.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
-import { openRegularFile } from "../../../node/read-text.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import type { NodeView } from "../observation.ts";
@@ -68,7 +68,7 @@ function snapshotFiles(directory: string): string[] {
 function isIntact(path: string, bytes: number, isNewest: boolean): boolean | undefined {
   if (path.endsWith(".part") || bytes % PAGE_BYTES !== HASH_BYTES) return false;
   if (!isNewest || bytes > HASHED_BYTES_MAX) return undefined;
-  const file = openRegularFile(path);
+  const file = guarded.openSync(path, "r");
   try {
     const hash = createHash("sha256");
     const chunk = Buffer.alloc(CHUNK_BYTES);
@@ -91,7 +91,7 @@ function isIntact(path: string, bytes: number, isNewest: boolean): boolean | und
 function revisionOf(path: string, size: number): { revision?: number } {
   let file: number | undefined;
   try {
-    file = openRegularFile(path);
+    file = guarded.openSync(path, "r");
     const read = (offset: number, length: number): Uint8Array => {
       const bytes = Buffer.alloc(length);
       return bytes.subarray(0, readSync(file!, bytes, 0, length, offset));

@@ -1,9 +1,10 @@
 // Reads what --from names: files, folders and standard input, plain or in gzip. A file that cannot be read must
 // never cost more than itself.
-import { createReadStream, readdirSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { errorText } from "../../../base/error-text.ts";
+import { readStream } from "../../../node/guarded/files.ts";
 
 export type SavedFile = { readonly path: string; readonly text: string; readonly savedAt: number };
 
@@ -35,7 +36,7 @@ export async function eachFile(
             .map((name) => join(path, name)),
         );
       } else if (stat.isFile() || named.includes(path))
-        use({ path, text: await textOf(createReadStream(path)), savedAt: stat.mtimeMs });
+        use({ path, text: await textOf(readStream(path, !stat.isFile())), savedAt: stat.mtimeMs });
     } catch (error) {
       skip(path, errorText(error));
     }

@@ -7,13 +7,13 @@ import { basename, join } from "node:path";
 import type * as Sqlite from "node-sqlite3-wasm";
 import { errorText } from "../../../base/error-text.ts";
 import { fileCall } from "../../../cli/exit.ts";
+import * as guarded from "../../../node/guarded/files.ts";
 import { filesOpenForWriting, processIds } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { driverFor } from "../../../node/postgres/open.ts";
 import { Session } from "../../../node/postgres/session.ts";
 import { JournalError } from "../../../ports/journal.ts";
 import { refuse } from "../../journal/task.ts";
-import * as guarded from "../../../node/guarded/files.ts";
 
 export type Columns = readonly unknown[];
 

@@ -109,7 +109,7 @@ export function recordedWalDirectory(dataDirectory: string, record: string, walD
   if (writers.length > 0 ? writers.every(isOwnedBy) : !isShared) return walDirectory;
   return refuse(
     `${record} names the WAL directory ${walDirectory}, but another user can write that file and does not own that directory. ` +
-      "If the member's log really is there, specify it with --wal-dir",
+      "If the member's log really is there, specify it with --wal-dir (for etcdutl, make a snapshot with cairn export first)",
   );
 }
 

@@ -1,6 +1,7 @@
 // Finds out whether a member has a data directory open. It creates no file and keeps no lock.
 import { basename, dirname, join, resolve } from "node:path";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
+import { guardedLocks } from "../../../node/guarded/disk.ts";
 import { filesOpenForWriting, processIds } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { hasSocketLock } from "../../../node/socket-lock.ts";
@@ -9,7 +10,6 @@ import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import type { DataPlace, Use } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
-import { guardedLocks } from "../../../node/guarded/disk.ts";
 
 export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise<Use> {
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);

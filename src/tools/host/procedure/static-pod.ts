@@ -1,7 +1,8 @@
 // Stops and starts a static pod by moving its manifest, and removes what would make the kubelet wait (decision 221).
-import { existsSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";
+import { renameSync } from "../../../node/guarded/files.ts";
 import { nodeProcesses } from "../../../node/host/processes.ts";
 import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import { isAt } from "../settings/client-access.ts";
