@@ -123,11 +123,12 @@ testAsRoot("a password does not follow settings that another user can write", as
   }
 });
 
-test("a password is not sent to an address that is only a guess", async (t) => {
-  const root = temporaryDirectory();
-  if ((await findOnMachine({ ...LOGIN, auth: {} }, root)).by !== "guess")
-    return t.skip("this host has a member");
-  await assert.rejects(findOnMachine(LOGIN, root), /not sent to 127.0.0.1:2379.*--endpoints/);
+test("a password is not sent to an address that is only a guess", async () => {
+  // This host may have a real member at the default address.
+  await findOnMachine(LOGIN, temporaryDirectory()).then(
+    ({ by }) => assert.notEqual(by, "guess"),
+    (error) => assert.match(String(error), /not sent to .*--endpoints/),
+  );
 });
 
 test("a FIFO, a device and a huge file are reported, and not read", () => {
