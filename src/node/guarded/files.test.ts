@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { test } from "node:test";
+import { diskStep } from "../../storage/log/errors.ts";
 import { AS_ROOT, SERVICE, serviceDirectory, serviceLink, twoUsers } from "../testing/other-user.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { guardedDisk } from "./disk.ts";
@@ -91,6 +92,14 @@ test("a FIFO, a device and a huge record are errors", { skip: process.platform =
     assert.throws(() => guarded.openSync(path, "r"), { code: "ENOTREGULAR" });
     await assert.rejects(guardedDisk().open(path, "read"), { code: "ENOTREGULAR" });
   }
+  assert.match(
+    diskStep(
+      await guardedDisk()
+        .open("/dev/zero", "read")
+        .catch((error) => error),
+    ),
+    /move it away/,
+  );
   fs.truncateSync(`${directory}/huge`, 17 << 20);
   assert.throws(() => guarded.readFileSync(`${directory}/huge`), { code: "EFBIG" });
 });

@@ -63,6 +63,9 @@ const DISK_STEPS: ReadonlyMap<string, string> = new Map([
   ["ENOLCK", "install the program flock (util-linux or BusyBox), or use a local disk"],
   ["EACCES", "check owner and mode (files 0600, directories 0700)"],
   ["EPERM", "check owner and mode (files 0600, directories 0700)"],
+  // These two are from node/guarded, and say nothing about the device.
+  ["ENOTREGULAR", "no member creates such a file: find out who did, and move it away"],
+  ["EFOREIGNLINK", "check the links in the data and WAL directories"],
 ]);
 const DEVICE_STEP =
   "the device reports I/O errors: check dmesg and smartctl, and replace the device if this happens again";
