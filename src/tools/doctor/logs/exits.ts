@@ -1,7 +1,9 @@
 // Finds the line with which each run of a member exited, by its form, and quotes it even if its reason is unknown.
+
 import type { StartFault } from "../observation.ts";
 import { REASONS, reasonIn } from "./exit-reasons.ts";
-import { messageOf, unwrapped } from "./lines.ts";
+import { messageOf, redacted, unwrapped } from "./lines.ts";
+import { ownText } from "./own-text.ts";
 import { READY, STARTING } from "./signatures.ts";
 
 const EXITS_MAX = 3;
@@ -26,12 +28,15 @@ const BEGINS = /"msg":"Running: ?"|provided but not defined|Scheduled restart jo
 /** A program that dies before its first log line leaves only systemd's line to separate its run from the previous one. */
 const UNIT_BEGINS = /(^|systemd\[1\]: )Start(ing|ed) .{1,300}\.$/;
 
+type Line = { readonly text: string; readonly own: string };
+
 /** Newest first, since the member last served. */
-export function exitsOf(lines: readonly string[]): StartFault[] {
-  const served = lines.findLastIndex((line) => READY.test(line));
-  const runs: string[][] = [[]];
-  for (const line of lines.slice(served + 1).map(unwrapped)) {
-    if ([BEGINS, UNIT_BEGINS, STARTING].some((form) => form.test(line))) runs.push([]);
+export function exitsOf(raw: readonly string[]): StartFault[] {
+  const lines = raw.map(unwrapped).map((text) => ({ text, own: ownText(text) }));
+  const served = lines.findLastIndex(({ own }) => READY.test(own));
+  const runs: Line[][] = [[]];
+  for (const line of lines.slice(served + 1)) {
+    if ([BEGINS, UNIT_BEGINS, STARTING].some((form) => form.test(line.own))) runs.push([]);
     runs.at(-1)!.push(line);
   }
   // A stop that a new start has followed is no longer a reason.
@@ -41,12 +46,13 @@ export function exitsOf(lines: readonly string[]): StartFault[] {
     .slice(0, EXITS_MAX);
 }
 
-function exitOf(run: readonly string[]): StartFault[] {
+function exitOf(lines: readonly Line[]): StartFault[] {
   const at = [
-    ...ENDS.map((end) => run.findLastIndex((line) => end.test(line) && !AFTERMATH.test(line))),
-    run.findLastIndex((line) => AFTERMATH.test(line)),
+    ...ENDS.map((end) => lines.findLastIndex(({ own }) => end.test(own) && !AFTERMATH.test(own))),
+    lines.findLastIndex(({ own }) => AFTERMATH.test(own)),
   ].find((index) => index >= 0);
   if (at === undefined) return [];
+  const run = lines.map(({ text }) => redacted(text));
   const line = run[at]!;
   const isCrash = CRASH.test(line) && !line.includes('"msg"');
   // An exit status says nothing: the program's error is before it.
@@ -58,7 +64,9 @@ function exitOf(run: readonly string[]): StartFault[] {
   // In the journal, the fatal lines of etcd 3.4 have no level.
   const previous = messageOf(run[at - 1] ?? "");
   const isUnmarked =
-    from < at && !/"level"|systemd|\.service/.test(run[at - 1]!) && reasonIn(previous) !== undefined;
+    from < at &&
+    !/"level"|systemd|\.service/.test(run[at - 1]!) &&
+    reasonIn(messageOf(lines[at - 1]!.own)) !== undefined;
   const text = (isUnmarked ? previous : messageOf(line)).slice(0, QUOTE_CHARACTERS_MAX);
   const reason = reasonIn(text) ?? (isCrash && quote.includes("go.etcd.io/bbolt") ? "database" : "unknown");
   return [{ reason, text, quote, isDamage: REASONS[reason].kind === "damage" }];

@@ -1,7 +1,9 @@
 // Finds why any program last exited, and the error that it keeps logging. Lines are recognized by their form, never by
 // their meaning, so that an error which nobody has seen before is quoted too.
+
 import type { Exit, LoggedError } from "../observation.ts";
 import { quoteOf, redacted, timeIn, unwrapped } from "./lines.ts";
+import { ownText } from "./own-text.ts";
 
 export type Line = { readonly text: string; readonly at: string | undefined; readonly isSystemd: boolean };
 
@@ -44,7 +46,7 @@ export function linesOf(raw: readonly string[]): Line[] {
 
 /** The error with which a run has ended. Undefined if it logged none, as after a SIGKILL. */
 export function fatalIn(run: readonly Line[]): Exit | undefined {
-  const fatal = run.slice(-TAIL_LINES).filter(({ text, isSystemd }) => !isSystemd && FATAL.test(text));
+  const fatal = run.slice(-TAIL_LINES).filter(({ text, isSystemd }) => !isSystemd && says(text, FATAL));
   const line = fatal.findLast(({ text }) => !SUMMARY.test(text)) ?? fatal.at(-1);
   if (line === undefined) return undefined;
   // The kubelet logs that its certificate has expired, and then exits because its fallback is missing.
@@ -57,7 +59,7 @@ export function fatalIn(run: readonly Line[]): Exit | undefined {
 export function exitOfUnit(lines: readonly Line[]): Exit | undefined {
   const isEnd = ({ text, isSystemd }: Line): boolean => isSystemd && ENDED.test(text);
   const end = lines.findLastIndex(isEnd);
-  const refused = lines.slice(end + 1).findLast(({ text }) => text.includes("Dependency failed for"));
+  const refused = lines.slice(end + 1).findLast(({ text }) => says(text, /Dependency failed for/));
   if (refused !== undefined) return exitWith("not-started", refused);
   if (end < 0) return fatalIn(lines);
   const run = lines.slice(lines.slice(0, end).findLastIndex(isEnd) + 1, end + 1);
@@ -74,7 +76,8 @@ export function exitOfUnit(lines: readonly Line[]): Exit | undefined {
     return exitWith("not-started", run.find(({ text }) => /: Failed to /.test(text)) ?? lines[end]!);
   const own = run.filter(({ isSystemd }) => !isSystemd);
   const last =
-    own.slice(-SHUTDOWN_LINES).findLast(({ text }) => ERROR.test(text) && !HARMLESS.test(text)) ?? own.at(-1);
+    own.slice(-SHUTDOWN_LINES).findLast(({ text }) => says(text, ERROR) && !HARMLESS.test(text)) ??
+    own.at(-1);
   const hasFailed = /process exited|Failed with/.test(lines[end]!.text);
   return fatalIn(run) ?? exitWith(hasFailed ? "error" : "unknown", (hasFailed && last) || lines[end]!);
 }
@@ -92,7 +95,7 @@ export function lastErrorIn(run: readonly Line[], now: number): LoggedError | un
   const errors = new Map<string, LoggedError>();
   const own = new Set<string>();
   for (const { text: line, at, isSystemd } of run.slice(-TAIL_LINES)) {
-    if (isSystemd || !ERROR.test(line) || HARMLESS.test(line)) continue;
+    if (isSystemd || !says(line, ERROR) || HARMLESS.test(line)) continue;
     if (at !== undefined && Date.parse(at) < now - RECENT_MILLIS) continue;
     const text = quote(line);
     // Errors quote times, ports and ids.
@@ -100,7 +103,7 @@ export function lastErrorIn(run: readonly Line[], now: number): LoggedError | un
     const count = (errors.get(kind)?.count ?? 0) + 1;
     errors.delete(kind);
     errors.set(kind, { text, count });
-    if (/ level=error |msg="(Failed|Unable) /.test(line)) own.add(kind);
+    if (says(line, / level=error |msg="(Failed|Unable) /)) own.add(kind);
   }
   const candidates = [...errors]
     .filter(([kind]) => own.size === 0 || own.has(kind))
@@ -118,4 +121,9 @@ export function quote(line: string): string {
   return quoteOf(redacted(text))
     .replace(/\\{1,8}"/g, '"')
     .replace(/^"command failed" err="(.*)"$/, "$1");
+}
+
+/** The first test only saves time. */
+function says(line: string, form: RegExp): boolean {
+  return form.test(line) && form.test(ownText(line));
 }

@@ -16,7 +16,7 @@ const SECONDS_BY_UNIT: Readonly<Record<string, number>> = { h: 3600, m: 60, s: 1
 
 /** Removes the prefix of a container runtime, and the quoting of k0s. */
 export function unwrapped(line: string): string {
-  const rest = / msg="(.*)/.exec(line)?.[1] ?? "";
+  const rest = /^[^"]*(?:(?<=time=)"[^"]*"[^"]*)?(?<= msg=)"(.*)/.exec(line)?.[1] ?? "";
   const quoted = /^(.*)" component=etcd\b/.exec(rest)?.[1];
   return quoted?.replace(/\\(["\\])/g, "$1") ?? line.replace(RUNTIME, "");
 }

@@ -1,12 +1,14 @@
 // Reduces the lines of a log to what an observation stores: counts and samples of signatures, exit reasons, and errors
 // that repeat. It must never store a key or a password.
+
 import { withoutPort } from "../../../base/host-port.ts";
 import type { LogView, Rejection } from "../observation.ts";
 import { isFalseDamage, signatureOf } from "./exit-reasons.ts";
 import { exitsOf } from "./exits.ts";
 import { isForeign, quoteOf, redacted, timeIn, unwrapped } from "./lines.ts";
+import { ownText } from "./own-text.ts";
 import { READY, SIGNATURES, STARTING } from "./signatures.ts";
-import { responseBytes, slowCauses } from "./slow-requests.ts";
+import { measuredText, responseBytes, slowCauses } from "./slow-requests.ts";
 
 /** Older lines are not read. For a member that exited long ago, the window ends with its last line. */
 export const WINDOW_MILLIS: number = 10 * 60_000;
@@ -27,19 +29,21 @@ const HARMLESS = /EOF|reset by peer|broken pipe|i\/o timeout|closed network|didn
 const isRoutine = (line: string): boolean => (REJECTED.test(line) ? HARMLESS : /context canceled/).test(line);
 const REJECTIONS_MIN = 4;
 const ERROR =
-  /"level": ?"(error|fatal|panic)"|"error": ?"[^"]|^[EF]\d{4} |level=(error|fatal)|^(ERRO|FATA)\[|^[Ee]rror\b|^Unable to /;
+  /"level": ?"(error|fatal|panic)"|^[EF]\d{4} |level=(error|fatal)|^(ERRO|FATA)\[|^[Ee]rror\b|^Unable to /;
+const isError = ({ text, own }: Line): boolean => ERROR.test(own) || /"error": ?"[^"]/.test(text);
 const WARNING = /"level": ?"warn|^W\d{4} |level=warn|^WARN\[/;
 /** etcd prints some warnings about its settings once or twice at every start. */
 const WARNINGS_MIN = 3;
 
-type Line = { readonly text: string; readonly millis: number };
+/** Only `own` decides what a line means. */
+type Line = { readonly text: string; readonly own: string; readonly millis: number };
 
 /** A live log. Lines before the last successful start are ignored, because their faults have been fixed. */
 export function logView(raw: readonly string[], now: number, isRunning: boolean): LogView {
   const all = timed(raw);
   const end = isRunning ? now : (all.at(-1)?.millis ?? now);
-  const start = all.findLastIndex(({ text }) => STARTING.test(text));
-  const hasServed = start >= 0 && all.slice(start).some(({ text }) => READY.test(text));
+  const start = all.findLastIndex(({ own }) => STARTING.test(own));
+  const hasServed = start >= 0 && all.slice(start).some(({ own }) => READY.test(own));
   const lines = all.slice(hasServed ? start : 0).filter(({ millis }) => millis >= end - WINDOW_MILLIS);
   const startedAt = all[start]?.millis ?? Number.NEGATIVE_INFINITY;
   return viewOf(all, lines, end, (id, { millis }) =>
@@ -52,8 +56,8 @@ export function logView(raw: readonly string[], now: number, isRunning: boolean)
 /** A saved log since the time `from`. A restart does not clear it, because it was saved to show a fault. */
 export function savedLogView(raw: readonly string[], from: number): LogView {
   const all = timed(raw);
-  const startedAt = all.findLast(({ text }) => STARTING.test(text))?.millis ?? Number.POSITIVE_INFINITY;
-  const readyAt = all.findLast(({ text }) => READY.test(text))?.millis ?? Number.NEGATIVE_INFINITY;
+  const startedAt = all.findLast(({ own }) => STARTING.test(own))?.millis ?? Number.POSITIVE_INFINITY;
+  const readyAt = all.findLast(({ own }) => READY.test(own))?.millis ?? Number.NEGATIVE_INFINITY;
   const lines = all.filter(({ millis }) => millis >= from);
   return viewOf(
     all,
@@ -77,14 +81,14 @@ function viewOf(
 ): LogView {
   // PostgreSQL's errors say nothing about this machine's disk or certificates.
   const lines = window.filter(
-    ({ text }) => !text.includes(DOCTOR_KEY) && !/"msg": ?"[^"]*the journal/.test(text),
+    ({ text, own }) => !text.includes(DOCTOR_KEY) && !/"msg": ?"[^"]*the journal/.test(own),
   );
   const counts: Record<string, number> = {};
   const samples: Record<string, string> = {};
   const details: Record<string, string> = {};
   const lastSeen: Record<string, string> = {};
   const add = (id: string, line: Line, count: number, detail: string | undefined): void => {
-    if (isIgnored(id, line) || isFalseDamage(id, line.text)) return;
+    if (isIgnored(id, line) || isFalseDamage(id, line.own)) return;
     counts[id] = (counts[id] ?? 0) + count;
     samples[id] = line.text;
     lastSeen[id] = isoOf(line.millis);
@@ -93,33 +97,33 @@ function viewOf(
   const unknown: Line[] = [];
   const signatures = Object.entries(SIGNATURES);
   for (const line of lines) {
-    const { text } = line;
-    const isAboutEtcd = !isForeign(text);
+    const { text, own } = line;
+    const isAboutEtcd = !isForeign(own);
     const found = signatures.filter(
-      ([, { texts, isKubernetes }]) => (isAboutEtcd || isKubernetes) && texts?.test(text),
+      ([, { texts, isKubernetes }]) => (isAboutEtcd || isKubernetes) && texts?.test(own),
     );
     for (const [id, { detail }] of found) add(id, line, 1, detail?.exec(text)?.slice(1).find(Boolean));
     if (found.length === 0 && !isIgnored("", line)) unknown.push(line);
   }
-  for (const { id, at, count, detail } of slowCauses(lines.map(({ text }) => text)))
+  for (const { id, at, count, detail } of slowCauses(lines.map(measuredText)))
     add(id, lines[at]!, count, detail);
   for (const [id, text] of Object.entries(samples))
     samples[id] = redacted(text).slice(0, SAMPLE_CHARACTERS_MAX);
 
-  const endings = exitsOf(all.flatMap(({ text }) => (isForeign(text) ? [] : redacted(text))));
+  const endings = exitsOf(all.flatMap(({ text }) => (isForeign(text) ? [] : text)));
   // A later run has got past the faults of earlier ones, or at least exits for another reason.
   const [newest, ...earlier] = endings.map(signatureOf);
   for (const id of earlier) if (id !== newest) delete counts[id];
   const recent = lines.filter(({ millis }) => millis >= end - PRESENT_MILLIS);
-  const largest = recent.reduce((most, { text }) => Math.max(most, responseBytes(text)), 0);
+  const largest = recent.reduce((most, line) => Math.max(most, responseBytes(measuredText(line))), 0);
   const rejection = repeats(lines.filter(({ text }) => REJECTED.test(text) && !HARMLESS.test(text)))
     .filter(({ count }) => count >= REJECTIONS_MIN)
     .at(-1);
   const [unknownError] = [
-    ...repeats(unknown.filter(({ text }) => ERROR.test(text))),
-    ...repeats(unknown.filter(({ text }) => WARNING.test(text))).filter(({ count }) => count >= WARNINGS_MIN),
+    ...repeats(unknown.filter(isError)),
+    ...repeats(unknown.filter(({ own }) => WARNING.test(own))).filter(({ count }) => count >= WARNINGS_MIN),
   ].sort((a, b) => b.count - a.count);
-  const errors = recent.filter(({ text }) => ERROR.test(text) && !isForeign(text) && !isRoutine(text));
+  const errors = recent.filter((line) => isError(line) && !isForeign(line.own) && !isRoutine(line.text));
   const [commonError] = repeats(errors).sort((a, b) => b.count - a.count);
   return {
     lines: window.length,
@@ -159,8 +163,9 @@ function isoOf(millis: number): string {
 /** A line without a time has that of the line before it. */
 function timed(lines: readonly string[]): Line[] {
   let millis = 0;
-  return lines.map((text) => {
-    millis = timeIn(text) ?? millis;
-    return { text: unwrapped(text), millis };
+  return lines.map((line) => {
+    millis = timeIn(line) ?? millis;
+    const text = unwrapped(line);
+    return { text, own: ownText(text), millis };
   });
 }

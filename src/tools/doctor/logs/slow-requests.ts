@@ -4,6 +4,7 @@
 import { bytesText, secondsText } from "../evidence.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { secondsOf } from "./lines.ts";
+import { withPlainKeys } from "./own-text.ts";
 
 /** `id` is a row of signatures.ts. `at` is the index of the last line. */
 export type SlowCause = {
@@ -36,6 +37,13 @@ const ETCD_STEPS: readonly (readonly [RegExp, string])[] = [
   ],
   [/in-memory index|assemble the response|filter and sort|get authentication/, "slow-reads"],
 ];
+
+const SLOW_REQUEST = /took too long|trace\[\d|"request stats"|finished (defragmenting|scheduled compaction)/;
+
+/** A line as this file reads it. Only a report of a slow request keeps its fields. */
+export function measuredText({ text, own }: { readonly text: string; readonly own: string }): string {
+  return SLOW_REQUEST.test(own) || /Trace\[\d/.test(own) ? withPlainKeys(text) : own;
+}
 
 /** At most one cause for etcd, and one for the API server. */
 export function slowCauses(lines: readonly string[]): SlowCause[] {
@@ -77,8 +85,7 @@ function etcdCause(lines: readonly string[]): SlowCause | undefined {
 }
 
 function etcdRequest(line: string, at: number): Request | undefined {
-  if (!/took too long|trace\[\d|"request stats"|finished (defragmenting|scheduled compaction)/.test(line))
-    return undefined;
+  if (!SLOW_REQUEST.test(line)) return undefined;
   const seconds = secondsOf(
     /(?:"(?:took|duration|time spent)": ?"|too long [([]|\(took )([\w.µ]+)/.exec(line)?.[1],
   );
