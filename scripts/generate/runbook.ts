@@ -2,6 +2,8 @@
 // finding depend on the cluster, so they are taken from the findings' tests: each fault in a test is an
 // example. With --check nothing is written, and the exit code says whether the file is up to date.
 // --examples=FILE also writes what all tests showed, for the tests of the commands and the metrics.
+// --hostile adds what the doctor prints when their strings are hostile.
+
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -12,6 +14,7 @@ import type { MetricsView, Observation } from "../../src/tools/doctor/observatio
 import { sentence, warningOf } from "../../src/tools/doctor/report/text.ts";
 import { checkReports } from "../../src/tools/doctor/testing/attempts.ts";
 import type { Examples, PrintedCommand } from "../../src/tools/doctor/testing/examples.ts";
+import { hostileReports } from "../../src/tools/doctor/testing/hostile-reports.ts";
 
 const RUNBOOK = join(packageRoot(), "docs/runbook.md");
 const FINDINGS = new URL("../../src/tools/doctor/findings/", import.meta.url);
@@ -46,6 +49,7 @@ const examples = new Map<string, Occurrence>();
 const commands = new Map<string, PrintedCommand>();
 const [memberSeries, apiSeries] = [new Set<string>(), new Set<string>()];
 const incidents = new Set<Observation>();
+let isRecording = true;
 const recorded = new WeakSet<MetricsView>();
 
 function recordSeries(views: readonly { readonly metrics?: MetricsView }[], series: Set<string>): void {
@@ -62,6 +66,7 @@ function record(finding: Finding): void {
   const weight = (one: Occurrence): number => SEVERITIES.indexOf(one.severity);
   (finding as { check: Finding["check"] }).check = (observation) => {
     const verdict = check(observation);
+    if (!isRecording) return verdict;
     recordSeries(observation.members, memberSeries);
     recordSeries(observation.kubernetes?.replicas ?? [], apiSeries);
     for (const occurrence of verdict.occurrences) {
@@ -141,13 +146,15 @@ for (const name of tests) await import(new URL(name, FINDINGS).href);
 process.once("exit", () => {
   const path = process.argv.find((word) => word.startsWith("--examples="))?.slice("--examples=".length);
   const text = runbook(findings);
+  const seen = [...incidents];
+  isRecording = false;
   const shown: Examples = {
     fired: [...examples.keys()],
     commands: [...commands.values()],
     memberSeries: [...memberSeries],
     apiSeries: [...apiSeries],
-    // This runs the findings again, so it comes after everything that was recorded.
-    reports: checkReports(path === undefined ? [] : [...incidents]),
+    reports: checkReports(path === undefined ? [] : seen),
+    ...(process.argv.includes("--hostile") && { hostile: hostileReports(seen) }),
   };
   if (path !== undefined) writeFileSync(path, JSON.stringify(shown));
   if (!process.argv.includes("--check")) writeFileSync(RUNBOOK, text);

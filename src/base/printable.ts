@@ -1,4 +1,4 @@
-// Makes text safe to show. Whoever names a key, a file or a member must never be able to control the reader's terminal.
+// Makes text safe to show. The name of a key, a file or a member must never be able to control the reader's terminal.
 
 /** C0, DEL, C1, Unicode's line separators, and the marks that reorder text. */
 export const CONTROL = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
@@ -16,4 +16,10 @@ export function printable(text: string): string {
 /** The same for text that is already laid out with newlines and tabs. */
 export function printableLines(text: string): string {
   return text.replace(CONTROL, (one) => (one === "\n" || one === "\t" ? one : escaped(one)));
+}
+
+/** One line of a tool's output. It may have a blank line before or after it, but a value in it cannot begin another. */
+export function printableLine(line: string): string {
+  const isMargin = (at: number): boolean => line[at] === "\n" && (at === 0 || at === line.length - 1);
+  return `${line.replace(CONTROL, (one, at: number) => (isMargin(at) ? one : escaped(one)))}\n`;
 }

@@ -7,8 +7,11 @@ import type { Choices, Flag, FlagSpec } from "./flag.ts";
 import { makeFlag, standsAlone } from "./flag.ts";
 import { FlagSet } from "./flag-set.ts";
 
-/** A command's stdout and stderr. Text is written unchanged, without a trailing newline. */
-export type Output = { out(text: string | Uint8Array): void; err(text: string): void };
+/**
+ * A command's stdout and stderr. No newline is added. The tools of `cairn` escape control characters in text, unless it
+ * `isEscaped`: then its values were escaped before it got our own colours.
+ */
+export type Output = { out(text: string | Uint8Array, isEscaped?: boolean): void; err(text: string): void };
 
 /** The arguments of a command's run function. */
 export type Invocation = {

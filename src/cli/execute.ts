@@ -72,7 +72,8 @@ function withoutUrlPasswords(output: Output, args: readonly string[]): Output {
   const urls = args.filter((arg) => arg.includes(":/"));
   if (urls.length === 0) return output;
   return {
-    out: (text) => output.out(typeof text === "string" ? hideInMessage(text, urls) : text),
+    out: (text, isEscaped) =>
+      output.out(typeof text === "string" ? hideInMessage(text, urls) : text, isEscaped),
     err: (text) => output.err(hideInMessage(text, urls)),
   };
 }

@@ -1,4 +1,5 @@
-// Runs a tool of `cairn`, writing to this process's stdout and stderr.
+// Runs a tool of `cairn`, writing to this process's stdout and stderr. Control characters in its text must never get there.
+import { printableLines } from "../base/printable.ts";
 import { reportUnexpected } from "../node/process/unexpected.ts";
 import type { CommandSpec } from "./command.ts";
 import { commandTree, execute } from "./execute.ts";
@@ -9,9 +10,10 @@ export async function runCommands(root: CommandSpec, args: readonly string[]): P
   reportUnexpected(`cairn ${args[0]}`);
   const tree = commandTree(root);
   const output = {
-    out: (text: string | Uint8Array) => void process.stdout.write(text),
+    out: (text: string | Uint8Array, isEscaped = false) =>
+      void process.stdout.write(typeof text === "string" && !isEscaped ? printableLines(text) : text),
     // A command that has printed its own report fails with an empty error.
-    err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : text),
+    err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : printableLines(text)),
   };
   try {
     return (await execute(tree, args, output)).code;

@@ -1,7 +1,9 @@
 // Goal: terminal output shows only the important lines, is readable, and has advice below an error.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { stripVTControlCharacters } from "node:util";
+import { HOSTILE, UNESCAPED } from "../../cli/testing/hostile-text.ts";
 import { type TerminalStyle, terminalLine, wantsColours } from "./terminal.ts";
 
 const TIME = "2026-01-02T03:04:05.678901Z";
@@ -53,4 +55,12 @@ test("a line is written whatever its fields contain", () => {
     list: [1, new Error("e")],
   });
   assert.match(line, /odd {2}loop=\[object\] id=2 nil=null list=1,e\n/);
+});
+
+test("no part of a line can control the terminal or begin another line", () => {
+  for (const text of HOSTILE)
+    assert.doesNotMatch(
+      terminalLine(PLAIN, "warn", TIME, text, { error: text, [text]: text, "next-steps": [text] }),
+      UNESCAPED,
+    );
 });

@@ -1,5 +1,6 @@
 // Formats log lines for a person at a terminal: time, level, message and important fields, optionally with
 // colours. Lines about etcd's internal steps are omitted unless all lines are requested. It must never throw.
+import { printable } from "../../base/printable.ts";
 import type { Fields } from "../../ports/logger.ts";
 import { type LevelName, levelNumber } from "./format.ts";
 
@@ -69,9 +70,9 @@ export function terminalLine(
     )
     .map((name) => `${name}=${quoted(valueText(fields[name]))}`);
   const head = `${paint(DIM, time.slice(11, 19))} ${paint(COLOURS[level], level.toUpperCase().padEnd(5))}`;
-  const tail = pairs.length === 0 ? "" : `  ${paint(DIM, pairs.join(" "))}`;
-  const nextSteps = steps(fields).map((step) => `${" ".repeat(INDENT)}${step}\n`);
-  return `${head} ${message}${reasons.join("")}${tail}\n${nextSteps.join("")}`;
+  const tail = pairs.length === 0 ? "" : `  ${paint(DIM, printable(pairs.join(" ")))}`;
+  const nextSteps = steps(fields).map((step) => `${" ".repeat(INDENT)}${printable(step)}\n`);
+  return `${head} ${printable(message + reasons.join(""))}${tail}\n${nextSteps.join("")}`;
 }
 
 function shownFields(level: LevelName, message: string, fields: Fields): readonly string[] | undefined {

@@ -1,7 +1,9 @@
 // Reports unexpected errors of the command line programs in one line, with how to report them. The stack is
 // only shown with CAIRN_DEBUG or etcdctl's --debug. The server logs such errors instead; see signals.ts.
+
 import { writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
+import { printableLines } from "../../base/printable.ts";
 import { preventExitDeadlock } from "./exit-deadlock.ts";
 
 /** Exit code of a panic in Go. */
@@ -20,7 +22,7 @@ export function endUnexpected(program: string, error: unknown): never {
   if (error instanceof Error && "code" in error && error.code === "EPIPE") process.exit(1);
   const isDebug = (process.env["CAIRN_DEBUG"] ?? "") !== "" || process.argv.includes("--debug");
   try {
-    writeSync(2, unexpectedText(program, error, isDebug));
+    writeSync(2, printableLines(unexpectedText(program, error, isDebug)));
   } catch {
     // Standard error is closed.
   }

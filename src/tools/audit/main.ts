@@ -72,7 +72,9 @@ async function audit({ args, flags, output }: Invocation): Promise<void> {
   const files = auditFiles(args, member);
   const progress = (done: number): void => {
     if (process.stderr.isTTY && files.length > 1)
-      output.err(`\r\x1b[K${done < files.length ? `reading file ${done + 1} of ${files.length}` : ""}`);
+      process.stderr.write(
+        `\r\x1b[K${done < files.length ? `reading file ${done + 1} of ${files.length}` : ""}`,
+      );
   };
   const found = await search(files, filter, flags.number("limit") || Number.POSITIVE_INFINITY, progress);
   // An empty result must not look like proof that nothing has happened.

@@ -1,5 +1,6 @@
 // The flags shared by the backup and restore commands, and the repository that these flags select.
 
+import { printableLine } from "../../base/printable.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
@@ -74,9 +75,9 @@ export function withTask(run: (task: PlainTask) => Promise<void>): Run {
     const { output } = invocation;
     const work = {
       signal: new AbortController().signal,
-      progress: progressLines((line) => output.err(`${line}\n`)),
+      progress: progressLines((line) => output.err(printableLine(line))),
     };
-    const print = (line: string): void => output.out(`${line}\n`);
+    const print = (line: string): void => output.out(printableLine(line));
     try {
       await run({ ...invocation, work, print });
     } catch (error) {

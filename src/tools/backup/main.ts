@@ -23,7 +23,8 @@ const STATUS: CommandSpec = {
   flags: [outputFlag()],
   run: withRepository(async ({ repository, flags, print }) => {
     const status = await statusOf(await Catalog.existing(repository));
-    print(wantsJson(flags) ? JSON.stringify(status) : statusText(status));
+    for (const line of wantsJson(flags) ? [JSON.stringify(status)] : statusText(status).split("\n"))
+      print(line);
     if (status.alarms.length > 0)
       throw new BackupError(
         `${status.alarms.join("; ")}. See the output of cairn backup run, then run cairn backup verify`,

@@ -1,5 +1,6 @@
 // Pins protect the last good restore point before an accident from clean-ups. Only an operator can remove a pin
 // (decision 158).
+import { printable } from "../../base/printable.ts";
 import type { Catalog } from "./catalog.ts";
 import { BackupError } from "./errors.ts";
 import { type Pin, recordName, type Stored, timeText } from "./format/records.ts";
@@ -55,6 +56,6 @@ export function pinText({ number, time, reason, timeline, revision }: Stored<Pin
 export function refuseIfPinned({ pins, records }: Catalog): void {
   if (pins.length === 0) return;
   throw new BackupError(
-    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${pins.map(pinText).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
+    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${pins.map(pinText).map(printable).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
   );
 }

@@ -2,6 +2,7 @@
 
 import { goDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { printable } from "../../base/printable.ts";
 import { drawTable } from "../../cli/table.ts";
 import type { Catalog } from "./catalog.ts";
 import { DamageError } from "./errors.ts";
@@ -128,7 +129,7 @@ export function statusText({ bytes, ranges, fullSnapshots, newest, pins, lastVer
     `Size           ${humanBytes(bytes)}\n`,
     ...ranges.map(
       ({ timeline, reason, from, to }) =>
-        `Timeline ${timeline} (${reason})\n  every revision from ${at(from)} to ${at(to)}\n`,
+        `Timeline ${timeline} (${printable(reason)})\n  every revision from ${at(from)} to ${at(to)}\n`,
     ),
     drawTable(["FULL SNAPSHOT", "TIMELINE", "REVISION", "SIZE", "WITH DELTAS"], rows).trimEnd(),
   ].join("\n");

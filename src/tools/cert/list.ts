@@ -1,6 +1,7 @@
 // `cairn cert list`: prints certificates from files or servers. It changes nothing, and never reads a key.
 
 import { X509Certificate } from "node:crypto";
+import { printable } from "../../base/printable.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
@@ -9,7 +10,7 @@ import { CLIENT_USAGE, SERVER_USAGE } from "../../node/x509/verifier.ts";
 import { certificatesIn, readCertificates } from "./files.ts";
 import { leafPaths, localMember, procedureOf, trustedPaths } from "./local-member.ts";
 import { servedCertificate } from "./members.ts";
-import { dateOf, nameOf, printable } from "./report.ts";
+import { dateOf, nameOf } from "./report.ts";
 import { DAY_MILLIS } from "./signing.ts";
 
 type Source = { readonly path: string; readonly certificates: readonly Certificate[] };

@@ -1,4 +1,5 @@
 // What the commands print: names and dates, the plan, and the next command.
+import { printable, printableLine } from "../../base/printable.ts";
 import { shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
@@ -9,11 +10,6 @@ export type Change = { readonly file: CertificateFile; readonly text: string; re
 
 export function nameOf({ commonName, organization }: Certificate): string {
   return printable(commonName || organization || "(no name)");
-}
-
-/** A certificate from the network must not send control characters to the terminal. */
-export function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, "?");
 }
 
 export function dateOf(millis: number): string {
@@ -61,7 +57,7 @@ export function runChanges(
   return runPlan(
     { steps, next },
     {
-      print: (line) => output.out(`${line}\n`),
+      print: (line) => output.out(printableLine(line)),
       applies: flags.bool("apply"),
       acceptsLoss: false,
       onStep: () => {},

@@ -3,6 +3,7 @@
 // previous one.
 
 import { dirname } from "node:path";
+import { printableLine } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
@@ -208,7 +209,7 @@ async function requireComplete(run: Run, phase: "trust" | "reissue"): Promise<vo
 /** A mistake in the new files can cut this member off, so the others must be able to do without it. */
 async function requireHealthyOthers(run: Run): Promise<void> {
   const others = await healthOfOthers(run.local);
-  for (const line of healthWarnings(others)) run.invocation.output.out(`${line}\n`);
+  for (const line of healthWarnings(others)) run.invocation.output.out(printableLine(line));
   const names = impairedVoters(others).map(({ name, id }) => name || id);
   if (names.length > 0)
     stop(run, {
@@ -219,7 +220,7 @@ async function requireHealthyOthers(run: Run): Promise<void> {
 
 function stop({ invocation: { output } }: Run, { text, next }: Left): never {
   output.out(`Nothing was changed. ${text}`);
-  printNext(next, (line) => output.out(`${line}\n`));
+  printNext(next, (line) => output.out(printableLine(line)));
   throw new SilentExit(Exit.Error);
 }
 

@@ -2,6 +2,7 @@
 // read, except that `collect` writes its file.
 
 import { hostname } from "node:os";
+import { printableLines, printableLine } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
@@ -56,7 +57,7 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   const findings = allFindings();
   const format = formatOf(flags);
   const show = (diagnosis: Diagnosis, observation: Observation): void =>
-    output.out(reportText(diagnosis, observation, format, flags.bool("all")));
+    output.out(reportText(diagnosis, observation, format, flags.bool("all")), true);
   const request = await readRequest(flags);
   const { args, line, pasted } = request;
   const from = [...flags.strings("from"), ...args];
@@ -119,7 +120,7 @@ export async function runCollect({ flags, args, output }: Invocation): Promise<v
   const server = observation.kubernetes === undefined ? "" : `, ${observation.kubernetes.server}`;
   const members = `${reached} of ${observation.members.length} members${server}`;
   output.out(`${path}: ${members}, ${Math.ceil(bytes / 1024)} KiB\n`);
-  for (const { what, why } of observation.gaps) output.out(`  not in it: ${what}: ${why}\n`);
+  for (const { what, why } of observation.gaps) output.out(printableLine(`  not in it: ${what}: ${why}`));
   if (!flags.bool("keep-text")) output.out(REDUCED);
   output.out(`Diagnose it anywhere: ${sh`cairn doctor --from ${path}`}\n`);
 }
@@ -281,7 +282,7 @@ function formatOf(flags: Flags): Format {
 }
 
 function reportText(diagnosis: Diagnosis, observation: Observation, format: Format, all: boolean): string {
-  if (format === "json") return jsonReport(diagnosis, observation);
+  if (format === "json") return printableLines(jsonReport(diagnosis, observation));
   if (format === "markdown") return markdownReport(diagnosis, observation);
   const colours = process.stdout.isTTY === true && (process.env["NO_COLOR"] ?? "") === "";
   // A saved observation may be read on another machine, and among several members the name tells them apart.

@@ -1,15 +1,19 @@
 // Goal: every finding can fire on what the collectors gather, its commands are valid, and docs/runbook.md shows them.
 // Method: record what all tests of the findings report. `doctor: its printed commands run` in interop/ runs the commands.
+
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { brokenCommands, HOSTILE } from "../../cli/testing/hostile-text.ts";
 import * as SERVER from "../../node/metrics/catalog.ts";
 import { projectFile } from "../../node/testing/project-files.ts";
+import { adviceFor, ERROR_ROWS } from "./errors/table.ts";
 import { KEPT, KEPT_BUCKETS } from "./facts/api-metrics.ts";
 import { entryOf, MEMBER_METRICS } from "./facts/metric-catalog.ts";
 import { allFindings } from "./findings/all.ts";
 import { callsOf, usageError } from "./testing/command-lines.ts";
 import { recordExamples } from "./testing/examples.ts";
+import { healthy } from "./testing/observe.ts";
 
 /** What the tool's user has anyway, and what a minimal installation of Linux has. A step names any other program. */
 const USUAL_PROGRAMS = [
@@ -18,7 +22,8 @@ const USUAL_PROGRAMS = [
   "ps sed seq sort ss systemctl tail timedatectl timeout top tr uniq vmstat wc xargs",
 ].flatMap((line) => line.split(" "));
 
-const { status, stderr, fired, commands, memberSeries, apiSeries, reports } = recordExamples();
+const { status, stderr, fired, commands, memberSeries, apiSeries, reports, hostile } =
+  recordExamples("--hostile");
 const calls = callsOf(commands.map(({ command }) => command));
 
 test("the runbook is up to date: npm run generate:docs writes it", () => {
@@ -125,4 +130,25 @@ test("a command that interrupts service or loses data has that warning", () => {
     if (/cairn member (stop|restart)|crictl stop| defrag$/.test(command))
       assert.deepEqual([destructive, losesData], [true, false], `${id}: ${command}`);
   }
+});
+
+test("no string of an observation changes the structure of a command, or prints a control character", (t) => {
+  const { count, commands, unescaped } = hostile!;
+  t.diagnostic(`${count} observations, ${commands.length} commands`);
+  assert.deepEqual(brokenCommands(commands), []);
+  assert.deepEqual(unescaped, []);
+  assert.ok(commands.length > 200);
+});
+
+test("no part of an error changes the structure of the commands that are advised for it", () => {
+  const observation = healthy();
+  const advised = HOSTILE.flatMap((text) => {
+    const names = "name group namespace user verb resource file host dialed variable".split(" ");
+    const captures = Object.fromEntries(names.map((name) => [name, text]));
+    return ERROR_ROWS.map((row) => adviceFor({ row, captures }, observation))
+      .flatMap(({ measurement, cause }) => [measurement, ...(cause?.fix ?? [])])
+      .flatMap(({ command }) => (command?.includes("OPEN") ? command : []));
+  });
+  assert.ok(advised.length > 20);
+  assert.deepEqual(brokenCommands(advised), []);
 });

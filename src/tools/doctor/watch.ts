@@ -2,7 +2,7 @@
 // the process.
 import type { Diagnosis } from "./diagnose.ts";
 import type { Problem } from "./order.ts";
-import { headingOf, sentence } from "./report/text.ts";
+import { escaped, headingOf, sentence } from "./report/text.ts";
 
 type Known = ReadonlyMap<string, Problem>;
 
@@ -18,7 +18,8 @@ function keyed(problems: readonly Problem[]): Known {
 }
 
 /** Describes new and resolved problems; "" if there are none. */
-export function changesText(before: Diagnosis, after: Diagnosis, takenAt: string): string {
+export function changesText(earlier: Diagnosis, later: Diagnosis, takenAt: string): string {
+  const [before, after] = [escaped(earlier), escaped(later)];
   const [old, now] = [keyed(before.problems), keyed(after.problems)];
   const time = takenAt.slice(11, 19);
   const line = (mark: string, { finding, occurrence }: Problem, text: string): string => {

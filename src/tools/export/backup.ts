@@ -17,7 +17,7 @@ export function exportBackup(invocation: Invocation, file: string): Promise<void
     if (compactRevision > point.revision) refuse(`--compact-revision must not be above ${point.revision}`);
     await rebuild(catalog, { ...point, compactRevision }, work, async (rebuilt) => {
       await createFile(path, `${dirname(path)}/.${basename(path)}.${process.pid}`, rebuilt.snapshot);
-      print(await describePoint(catalog, point, rebuilt, wish));
+      for (const line of await describePoint(catalog, point, rebuilt, wish)) print(line);
       print(`Wrote     ${path}, ${humanBytes(rebuilt.snapshot.size)}, HashKV ${rebuilt.hashKv}`);
     });
   });

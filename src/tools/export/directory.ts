@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
+import { printableLine } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
@@ -74,7 +75,7 @@ async function exportSalvaged(
   { path, part }: { readonly path: string; readonly part: string },
   { flags, output }: Invocation,
 ): Promise<void> {
-  const print = (line: string): void => output.out(`${line}\n`);
+  const print = (line: string): void => output.out(printableLine(line));
   const work = { signal: new AbortController().signal, progress: progressLines(print) };
   const keepsLaterWrites = flags.bool("keep-later-writes");
   const wal = source.walDirectory ? [sh` --wal-dir=${source.walDirectory}`] : [];

@@ -1,6 +1,7 @@
 // `cairn inspect`: prints the contents and condition of a data directory, as text or JSON.
 
 import { countOf } from "../../base/count-of.ts";
+import { printable } from "../../base/printable.ts";
 import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, SilentExit } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
@@ -176,7 +177,7 @@ function textOf(facts: Inspected): string {
       ] as const,
   );
   return [...Object.entries(rows), ...peers]
-    .flatMap(([label, value]) => (value === undefined ? [] : `${label.padEnd(12)}${value}`))
+    .flatMap(([label, value]) => (value === undefined ? [] : printable(`${label.padEnd(12)}${value}`)))
     .join("\n");
 }
 

@@ -1,6 +1,8 @@
 // The flags that name a journal, and the frame of the commands that open a database. URLs are never printed, because
 // they may contain a password.
+
 import { FormatError } from "../../base/format-error.ts";
+import { printableLine } from "../../base/printable.ts";
 import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
@@ -43,8 +45,8 @@ export function withTask(run: (invocation: Invocation, task: Task) => Promise<vo
     try {
       await run(invocation, {
         signal: new AbortController().signal,
-        progress: progressLines((line) => output.err(`${line}\n`)),
-        print: (line) => output.out(`${line}\n`),
+        progress: progressLines((line) => output.err(printableLine(line))),
+        print: (line) => output.out(printableLine(line)),
       });
     } catch (error) {
       if (error instanceof BadSnapshotError || error instanceof FormatError)

@@ -29,9 +29,9 @@ const SCHEMA: CommandSpec = {
   example: "  cairn journal schema --journal-schema prod | psql",
   args: args.none,
   flags: [SCHEMA_FLAG],
-  run: withTask(async ({ flags }, { print }) =>
-    print(schemaSql(setting(flags, "journal-schema") || undefined)),
-  ),
+  run: withTask(async ({ flags }, { print }) => {
+    for (const line of schemaSql(setting(flags, "journal-schema") || undefined).split("\n")) print(line);
+  }),
 };
 
 const STATUS: CommandSpec = {

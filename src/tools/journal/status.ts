@@ -1,6 +1,8 @@
 // `cairn journal status`: what the database holds, and the next step after an alarm. It needs no replica, and
 // never writes.
+
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { printable } from "../../base/printable.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { PostgresJournal } from "../../node/postgres/journal.ts";
@@ -53,7 +55,7 @@ export async function printStatus(journal: PostgresJournal, asJson: boolean, { p
     Exit.Error,
     `${best ? "an alarm has stopped the cluster" : "the last row is missing or damaged"}. Keep every data directory.
 Start each replica that is not listed, so that it reports its state. Then stop all replicas, and run one of:
-  cairn journal recover --data-dir DIR   keeps the writes of the most up-to-date replica${best ? `, so far ${best.replica}` : ""}
+  cairn journal recover --data-dir DIR   keeps the writes of the most up-to-date replica${best ? `, so far ${printable(best.replica)}` : ""}
   cairn journal recover --accept-loss    continues from the data in the database
 The first command fails if the database has writes that the replica does not have.`,
   );

@@ -5,11 +5,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { sh } from "../../base/shell.ts";
+import { brokenCommands, HOSTILE, stringsIn, withHostile } from "../../cli/testing/hostile-text.ts";
+import { reportedSalvageCommand, salvageCommand } from "../../member/membership/advice.ts";
 import type { Listed, Peer, PeerState } from "../host/cluster/peer.ts";
 import { clusterOf } from "../host/cluster/rules.ts";
 import type { Caller } from "../host/procedure/caller.ts";
 import type { Refusal } from "../host/procedure/plan.ts";
 import * as checks from "./checks.ts";
+import { needsOf } from "./surroundings.ts";
 
 const entry = (id: string): Listed => ({
   ...{ id, name: id, isLearner: false },
@@ -233,4 +236,29 @@ test("a node does not join a second cluster, or move to the address of a running
     ["a free address", checks.checkAddressIsFree(caller(), [b, c])],
     ["the address of b", checks.checkAddressIsFree(movedToB, [b, c]), /b is running.*ANOTHER-ADDRESS/],
   ]);
+});
+
+test("nothing that other members report changes the structure of the next command", () => {
+  const seen = { local: caller().local, others: [b, ABANDONED, peer("c", "stopped", { isLearner: true })] };
+  const commands = [...stringsIn(seen).keys()].flatMap((string) =>
+    HOSTILE.flatMap((hostile) => {
+      const { local, others } = withHostile(seen, string, hostile);
+      const own = { ...caller(), local };
+      const refusal = checks.checkNoSplit(own, others, { condition: "empty" });
+      return [...(refusal?.next ?? []), ...needsOf(own, others), ...needsOf(own, others.slice(1))]
+        .map(({ command }) => command)
+        .filter((command) => command.includes("OPEN"));
+    }),
+  );
+  assert.ok(commands.length >= 6);
+  assert.deepEqual(brokenCommands(commands), []);
+});
+
+test("a restore that another member suggests can describe that member, and nothing more", () => {
+  for (const name of ["a", ...HOSTILE]) {
+    const command = salvageCommand({ ...A, name, dataDirectory: name, walDirectory: "" });
+    assert.equal(reportedSalvageCommand(command), command);
+    for (const more of [" --stop-command=evil", " '--apply'", ";evil", "$(evil)", "\nevil"])
+      assert.equal(reportedSalvageCommand(command + more), undefined, more);
+  }
 });

@@ -31,7 +31,7 @@ export function restoreLostFromStore(task: Task, catalog: Catalog, wish: Wish): 
     if (!task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, catalog);
     const point = await findPoint(catalog, wish);
     await rebuild(catalog, { ...point, compactRevision: point.revision }, task.work, async (rebuilt) => {
-      task.print(await describePoint(catalog, point, rebuilt, wish));
+      for (const line of await describePoint(catalog, point, rebuilt, wish)) task.print(line);
       await restoreLost(task, client, connect, new BoltFile(rebuilt.snapshot));
     });
   });

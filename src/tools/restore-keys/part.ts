@@ -91,7 +91,7 @@ class PartialRestore {
     const target = { ...point, compactRevision: point.revision, newRevision: point.revision + 1 };
     await rebuild(this.#catalog, target, work, (rebuilt) =>
       ScratchFile.with(async (scratch) => {
-        print(await describePoint(this.#catalog, point, rebuilt, wish));
+        for (const line of await describePoint(this.#catalog, point, rebuilt, wish)) print(line);
         const file = new BoltFile(rebuilt.snapshot);
         const isWanted = (key: string): boolean => deleted.has(key) || this.#isWanted(key);
         const past = pastKeys(file, isWanted, this.#registry, scratch, deleted);

@@ -53,7 +53,7 @@ export function backupSource(invocation: Invocation, wish: Wish): Source {
         const id = catalog.records.timelines.find(({ number }) => number === full.timeline)?.clusterId;
         const clusterId = id === undefined ? undefined : BigInt(`0x${id}`);
         await rebuild(catalog, { ...point, compactRevision: 0 }, task.work, async (rebuilt) => {
-          task.print(await describePoint(catalog, point, rebuilt, wish));
+          for (const line of await describePoint(catalog, point, rebuilt, wish)) task.print(line);
           for (const line of await laterChanges(catalog, point)) task.print(line);
           const newest = catalog.records.bases.at(-1)!;
           if (newest !== full && newest.authState !== rebuilt.authState)

@@ -49,7 +49,7 @@ export async function describePoint(
   point: Point,
   { time }: Rebuilt,
   wish: Wish,
-): Promise<string> {
+): Promise<string[]> {
   const { full, revision } = point;
   const timelines = new Set(catalog.records.bases.map(({ timeline }) => timeline)).size;
   const others = timelines > 1 ? ` (one of ${timelines}: see cairn backup status)` : "";
@@ -57,12 +57,18 @@ export async function describePoint(
     catalog.hasLog(full) || revision > full.revision
       ? `${revision - full.revision} revisions from deltas`
       : "no deltas: it is older than the window";
-  const text = `Point     revision ${revision}, backed up at ${timeText(time)}, in timeline ${full.timeline}${others}\nFrom      full snapshot ${full.number} and ${log}`;
-  if (wish.time === 0) return text;
+  const lines = [
+    `Point     revision ${revision}, backed up at ${timeText(time)}, in timeline ${full.timeline}${others}`,
+    `From      full snapshot ${full.number} and ${log}`,
+  ];
+  if (wish.time === 0) return lines;
   const [next] = await nextChanges(catalog, point);
-  if (next !== undefined && next.time - time <= SILENCE_MILLIS) return text;
+  if (next !== undefined && next.time - time <= SILENCE_MILLIS) return lines;
   const end = (next ?? catalog.records.bases.find((each) => each.time > wish.time))?.time;
-  return `${text}\nWarning: the backup has a gap from ${timeText(time)} until ${end === undefined ? "now" : timeText(end)}. Unless the cluster was idle, writes from before ${timeText(wish.time)} are missing.`;
+  return [
+    ...lines,
+    `Warning: the backup has a gap from ${timeText(time)} until ${end === undefined ? "now" : timeText(end)}. Unless the cluster was idle, writes from before ${timeText(wish.time)} are missing.`,
+  ];
 }
 
 /** Lists the first changes that a restore of this point undoes. */

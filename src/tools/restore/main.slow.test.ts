@@ -1,16 +1,20 @@
 // Goal: a restore changes only what was asked for, names every loss, never lowers the revision, and can be repeated
 // after any failure. Method: its command line, on the directories of in-process members.
+
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import fs, { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { createServer } from "node:net";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { brokenCommands, HOSTILE, UNESCAPED } from "../../cli/testing/hostile-text.ts";
 import { Client } from "../../client/index.ts";
 import { shown } from "../../client/testing/behaviours.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
 import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
+import { projectFile } from "../../node/testing/project-files.ts";
 import { startTestServer } from "../../server/embed/testing/test-server.ts";
 import { HOUR, Rig, runTool } from "../backup/testing/rig.ts";
 import { exportSnapshot } from "../datafile/export.ts";
@@ -335,4 +339,39 @@ test("the plan for a gap says what becomes of each key, and prints a dry run tha
     (await runTool("restore", ...flags!.split(" "))).text,
     /3 keys .* the writes behind the gap.*dry run/s,
   );
+});
+
+test("hostile paths, names and keys stay data in what the procedures print", async (context) => {
+  for (const hostile of HOSTILE) {
+    const directory = join(new Rig(context).directory, hostile);
+    mkdirSync(directory);
+    const member = memberIn(context, directory, join(directory, "wal"));
+    await member.running((client) => client.put("a", ""));
+    const file = await member.save();
+    await member.running((client) => client.put(hostile, hostile));
+    const { dataDirectory, walDirectory } = member.place;
+    const flags = [
+      `--data-dir=${dataDirectory}`,
+      `--wal-dir=${walDirectory}`,
+      `--stop-command=${hostile}`,
+      `--start-command=${hostile}`,
+    ];
+    const lines = [
+      ["restore", file],
+      ["restore", "--from-member", `--gone=${hostile.replaceAll('"', "")}`],
+      ["member", "start", `--name=${hostile}`],
+      ["member", "remove", hostile],
+    ];
+    const text = lines
+      .map((words) =>
+        spawnSync(process.execPath, [projectFile("bin/cairn"), ...words, ...flags], {
+          encoding: "utf8",
+        }).output.join(""),
+      )
+      .join("");
+    const commands = text.match(/(?<=^Next, on .*: )cairn .*OPEN.*/gm) ?? [];
+    assert.ok(commands.length >= 3, text);
+    assert.deepEqual(brokenCommands(commands), []);
+    assert.doesNotMatch(text, UNESCAPED);
+  }
 });

@@ -26,7 +26,13 @@ export function ownText(line: string): string {
   const refusal = REFUSAL.exec(own);
   if (refusal === null) return own;
   const reasons = REFUSAL_REASONS.flatMap(
-    (texts) => texts.exec(own)?.[0].replace(/(?<=the request).*(?=certificate)/, ": ") ?? [],
+    (texts) =>
+      texts
+        .exec(own)?.[0]
+        .replace(
+          /^(Unable to (?:authenticate the request|connect to the server)).*(?=certificate)/,
+          "$1: ",
+        ) ?? [],
   );
   return [own.slice(0, refusal.index) + refusal[0], ...reasons].join(": ");
 }

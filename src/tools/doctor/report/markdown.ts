@@ -5,15 +5,14 @@ import type { Observation } from "../observation.ts";
 import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { headingOf, machineOf, sentence, warningOf } from "./text.ts";
+import { escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
 
-export function markdownReport(
-  { verdict, changes, standsOut, symptoms, problems, advisories, names, gaps, waited, releases }: Diagnosis,
-  { takenAt }: Observation,
-): string {
+export function markdownReport(diagnosis: Diagnosis, { takenAt }: Observation): string {
+  const { verdict, changes, standsOut, symptoms, problems, advisories, names, gaps, waited, releases } =
+    escaped(diagnosis);
   const parts = [
     `**${verdict}**`,
-    `Observed at ${takenAt}.`,
+    `Observed at ${escaped(takenAt)}.`,
     ...(releases ? [releases] : []),
     ...[...standsOut, ...changes].map((text) => sentence(text)),
     ...(waited ? [waited] : []),

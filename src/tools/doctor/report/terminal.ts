@@ -7,7 +7,7 @@ import type { Target } from "../observation.ts";
 import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
+import { escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
   readonly width: number;
@@ -40,7 +40,8 @@ const LATER_CHARACTERS_MAX = 280;
 /** It would push the message before it off the screen. The JSON has it. */
 const STACK_TRACE = /,"stacktrace":"[^"]*"?/g;
 
-export function terminalReport(diagnosis: Diagnosis, look: Look): string {
+export function terminalReport(found: Diagnosis, look: Look): string {
+  const diagnosis = escaped(found);
   const { verdict, status, problems, advisories, gaps, undecided, healthy, names, releases } = diagnosis;
   const paint: Paint = (style, text) => (look.colours ? `\u001b[${STYLES[style]}m${text}\u001b[0m` : text);
   const wrap = (text: string): string => wrapText(text, look.width, "  ");

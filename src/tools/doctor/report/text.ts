@@ -1,4 +1,5 @@
 // Formats sentences and paragraphs of reports.
+import { printable } from "../../../base/printable.ts";
 
 import type { Step } from "../finding.ts";
 import type { Found } from "../order.ts";
@@ -47,4 +48,23 @@ export function sentence(text: string, names: readonly string[] = []): string {
   const isName = word === undefined || PROGRAM.test(word) || names.includes(word);
   const begun = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?:]$/.test(begun) ? begun : `${begun}.`;
+}
+
+/** Makes each string of a diagnosis one printable line, before a report adds its own newlines and colours. */
+export function escaped<T>(whole: T): T {
+  // Parts are compared by identity, so each is copied once.
+  const copies = new Map<object, unknown>();
+  const copy = (value: unknown): unknown => {
+    if (typeof value === "string") return printable(value.replace(/\r?\n|\t/g, " "));
+    if (typeof value !== "object" || value === null) return value;
+    if (!copies.has(value))
+      copies.set(
+        value,
+        Array.isArray(value)
+          ? value.map(copy)
+          : Object.fromEntries(Object.entries(value).map(([name, one]) => [name, copy(one)])),
+      );
+    return copies.get(value);
+  };
+  return copy(whole) as T;
 }

@@ -19,20 +19,32 @@ export type Examples = {
   readonly apiSeries: readonly string[];
   /** How many reports of these incidents were checked, and the rules that they break. */
   readonly reports: { readonly count: number; readonly broken: readonly string[] };
+  /** What the doctor prints if the strings of these incidents are hostile. */
+  readonly hostile?: {
+    readonly count: number;
+    readonly commands: readonly string[];
+    readonly unescaped: readonly string[];
+  };
 };
 
 /** `status` and `stderr` say whether the runbook is up to date. */
-export function recordExamples(): Examples & { readonly status: number | null; readonly stderr: string } {
+export function recordExamples(
+  ...flags: string[]
+): Examples & { readonly status: number | null; readonly stderr: string } {
   const script = fileURLToPath(moduleUrl("../../../../scripts/generate/runbook.ts", import.meta.url));
   // With this variable, the child's node:test would write the test runner's protocol to its output.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const directory = mkdtempSync(join(tmpdir(), "cairn-examples-"));
   try {
     const path = join(directory, "examples.json");
-    const { status, stderr } = spawnSync(process.execPath, [script, "--check", `--examples=${path}`], {
-      env,
-      encoding: "utf8",
-    });
+    const { status, stderr } = spawnSync(
+      process.execPath,
+      [script, "--check", `--examples=${path}`, ...flags],
+      {
+        env,
+        encoding: "utf8",
+      },
+    );
     return { ...(JSON.parse(readFileSync(path, "utf8")) as Examples), status, stderr };
   } finally {
     rmSync(directory, { recursive: true });

@@ -3,6 +3,7 @@
 
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
+import { printableLine } from "../../../base/printable.ts";
 import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
@@ -70,7 +71,7 @@ export function withLocalMember(
 ): (invocation: Invocation) => Promise<void> {
   return async (invocation) => {
     const { flags, output } = invocation;
-    const print = (line: string): void => output.out(`${line}\n`);
+    const print = (line: string): void => output.out(printableLine(line));
     let procedure: Procedure | undefined;
     let hasBegun = false;
     try {
@@ -96,7 +97,8 @@ export function withLocalMember(
       if (!isExpected) throw error;
       const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
-      const { message } = error as Error;
+      // Further lines are indented, so that none of them passes for a `Next` line.
+      const message = (error as Error).message.replace(/\n(?! )/g, "\n  ");
       output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
@@ -184,7 +186,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     access: { options: { ...options, ...(tls && { tls }) }, peerTls: peerTls ?? tls, timeoutMillis },
     endpoints: options.endpoints.filter(Boolean),
     gone: flags.lookup("gone") === undefined ? [] : flags.strings("gone"),
-    print: (text) => output.out(`${text}\n`),
+    print: (text) => output.out(printableLine(text)),
     onStep,
     applies: isSet("apply"),
     acceptsLoss: isSet("accept-loss"),

@@ -43,7 +43,8 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
   print(`Trying Cairn with the user, sandbox and limits of ${name}, on temporary data.`);
   let failure = await failureWith([]);
   if (failure === undefined) return print("The trial succeeded.");
-  print(`The trial failed: ${failure}\nFurther trials look for the cause, which can take a few minutes.`);
+  print(`The trial failed: ${failure}`);
+  print("Further trials look for the cause, which can take a few minutes.");
   const programs = [...new Set([program, existsSync(program) ? realpathSync(program) : program])];
   const needed = await neededRelaxations(
     relaxationsOf(settings, programs, HELPERS.filter(existsSync)),
@@ -63,9 +64,8 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
       `Cairn failed one trial under ${name} and passed another: check the machine's load and the unit's limits`,
       again(),
     );
-  print(
-    `\nA trial succeeded with this drop-in, and needs each of its changes:\n\n${dropInCommands(name, dropIns, needed.flat())}\n`,
-  );
+  print("\nA trial succeeded with this drop-in, and needs each of its changes:\n");
+  for (const line of [...dropInCommands(name, dropIns, needed.flat()).split("\n"), ""]) print(line);
   throw new Refusal(
     `Cairn does not run under ${name} as it is. If you accept that the drop-in loosens the unit, run the commands above as root`,
     again(),
