@@ -23,3 +23,8 @@ export function printableLine(line: string): string {
   const isMargin = (at: number): boolean => line[at] === "\n" && (at === 0 || at === line.length - 1);
   return `${line.replace(CONTROL, (one, at: number) => (isMargin(at) ? one : escaped(one)))}\n`;
 }
+
+/** Indents the further lines of an error, so that a name in it cannot pass for a line of ours, such as the next command. */
+export function indented(message: string): string {
+  return message.replace(/\n(?![ \n]|$)/g, "\n  ");
+}

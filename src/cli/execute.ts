@@ -1,5 +1,7 @@
 // Builds a command tree and runs a command line on it, with cobra's error messages.
+
 import { must } from "../base/assert.ts";
+import { indented } from "../base/printable.ts";
 import { hideInMessage } from "../node/process/hidden-passwords.ts";
 import { adviceFor, suggestionFor } from "./advice.ts";
 import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
@@ -60,7 +62,7 @@ function usageError(error: string, command: Command, given: readonly string[], o
 }
 
 function failed({ message, code }: ExitError, command: Command, output: Output): Outcome {
-  output.err(`Error: ${message}\n`);
+  output.err(`Error: ${isCairn(command) ? indented(message) : message}\n`);
   if (!isCairn(command)) return { code, error: undefined };
   const suggestion = suggestionFor(message, command);
   if (suggestion !== undefined) output.err(`${suggestion}\n`);

@@ -394,7 +394,8 @@ test("tools believe a process only on the kernel's evidence", () => {
 
 test("tools read only regular files of the node, up to a limit", () => {
   const readers = /^src\/(cli|tools\/(host\/(settings|cluster)|audit|cert|dashboard|doctor|member))\//;
-  const unbounded = /(?<!guarded\.)\breadFileSync\b|(?<!guarded\.)\bopenSync\([^\n]*"r"|\breadFile\b[^;]*"node:fs/;
+  const unbounded =
+    /(?<!guarded\.)\breadFileSync\b|(?<!guarded\.)\bopenSync\([^\n]*"r"|\breadFile\b[^;]*"node:fs/;
   const wrong = product
     .filter(({ path, text }) => readers.test(path) && unbounded.test(text))
     .map(({ path }) => `${path}: use src/node/read-text.ts, because a FIFO would block the command`);

@@ -93,7 +93,7 @@ export function resolveLinks(path: string): string {
   const link = entries.find(({ status }) => status.isSymbolicLink() && !allowed.includes(status.uid));
   if (link === undefined) return real;
   throw new Error(
-    `${link.path} is a link of user ${link.status.uid}, who does not own ${real}. If the link is right, give it to root with chown -h`,
+    `${link.path} is a link of user ${link.status.uid}, who does not own ${real}. If the link is right, remove it, and create it again as root`,
   );
 }
 

@@ -42,7 +42,8 @@ function pathOf(member: MemberSettings | undefined): string {
   if (path === "-")
     fail(Exit.Error, "the member writes its audit log to standard output: pipe its log into cairn audit -");
   const found = member!.hostPath(path);
-  if (existsSync(found) && !statSync(found).isFile())
+  // The files of /proc look regular, but some never end.
+  if (existsSync(found) && (!statSync(found).isFile() || statSync(found).dev === statSync("/proc").dev))
     fail(Exit.Error, `the member's audit log ${found} is not a regular file: name the files to read`);
   return found;
 }

@@ -1,7 +1,9 @@
 // `cairn cert create-ca` and `cairn cert issue`. They never replace a file. The key is written first, so a command that
 // was interrupted continues with that key when it is repeated.
+
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { printableLine } from "../../base/printable.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { createDirectories } from "../../node/guarded/files.ts";
@@ -34,7 +36,9 @@ export function createCa({ args: [name = "ca"], flags, output }: Invocation): vo
   });
   makeDirectory(flags.string("dir"));
   const files = write(target, made, undefined);
-  output.out(`Created ${files}: the CA ${name}, valid until ${dateOf(validity.notAfter.getTime())}.\n`);
+  output.out(
+    printableLine(`Created ${files}: the CA ${name}, valid until ${dateOf(validity.notAfter.getTime())}.`),
+  );
 }
 
 export async function issue({ args, flags, output }: Invocation): Promise<void> {
@@ -67,10 +71,15 @@ export async function issue({ args, flags, output }: Invocation): Promise<void> 
   const inherits = isRoot && (hosts.length > 0 || operators().includes(status.uid));
   const files = write(target, made, named ?? (inherits ? status : undefined));
   const purpose = hosts.length > 0 ? `a member at ${hosts.join(", ")}` : "a client";
-  output.out(`Created ${files}: for ${purpose}, valid until ${dateOf(notAfter)}.\n`);
-  if (user !== undefined && target.existingKey === undefined) output.out(`The key belongs to ${user}.\n`);
+  output.out(printableLine(`Created ${files}: for ${purpose}, valid until ${dateOf(notAfter)}.`));
+  if (user !== undefined && target.existingKey === undefined)
+    output.out(printableLine(`The key belongs to ${user}.`));
   if (notAfter === signer.certificate.notAfter)
-    output.out(`The CA ${nameOf(signer.certificate)} expires on that day, which limits the certificate.\n`);
+    output.out(
+      printableLine(
+        `The CA ${nameOf(signer.certificate)} expires on that day, which limits the certificate.`,
+      ),
+    );
 }
 
 function targetOf(directory: string, name: string): Target {

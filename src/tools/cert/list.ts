@@ -24,7 +24,9 @@ export async function list(invocation: Invocation): Promise<void> {
   if (sources.length === 0 && member === undefined) fail(Exit.Error, `${directory} contains no certificate`);
   const rows = [
     ["SOURCE", "NAME", "USAGE", "ISSUER", "EXPIRES", "HOSTS"],
-    ...sources.flatMap(({ path, certificates }) => certificates.map((one) => [path, ...cellsOf(one)])),
+    ...sources.flatMap(({ path, certificates }) =>
+      certificates.map((one) => [path, ...cellsOf(one)].map(printable)),
+    ),
   ];
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
   for (const row of rows)

@@ -1,6 +1,8 @@
 // `cairn cert renew`: signs certificates again for their existing keys. It prepares all of them before it replaces the
 // first, so a missing CA key changes nothing.
+
 import { dirname } from "node:path";
+import { printableLine } from "../../base/printable.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { Next } from "../host/procedure/plan.ts";
@@ -68,12 +70,16 @@ function changeOf(
   const { text, notAfter } = renewed(file, signer, anchors, { days: flags.number("days"), hosts });
   if (notAfter === ca.notAfter)
     output.out(
-      `The CA ${nameOf(ca)} expires on ${dateOf(notAfter)}, which limits ${file.path}. See cairn cert rotate-ca --help.\n`,
+      printableLine(
+        `The CA ${nameOf(ca)} expires on ${dateOf(notAfter)}, which limits ${file.path}. See cairn cert rotate-ca --help.`,
+      ),
     );
   // A repeated command skips the files that it has just renewed.
   if (isSameCa && hosts.length === 0 && notAfter < leaf.notAfter + HOUR_MILLIS) {
     output.out(
-      `${file.path} is already valid until ${dateOf(leaf.notAfter)}. For a longer validity, use --days.\n`,
+      printableLine(
+        `${file.path} is already valid until ${dateOf(leaf.notAfter)}. For a longer validity, use --days.`,
+      ),
     );
     return undefined;
   }
@@ -116,7 +122,7 @@ async function nextMember(invocation: Invocation, local: LocalMember): Promise<N
     ]);
   const members = await clusterMembers(local);
   if (typeof members === "string") {
-    output.out(`The other members are unknown (${members}).\n`);
+    output.out(printableLine(`The other members are unknown (${members}).`));
     return [renewalOn("each other member")];
   }
   const own = Math.min(...leafPaths(local).map((path) => readCertificates(path).certificates[0]!.notAfter));
@@ -127,7 +133,7 @@ async function nextMember(invocation: Invocation, local: LocalMember): Promise<N
       const served = await servedCertificate(url);
       if (typeof served !== "string" && served.notAfter < own - DAY_MILLIS) return [next];
       if (typeof served !== "string") continue;
-      output.out(`The certificate of ${name} at ${url} is unknown: ${served}\n`);
+      output.out(printableLine(`The certificate of ${name} at ${url} is unknown: ${served}`));
       if (!unknown.includes(next)) unknown.push(next);
     }
   }

@@ -74,7 +74,8 @@ export async function rotateCa(invocation: Invocation): Promise<void> {
         `${path} is not changed, because another user can change ${file.path}: name your own copy with --new-ca`,
       );
   if (changes.length > 0 && !flags.bool("offline")) await requireHealthyOthers(run);
-  if (changes.length === 0) output.out(`The files of ${local.name} have completed the phase ${phase}.\n`);
+  if (changes.length === 0)
+    output.out(printableLine(`The files of ${local.name} have completed the phase ${phase}.`));
   else if (phase !== "trust" && run.ports.includes("client")) output.out(CLIENTS_NEED[phase]);
   await runChanges(invocation, changes, nodeOf(local), async () => {
     const { text, next } = await whatIsLeft(run, phase);
@@ -203,7 +204,7 @@ async function requireComplete(run: Run, phase: "trust" | "reissue"): Promise<vo
   if (typeof members === "string") stop(run, notListed(run, members));
   const behind = (await laggards(run, phase, members))!;
   if (behind.length > 0) stop(run, catchUp(run, phase, behind));
-  invocation.output.out(`All members have completed the phase ${phase}: ${namesOf(members)}.\n`);
+  invocation.output.out(printableLine(`All members have completed the phase ${phase}: ${namesOf(members)}.`));
 }
 
 /** A mistake in the new files can cut this member off, so the others must be able to do without it. */

@@ -2,7 +2,7 @@
 // read, except that `collect` writes its file.
 
 import { hostname } from "node:os";
-import { printableLines, printableLine } from "../../base/printable.ts";
+import { printableLine, printableLines } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";

@@ -41,7 +41,7 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
     } = await exportSnapshot(place, part);
     fileCall("rename", part, () => renameSync(part, path));
     syncDirectory(dirname(path));
-    output.out(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.\n`);
+    output.out(printableLine(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.`));
     if (isReplica(place))
       return output.out(
         "This is a replica's copy. The database may have newer data: cairn export --journal-url URL FILE.\n",
@@ -50,7 +50,9 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
     output.out("Other members may have newer data: compare them with cairn inspect.\n");
     if (lastIndex > commitIndex)
       output.out(
-        `It includes entries ${commitIndex + 1} to ${lastIndex}, which the cluster may or may not have committed.\n`,
+        printableLine(
+          `It includes entries ${commitIndex + 1} to ${lastIndex}, which the cluster may or may not have committed.`,
+        ),
       );
   } catch (error) {
     const source = await damagedSource(place).catch(() => undefined);

@@ -6,6 +6,7 @@ import { rmSync, syncDirectory } from "../../node/guarded/files.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { oldCopiesOf } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
+import { requireOwnDirectories } from "../host/procedure/local-checks.ts";
 import { Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { checkMembers } from "./list.ts";
@@ -13,6 +14,7 @@ import { checkMembers } from "./list.ts";
 export async function clean(procedure: Procedure): Promise<void> {
   const { local, print } = procedure;
   if (local.peerUrls.length === 0) throw new Refusal("this node's member was not found: name its --data-dir");
+  requireOwnDirectories(local, procedure.invocation.flags);
   const { superseded, setAside } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
   const steps = [...superseded, ...setAside].map(deletion);
   if (steps.length === 0) print(`${local.dataDirectory} has no old copies of the data.`);

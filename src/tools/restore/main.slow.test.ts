@@ -361,10 +361,23 @@ test("hostile paths, names and keys stay data in what the procedures print", asy
       ["restore", "--from-member", `--gone=${hostile.replaceAll('"', "")}`],
       ["member", "start", `--name=${hostile}`],
       ["member", "remove", hostile],
+      ["member", "join", `--name=${hostile}`],
+      ["member", "restart"],
+      ["member", "clean"],
+      ["member", "switch", "etcd", `--name=${hostile}`],
+      ["member", "set-address", hostile],
+    ].map((words) => [...words, ...flags]);
+    const others = [
+      ["cert", "create-ca", `--dir=${directory}`],
+      ["cert", "issue", "m1", "--hosts=10.0.0.1", `--dir=${directory}`],
+      ["cert", "renew", "--days=500", `--dir=${directory}`],
+      ["export", ...flags.slice(0, 2), join(directory, "exported.db")],
+      ["inspect", dataDirectory, flags[1]!],
+      ["backup", "verify", `--store=${directory}`],
     ];
-    const text = lines
+    const text = [...lines, ...others]
       .map((words) =>
-        spawnSync(process.execPath, [projectFile("bin/cairn"), ...words, ...flags], {
+        spawnSync(process.execPath, [projectFile("bin/cairn"), ...words], {
           encoding: "utf8",
         }).output.join(""),
       )

@@ -27,13 +27,11 @@ export function hostileReports(incidents: readonly Observation[]): NonNullable<E
   let count = 0;
   for (const incident of incidents) {
     const advice = all.flatMap((finding) =>
-      finding
-        .check(incident)
-        .occurrences.map((one) => ({
-          finding,
-          key: finding.id + commandsOf(one),
-          text: JSON.stringify(one),
-        })),
+      finding.check(incident).occurrences.map((one) => ({
+        finding,
+        key: finding.id + commandsOf(one),
+        text: JSON.stringify(one),
+      })),
     );
 
     // One string at a time, wherever it occurs: with all of them changed, no finding would recognize its fault.

@@ -1,9 +1,13 @@
 // Refuses a command that would start the local member with settings that are dangerous, or that differ from what runs.
+
 import { existsSync, lstatSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, join, resolve } from "node:path";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import { isRoot } from "../../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { useOf } from "../data-directory/use.ts";
+import { isOwnDirectory } from "../settings/chosen-paths.ts";
 import { type Blocker, startBlockersOf, unsafeFlagsOf } from "../settings/hazards.ts";
 import type { LocalMember } from "./local-member.ts";
 import { Refusal } from "./plan.ts";
@@ -87,4 +91,23 @@ export async function runsOnDeletedFiles(local: LocalMember): Promise<boolean> {
   const names = pids.flatMap(filesOpenForWriting).map(({ path }) => basename(path));
   // etcd closes a database that it has replaced only when its last reader is done.
   return MAIN_FILES.some((name) => names.includes(`${name} (deleted)`) && !names.includes(name));
+}
+
+/** Root creates directories for the member's user. If that user has chosen their paths, they could be anywhere, as in /etc. */
+export function requireOwnDirectories(
+  { settings, dataDirectory, walDirectory }: LocalMember,
+  flags: FlagSet,
+): void {
+  const { author, file, source } = settings;
+  if (author === undefined || !isRoot()) return;
+  for (const [flag, path] of [
+    ["data-dir", dataDirectory],
+    ["wal-dir", walDirectory],
+  ] as const) {
+    const typed = flags.string(flag);
+    if (path === "" || (typed !== "" && resolve(typed) === path) || isOwnDirectory(author, path)) continue;
+    throw new Refusal(
+      `user ${author} controls ${file?.path ?? source}, which names ${path}, but does not own that directory. If it is really meant for the member, confirm it with --${flag}`,
+    );
+  }
 }

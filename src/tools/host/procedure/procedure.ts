@@ -3,7 +3,7 @@
 
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
-import { printableLine } from "../../../base/printable.ts";
+import { indented, printableLine } from "../../../base/printable.ts";
 import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
@@ -25,7 +25,12 @@ import type { MemberSettings } from "../settings/member-settings.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "./caller.ts";
 import { type Need, ownProcedure } from "./distributions.ts";
 import { kubeadmEndpoints } from "./kubernetes.ts";
-import { requireSafeSettings, requireSameDirectory, runsOnDeletedFiles } from "./local-checks.ts";
+import {
+  requireOwnDirectories,
+  requireSafeSettings,
+  requireSameDirectory,
+  runsOnDeletedFiles,
+} from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
@@ -84,6 +89,7 @@ export function withLocalMember(
           `Member ${name}: data in ${dataDirectory}, ${service === undefined ? `settings from ${settings.source}` : `run by ${service.description}`}.`,
         );
       if (startsMember) {
+        requireOwnDirectories(procedure.local, flags);
         requireSafeSettings(procedure.local);
         await requireSameDirectory(procedure.local);
       }
@@ -97,8 +103,7 @@ export function withLocalMember(
       if (!isExpected) throw error;
       const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
-      // Further lines are indented, so that none of them passes for a `Next` line.
-      const message = (error as Error).message.replace(/\n(?! )/g, "\n  ");
+      const message = indented((error as Error).message);
       output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;

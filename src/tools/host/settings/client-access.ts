@@ -1,7 +1,9 @@
 // How a client on this machine reaches a member: its URLs and a client certificate, from the member's settings.
+import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { readText } from "../../../node/read-text.ts";
+import { isOwnedBy, mayRead } from "./chosen-paths.ts";
 import type { Flags, MemberSettings } from "./member-settings.ts";
 
 /** Paths; "" = none. */
@@ -25,7 +27,7 @@ export function endpointOf(flags: Flags): string {
 }
 
 /** The first usable client certificate beside the member's own; otherwise its own, which most installers allow. */
-export function clientFilesOf({ flags, hostPath }: MemberSettings, root: string): TlsFiles {
+export function clientFilesOf({ flags, hostPath, author }: MemberSettings, root: string): TlsFiles {
   const path = (name: string): string => (flags[name] ? hostPath(flags[name]) : "");
   const [cert, key] = [path("cert-file"), path("key-file")];
   if (cert === "" || endpointOf(flags).startsWith("http:")) return { cacert: "", cert: "", key: "" };
@@ -40,8 +42,18 @@ export function clientFilesOf({ flags, hostPath }: MemberSettings, root: string)
       ? [{ cert: path("peer-cert-file"), key: path("peer-key-file") }]
       : []),
   ];
+  // The author of the flags could name a certificate beside any key of root's.
+  const isAllowed = (other: string): boolean =>
+    author === undefined ||
+    (dirname(other) === dirname(key) &&
+      isOwnedBy(author, root + key) &&
+      !isOwnedBy(author, root + dirname(key))) ||
+    mayRead(author, root + other);
   const usable = pairs.find(
-    (pair) => keyPairProblem(readText(root + pair.cert), readText(root + pair.key)) === undefined,
+    (pair) =>
+      existsSync(root + pair.key) &&
+      isAllowed(pair.key) &&
+      keyPairProblem(readText(root + pair.cert), readText(root + pair.key)) === undefined,
   );
   return { cacert: path("trusted-ca-file"), ...(usable ?? { cert, key }) };
 }

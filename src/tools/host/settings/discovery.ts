@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { outputFile, pathInside, processVariables, systemdUnit } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
+import { withoutForeignFiles } from "./chosen-paths.ts";
 import { endpointOf, isAt, urlsOf } from "./client-access.ts";
 import {
   k0sLaunches,
@@ -47,7 +48,11 @@ export async function findMembers(root = "", named: readonly Known[] = []): Prom
       withWriters(await settingsFrom(launchOf(one, root), here), here, named, one.uid),
     ),
   );
-  return { members: [...running, ...declared], ignored, problems: [...here.problems, ...files.problems] };
+  const members = [
+    ...running.map((member) => withoutForeignFiles(member, "", declared)),
+    ...declared.map((member) => withoutForeignFiles(member, root, [])),
+  ];
+  return { members, ignored, problems: [...here.problems, ...files.problems] };
 }
 
 /** The members of this host that are running now, for a command that works on the member at `place`. */
@@ -78,13 +83,17 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
       );
       if (running === undefined) return member;
       processes.delete(running);
-      const { flags, pid, log, dataDirectory, distrust } = running;
+      const { flags, pid, log, dataDirectory, distrust, author } = running;
+      const namesOtherFiles = Object.keys(flags).some(
+        (name) => name.endsWith("-file") && flags[name] !== member.flags[name],
+      );
       const hostPath =
         existsSync(dataDirectory) && !isSamePath(dataDirectory, member.dataDirectory)
           ? running.hostPath
           : member.hostPath;
       return {
         ...(distrust !== undefined && { distrust }),
+        ...(author !== undefined && namesOtherFiles && { author }),
         ...member,
         flags,
         nextFlags: member.flags,
@@ -106,7 +115,7 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
 }
 
 /** Returns the settings of a member that would be started in the current directory with these arguments and variables. */
-export function settingsOfCommand(
+export async function settingsOfCommand(
   source: string,
   args: readonly string[],
   variables: Flags,
@@ -117,7 +126,10 @@ export function settingsOfCommand(
     variables,
     hostPath: (path) => resolve(path),
   };
-  return settingsFrom(launch, new MachineFiles(""));
+  const here = new MachineFiles("");
+  const settings = await settingsFrom(launch, here);
+  // The operator has named the configuration file, but its owner has chosen the paths in it.
+  return withoutForeignFiles(withWriters(settings, here, [settings]), "", []);
 }
 
 async function settingsFrom(
