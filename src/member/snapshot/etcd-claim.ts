@@ -236,6 +236,7 @@ To go back to what etcd had when Cairn took over, and lose everything written si
 ${data}/${FROZEN_DATABASE} to db, remove the directory
 ${data}/${MARKER}
 and start etcd. Cairn will then refuse to start here until one of the two histories is moved away.
+If that database is missing, as after "cairn member clean", do not remove the directory: etcd would start empty.
 
 docs/migration.md of Cairn, "Back to etcd", has the details.
 `;

@@ -159,7 +159,8 @@ needs.`,
     long: `
 Deletes etcd's database and WAL from before the move to Cairn, and the copies that starts, joins,
 restores and repairs have set aside. They still have values that were deleted since, such as
-Secrets. All members must be healthy, and keep serving. You can still switch back to etcd afterwards.
+Secrets. All members must be healthy, and keep serving. Afterwards you can switch back to etcd only
+with the current data.
 
 A copy that was set aside may have writes that the cluster lacks, so deleting it needs --accept-loss.`,
     example: "  cairn member clean --apply",

@@ -1,6 +1,7 @@
 // Lists what a data directory keeps beside its member's data: etcd's files from before an import, and the copies that repairs
 // have set aside. They still have values that were deleted since. It must never list a file that a server would start from.
 import { basename, dirname, join } from "node:path";
+import { sh } from "../../../base/shell.ts";
 import { DATABASE, FROZEN_DATABASE, MARKER, SET_ASIDE } from "../../../member/directory/layout.ts";
 import { lstatSync, readdirSync, realpathSync } from "../../../node/guarded/files.ts";
 import { codeOf } from "../../../node/guarded/walk.ts";
@@ -61,7 +62,7 @@ export function oldCopiesNotice(place: DataPlace): string | undefined {
     const example = setAside[0] ?? superseded.at(-1);
     return (
       example &&
-      `Old files such as ${example} still have values that were deleted since. To remove them, run "cairn member clean" on each node.`
+      `Old files such as ${example} still have values that were deleted since. To remove them, run "${sh`cairn member clean --data-dir=${place.dataDirectory}`}", and likewise on the other nodes.`
     );
   } catch (error) {
     if (codeOf(error) === "") throw error;

@@ -150,11 +150,11 @@ async function select(
   if (hasPlace(described) || isOptional) return refuseUnknownPlace(described);
   const foreign =
     ignored.length === 0
-      ? ""
-      : ` These count only if --data-dir names their directory: ${ignoredText(ignored)}.`;
+      ? "Run"
+      : `A process that any user could have started is ignored: ${ignoredText(ignored)}. If that is your member, add its --data-dir. Otherwise run`;
   const unread = problems.length === 0 ? "" : ` These files could not be read: ${problems.join("; ")}.`;
   throw new Refusal(
-    `no member${name && ` named ${name}`} was found on this node.${unread}${foreign} Run this command with sudo on a member's node, or describe ` +
+    `no member${name && ` named ${name}`} was found on this node.${unread} ${foreign} this command with sudo on a member's node, or describe ` +
       "the member with --config-file, or with --name, --data-dir and --initial-advertise-peer-urls",
   );
 }
