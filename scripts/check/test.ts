@@ -1,6 +1,6 @@
 // `npm test`: runs the compiled tests with Node's test runner, and shows its progress. The last line is
 // `N passed, N failed`.
-import { mkdtempSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "node:test";
@@ -47,6 +47,8 @@ const secondsByFile = new Map<string, number>();
 
 // All temporary files of the tests are created here and deleted at the end.
 const scratch = mkdtempSync(join(tmpdir(), "cairn-test-"));
+// Under root, some tests act as another user.
+chmodSync(scratch, 0o711);
 process.env[process.platform === "win32" ? "TEMP" : "TMPDIR"] = scratch;
 // Otherwise Node would spend a tenth of a second parsing these certificates in each process.
 delete process.env["NODE_EXTRA_CA_CERTS"];
