@@ -56,7 +56,7 @@ test("the commands contain the endpoint and the certificate flags that a client 
   const text = welcomeText(configOf(...secure, ...withFiles), ROOT);
   assert.match(
     text,
-    /--endpoints https:\/\/\[::1\]:4001 --cacert CA_FILE --cert CERT_FILE --key KEY_FILE get/,
+    /--endpoints 'https:\/\/\[::1\]:4001' --cacert CA_FILE --cert CERT_FILE --key KEY_FILE get/,
   );
   assert.doesNotMatch(text, /curl/);
   assert.match(welcomeText(configOf(...secure, "--auto-tls"), ROOT), /--insecure-skip-tls-verify get/);
