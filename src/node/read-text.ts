@@ -15,7 +15,8 @@ import {
 export const FILE_BYTES_MAX = 16 << 20;
 /** Enough for /proc/net/tcp with 400,000 connections. */
 const TEXT_BYTES_MAX = 64 << 20;
-const CHUNK_BYTES = 16 << 10;
+/** A member reads small files of /proc all the time, so a read allocates only what it returns. */
+const scratch = Buffer.allocUnsafeSlow(16 << 10);
 
 /** Opens a file for reading, and throws for a FIFO, a socket or a device. */
 export function openRegularFile(path: string, flags = 0): number {
@@ -45,10 +46,9 @@ export function readRegularFile(path: string, flags = 0, bytesMax = FILE_BYTES_M
     const chunks: Buffer[] = [];
     // The files of /proc report no size, and others may grow.
     for (let total = 0; Math.max(total, status.size) <= bytesMax; ) {
-      const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
-      const count = readSync(fd, chunk, 0, CHUNK_BYTES, null);
+      const count = readSync(fd, scratch, 0, scratch.length, null);
       if (count === 0) return { bytes: Buffer.concat(chunks), status };
-      chunks.push(chunk.subarray(0, count));
+      chunks.push(Buffer.from(scratch.subarray(0, count)));
       total += count;
     }
     throw new Error(`the file is larger than ${bytesMax >> 20} MiB`);
