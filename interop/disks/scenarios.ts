@@ -1,8 +1,10 @@
 // Single faults of a disk, each of which runs in a sandbox. interop/cases/storage/real-disks.ts says what each must show.
+
 import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { rewriteCommand } from "../../src/member/directory/layout.ts";
 import { nodeDisk } from "../../src/node/disk.ts";
 import { check, equal, match } from "../lib/case.ts";
 import { mustRun, runCommand } from "../lib/process/command.ts";
@@ -131,6 +133,7 @@ async function deletedDirectory(scenario: Scenario): Promise<void> {
   // Otherwise the member could create files while they are being deleted.
   server.signal("SIGSTOP");
   rmSync(join(volume.path, "member"), { recursive: true, maxRetries: 3 });
+  await mustRun(["sh", "-c", rewriteCommand(volume.path)]);
   await volume.sync();
   server.signal("SIGCONT");
   await writeRange(server, 50, 51);

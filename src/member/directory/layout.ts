@@ -1,5 +1,6 @@
 // Names the files in a data directory, except the log's own files (decision 010), and locates the log. Never writes.
 import { utf8FromBytes } from "../../base/bytes.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { readWholeFile, unlessMissing } from "../../storage/log/files/replace-file.ts";
 
@@ -50,4 +51,11 @@ export async function lastLogDirectory(disk: Disk, dataDirectory: string): Promi
   const bytes = await readWholeFile(disk, `${dataDirectory}/${MARKER}/${NOTICE_NAME}`);
   const text = bytes === undefined ? "" : utf8FromBytes(bytes);
   return text.startsWith(NOTICE_HEAD) ? text.slice(NOTICE_HEAD.length).split("\n")[0] : undefined;
+}
+
+/** The file with which an operator asks a running member to fill its emptied data directory again (decision 331). */
+export const REWRITE_REQUEST = "REWRITE";
+
+export function rewriteCommand(data: string): Shell {
+  return sh`mkdir -p ${data} && touch ${`${data}/${REWRITE_REQUEST}`}`;
 }

@@ -24,6 +24,7 @@ import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { type Log, type LogOptions, openLog } from "../../storage/log/log.ts";
+import { fencedDisk } from "../../storage/log/repair/file-names.ts";
 import { confStateFromBytes } from "../checkpoint/conf-state.ts";
 import { restoreTables, type Tables } from "../checkpoint/tables.ts";
 import { Member, type MemberParts } from "../member.ts";
@@ -86,6 +87,14 @@ export async function openOnLog(
     await log.close().catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * The disk for all files that a member writes after its log has started. No background job may bring a deleted directory
+ * back, or change one that has taken its place.
+ */
+export function diskBeside(log: Log, disk: World["disk"]): World["disk"] {
+  return fencedDisk(disk, () => log.repair.names.isOwnDirectory());
 }
 
 type GivenParts = Pick<

@@ -34,7 +34,7 @@ import type { TransportReceiver } from "../network/transport.ts";
 import type { MemberOptions } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import type { World } from "../world.ts";
-import { newMember, openOnLog, recoverState } from "./assembly.ts";
+import { diskBeside, newMember, openOnLog, recoverState } from "./assembly.ts";
 import { MemberPeerService } from "./peer-service.ts";
 
 /** Resolves before the replica has caught up. Rejects with a CannotContinueError or a LogOpenError. */
@@ -72,7 +72,8 @@ async function start(
   options: MemberOptions,
   world: World,
 ): Promise<Member> {
-  const { disk, digest, random } = world;
+  const { digest, random } = world;
+  const disk = diskBeside(log, world.disk);
   const directory = logDirectory(options.dataDirectory, "");
   const clusterId = identity.clusterId as ClusterId;
   const localId = replicaId(clusterId, options.name, digest);
@@ -81,7 +82,7 @@ async function start(
   if (log.hardState === undefined && log.checkpointMeta === undefined) log.dropEntriesWithoutHardState();
   await log.start({ clusterId, memberId: localId });
   await stampStart(directory, options, world);
-  const onCorruption = (error: Error): void => endDamaged(member, identity, error, world);
+  const onCorruption = (error: Error): void => endDamaged(member, identity, error, { ...world, disk });
   const member: Member = newMember(state, world, {
     options,
     log,
@@ -91,7 +92,7 @@ async function start(
     // both.
     firstRequestId: random64(random) >> 1n,
     takeCopy: (why) => onCorruption(new Error(why)),
-    repairHistory: await RepairHistory.read(options.dataDirectory, world.disk, world.clock),
+    repairHistory: await RepairHistory.read(options.dataDirectory, disk, world.clock),
     onFatal: (error) => {
       const cause = error.cause ?? error;
       if (cause instanceof CorruptionError) onCorruption(cause);

@@ -13,7 +13,6 @@ import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
-import { fencedDisk } from "../../storage/log/repair/file-names.ts";
 import { readSkipped } from "../apply/skipped-entries.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
@@ -51,7 +50,7 @@ import { claimFromEtcd } from "../snapshot/etcd-claim.ts";
 import { importEtcdDirectory } from "../snapshot/import-etcd.ts";
 import { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { World } from "../world.ts";
-import { newMember, openOnLog, type RecoveredState, recoverState } from "./assembly.ts";
+import { diskBeside, newMember, openOnLog, type RecoveredState, recoverState } from "./assembly.ts";
 import { refuseOtherFormats } from "./formats.ts";
 import { openJournalMember } from "./open-journal.ts";
 import { MemberPeerService } from "./peer-service.ts";
@@ -92,11 +91,6 @@ export async function openMember(options: MemberOptions, world: World): Promise<
     await abandonLog(error, options, world);
     return open();
   }
-}
-
-/** The disk for the member's files in the log's directory. They are written only after the log has started. */
-function diskBeside(log: Log, disk: World["disk"]): World["disk"] {
-  return fencedDisk(disk, () => log.repair.names.isOwnDirectory());
 }
 
 function isEmpty(log: Log): boolean {
@@ -158,7 +152,8 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     );
     if (replaced !== undefined) throw replaced;
   }
-  const repairHistory = await RepairHistory.read(options.dataDirectory, world.disk, clock);
+  const fenced = { ...world, disk: diskBeside(log, world.disk) };
+  const repairHistory = await RepairHistory.read(options.dataDirectory, fenced.disk, clock);
   const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
   const member = newMember(state, world, {
     options,
@@ -180,22 +175,22 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     writeMarkers: async () => {
       await votes.update({});
       await member.lineage?.save();
-      await claimFromEtcd(directory, options, world);
-      await stampStart(directory, options, world);
+      await claimFromEtcd(directory, options, fenced);
+      await stampStart(directory, options, fenced);
     },
   });
   const engine = newEngine(member, state, { votes, guard }, world);
-  const holder = new LogInventory(replica, world, votes.record.lost);
+  const holder = new LogInventory(replica, fenced, votes.record.lost);
   const rebuilder: Rebuilder = new Rebuilder(member, {
     engine,
     votes,
     history: repairHistory,
-    disk: world.disk,
+    disk: fenced.disk,
     holder,
   });
   member.health.memory.enable(rebuilder);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
-  const snapshots = newSnapshots(member, engine, directory, world);
+  const snapshots = newSnapshots(member, engine, directory, fenced);
   const receiver = newReceiver(replica, engine.inbox, snapshots, {
     lineage: member.lineage,
     tailLost: () => rebuilder.tailLost(),

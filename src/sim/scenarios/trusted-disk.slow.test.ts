@@ -82,20 +82,60 @@ test("a single member reports that its newest flush is gone", async () => {
 });
 
 for (const members of [1, 3])
-  for (const pattern of [/./, /segment$/, /image$|manifest$/i])
+  for (const pattern of [/FLUSHED/, /segment$/, /image$|manifest$/i])
     test(`${members} running members write the deleted files ${pattern} again`, async () => {
       const { cluster, leader } = await prepared(members);
       await cluster.finish("a checkpoint", leader.member.housekeeping.checkpointNow());
       await cluster.put(leader, "later", "");
+      // A simulated lock has no file.
+      for (const { disk } of cluster.machines) disk.place("/data/member/cairn/LOCK", new Uint8Array());
       for (const machine of cluster.machines) await cluster.finish("a deletion", remove(machine, pattern));
-      if (members > 1 || !pattern.test("segment")) await cluster.pass(4000);
+      await cluster.pass(10_000);
       await survivesPowerLoss(cluster);
       assert.ok(cluster.lines.some((line) => line.includes("resuming writes")));
     });
 
-test("a single member that is stopped right after the deletion keeps its data", async () => {
+for (const members of [1, 3]) {
+  for (const millis of [0, 310_000])
+    test(`the emptied directory of one of ${members} members stays empty until a stop after ${millis} ms`, async () => {
+      const { cluster, leader } = await prepared(members);
+      await cluster.finish("a deletion", remove(leader, /./));
+      if (millis > 0) {
+        leader.call("/etcdserverpb.KV/Put", PUT, () => {});
+        leader.call("/etcdserverpb.Maintenance/Defragment", new Uint8Array(), () => {});
+        await cluster.pass(millis);
+      }
+      assert.deepEqual([leader.on, ...leader.disk.inodes.keys()], [true]);
+      await cluster.finish("a stop", leader.stop());
+      assert.deepEqual([...leader.disk.inodes.keys()], []);
+    });
+
+  test(`${members} members with emptied directories acknowledge nothing until they are asked to fill them`, async () => {
+    const { cluster, leader } = await prepared(members);
+    for (const machine of cluster.machines) await cluster.finish("a deletion", remove(machine, /./));
+    await cluster.fails(leader, "KV/Put", PUT);
+    await cluster.pass(60_000);
+    assert.ok(cluster.lines.some((line) => line.includes("has lost its data directory")));
+    for (const { disk } of cluster.machines) disk.place("/data/REWRITE", new Uint8Array());
+    await cluster.pass(4000);
+    assert.equal(await leader.disk.exists("/data/REWRITE"), false);
+    await survivesPowerLoss(cluster);
+  });
+}
+
+test("a member creates no file during a slow deletion", async () => {
   const { cluster, leader } = await prepared(1);
-  await cluster.finish("a deletion", remove(leader, /./));
+  for (const path of [...leader.disk.inodes.keys()].sort()) {
+    await cluster.finish("a deletion", leader.disk.remove(path));
+    await cluster.pass(3000);
+    await cluster.finish("a checkpoint", leader.member.housekeeping.checkpointNow());
+  }
+  assert.deepEqual([...leader.disk.inodes.keys()], []);
+});
+
+test("a single member that is stopped right after the deletion of a segment keeps its data", async () => {
+  const { cluster, leader } = await prepared(1);
+  await cluster.finish("a deletion", remove(leader, /segment$/));
   await cluster.finish("a stop", leader.stop());
   await cluster.start();
   await survivesPowerLoss(cluster);

@@ -151,7 +151,7 @@ export class Log {
   constructor(options: LogOptions, lock: { unlock(): Promise<void> }, recovered: Recovered) {
     const disk = fencedDisk(
       options.disk,
-      async () => (await this.#running?.repair.names.isOwnDirectory()) ?? true,
+      async () => (await this.#running?.repair.names.mayChange()) ?? true,
     );
     this.timeBudget = new TimeBudget(options.clock);
     this.#options = { ...options, disk };

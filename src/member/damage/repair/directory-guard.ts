@@ -1,13 +1,20 @@
 // Holds back all acknowledgements of a Raft member while files of its log are deleted or moved, and recreates the
-// deleted ones (decision 331). It never stops the process, whose open files may be the only copy of the data.
+// deleted ones (decision 331). It never stops the process, whose open files may be the only copy of the data, and it
+// never fills an emptied directory unless an operator asks for that: `kubeadm reset` deletes first, and stops later.
 
 import { errorText } from "../../../base/error-text.ts";
 import { sh } from "../../../base/shell.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { LogSource } from "../../../storage/log/contract.ts";
 import { LogOpenError } from "../../../storage/log/errors.ts";
+import { removeIfPresent } from "../../../storage/log/files/replace-file.ts";
 import type { FlushGate } from "../../consensus/log-thread.ts";
-import { RESTORE_FENCE, RESTORE_UNFINISHED } from "../../directory/layout.ts";
+import {
+  RESTORE_FENCE,
+  RESTORE_UNFINISHED,
+  REWRITE_REQUEST,
+  rewriteCommand,
+} from "../../directory/layout.ts";
 import { layoutOf } from "../../directory/start-check.ts";
 import { advice } from "../../membership/advice.ts";
 import type { Replica } from "../../replica.ts";
@@ -16,6 +23,8 @@ const CHECK_MILLIS = 1000;
 const FILES_PER_CHECK = 16;
 /** An attempt that has failed with a disk error may have copied much data. */
 const RETRY_MILLIS = 10_000;
+/** A deletion that has removed no file for this long has ended. */
+const QUIET_MILLIS = 5000;
 
 type GuardParts = {
   readonly disk: Disk;
@@ -34,6 +43,8 @@ export class DirectoryGuard implements FlushGate {
   #hasFlushed = false;
   #attempt: Promise<void> | undefined;
   #reported = "";
+  /** How many files the directory had at the last attempt, and since when. */
+  #left = { count: 0, since: 0 };
 
   constructor(replica: Replica, parts: GuardParts) {
     this.#replica = replica;
@@ -104,10 +115,11 @@ export class DirectoryGuard implements FlushGate {
   }
 
   #lost(): void {
-    const { conditions, clock, logger, options } = this.#replica;
+    const { conditions, clock, log, logger, options } = this.#replica;
     if (conditions.has("filesLost")) return;
     conditions.set("filesLost", true);
-    // A recursive deletion must be able to finish.
+    log.repair.names.isFrozen = true;
+    this.#left = { count: 0, since: clock.now() };
     this.#dueAt = clock.now() + CHECK_MILLIS;
     logger.warn("files of this member were deleted, moved or replaced; pausing writes", {
       "data-dir": options.dataDirectory,
@@ -116,30 +128,63 @@ export class DirectoryGuard implements FlushGate {
 
   async #repair(): Promise<void> {
     const { log, logger, conditions, clock, options } = this.#replica;
-    if (this.#parts.isRemoved()) return;
+    const { disk, source, isRemoved } = this.#parts;
+    const request = `${options.dataDirectory}/${REWRITE_REQUEST}`;
+    if (isRemoved()) return;
     try {
       const obstacle =
         (await log.repair.names.obstacle()) ?? ((await this.#isTaken()) ? "replaced" : undefined);
       if (obstacle !== undefined)
-        return this.#report(`${options.walDirectory || options.dataDirectory} was ${obstacle}`);
-      await log.repair.restoreFiles(this.#parts.source);
+        return this.#report(
+          `${options.walDirectory || options.dataDirectory} was ${obstacle}`,
+          "move the directory back, or clear its path",
+        );
+      const isRequested = await disk.exists(request);
+      if (!isRequested && !(await this.#isAccident())) return;
+      await log.repair.restoreFiles(source, isRequested);
       if (!(await log.repair.names.areNamed())) return;
       await this.#parts.writeMarkers();
+      if (isRequested) await removeIfPresent(disk, request);
       // What earlier flushes have found is out of date.
       log.repair.names.wereFlushedNamed();
       if (!(await log.repair.names.areNamed())) return;
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof LogOpenError)) throw error;
       this.#dueAt = clock.now() + RETRY_MILLIS;
-      return this.#report(`the deleted files cannot be written again: ${errorText(error)}`);
+      return this.#report(
+        `the deleted files cannot be written again: ${errorText(error)}`,
+        "remove the cause of this error: the member then continues by itself",
+      );
     }
     conditions.set("filesLost", false);
     this.#reported = "";
     logger.warn("the data directory is complete again, and nothing was lost; resuming writes", {
       "data-dir": options.dataDirectory,
-      "next-step": "find out what has changed the directory. To wipe a member, stop it first",
+      "next-step": "find out what has changed the directory",
     });
     for (const done of this.#waiting.splice(0)) if (!this.#replica.stopped) done();
+  }
+
+  /** Whether the deletion has ended, and has spared a part of the directory. */
+  async #isAccident(): Promise<boolean> {
+    const {
+      log: { repair },
+      clock,
+      options,
+      stopped,
+    } = this.#replica;
+    const count = await repair.names.countLeft();
+    if (count === 0) {
+      this.#report(
+        `${options.walDirectory || options.dataDirectory} was emptied, and stays empty if the member is stopped now`,
+        `if that was an accident, do not stop the member. It writes its files again when you run, as its user: ${rewriteCommand(options.dataDirectory)}`,
+      );
+      return false;
+    }
+    if (count !== this.#left.count) this.#left = { count, since: clock.now() };
+    if (stopped || clock.now() - this.#left.since >= QUIET_MILLIS) return true;
+    // A directory that was moved back lacks nothing.
+    return (await repair.names.areNamed()) && !(await repair.isCheckpointMissing());
   }
 
   /** Whether etcd or a restore has put its own files beside the place of the log. */
@@ -151,16 +196,16 @@ export class DirectoryGuard implements FlushGate {
     return (await layoutOf(disk, dataDirectory, walDirectory)).format === "etcd";
   }
 
-  #report(why: string): void {
+  #report(why: string, remedy: string): void {
     if (why === this.#reported) return;
     this.#reported = why;
     const { logger, options } = this.#replica;
     logger.error(
       "this member has lost its data directory and acknowledges no writes",
       advice(why, [
-        `do not restart it before you have run "${sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db`}"`,
-        "move the directory back, or clear its path and free some space: the member then continues by itself",
-        'otherwise stop it, and run "cairn member join" in a cluster, or "cairn restore rescue.db" for a single member',
+        remedy,
+        `otherwise save its data before any restart, with your usual TLS flags: "${sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db`}"`,
+        'then stop it, and run "cairn member join" in a cluster, or "cairn restore rescue.db" for a single member',
       ]),
     );
   }

@@ -90,7 +90,7 @@ export class Scrubber implements Job {
       return !this.#stopped;
     };
     const error = (await log.repair.verifyCheckpoint(pause)) ?? (await log.repair.verifySpare());
-    // A lost directory is no damage of the disk, and is written again as a whole.
+    // A lost directory is no damage of the disk, and is left to the directory guard.
     if (
       error !== undefined &&
       (await log.repair.names.isOwnDirectory()) &&

@@ -45,6 +45,8 @@ const isNamed = async ({ disk }: { readonly disk: DiskFile }): Promise<boolean> 
   (await disk.name()) === "kept";
 
 export class FileNames {
+  /** Set while a deletion may be in progress, which would miss a new file. */
+  isFrozen = false;
   readonly #parts: FileNamesParts;
   #cursor = 0;
 
@@ -57,6 +59,22 @@ export class FileNames {
     if (await isNamed(this.#parts.mark)) return true;
     for (const file of [...this.#parts.files.files]) if (await isNamed(file)) return true;
     return false;
+  }
+
+  /** Whether the log may create, rename and delete files. */
+  async mayChange(): Promise<boolean> {
+    return !this.isFrozen && (await this.isOwnDirectory());
+  }
+
+  /**
+   * The number of files in the directory, or 0 if it was emptied. That depends on the flush mark and the lock, because a
+   * background job may have created any other file during the deletion.
+   */
+  async countLeft(): Promise<number> {
+    const { disk, directory, mark } = this.#parts;
+    const names = (await unlessMissing(disk.list(directory))) ?? [];
+    const isKept = (await isNamed(mark)) || (names.includes(LOCK_NAME) && (await this.isOwnDirectory()));
+    return isKept ? names.length : 0;
   }
 
   /** Whether the segments that were flushed since the last call had their names after the fsync. */
@@ -99,6 +117,7 @@ export class FileNames {
   /** Copies each file without a name to its path. A file that is written meanwhile is left for the next call. */
   async restore(): Promise<void> {
     const { disk, directory, files, mark, spares, lockAgain } = this.#parts;
+    this.isFrozen = false;
     if (!(await this.isOwnDirectory()) || !(await disk.exists(`${directory}/${LOCK_NAME}`)))
       await lockAgain();
     // The mark comes first: it claims the directory, and keeps a start from taking a part of the log for the whole.

@@ -57,11 +57,15 @@ export class LogRepair {
     return this.#parts.names;
   }
 
-  /** Writes the files that have lost their names, and a checkpoint. Rejects with a DiskError or a LogOpenError. */
-  restoreFiles(source: LogSource): Promise<void> {
+  /**
+   * Writes the files that have lost their names, and a checkpoint. An emptied directory is filled only if `isRequested`.
+   * Rejects with a DiskError or a LogOpenError.
+   */
+  restoreFiles(source: LogSource, isRequested: boolean): Promise<void> {
     const { jobs, names, checkpoint, checkpointer } = this.#parts;
     return jobs.run(async () => {
       if ((await names.obstacle()) !== undefined) return;
+      if (!isRequested && (await names.countLeft()) === 0) return;
       await names.restore();
       await checkpoint(source);
       await checkpointer.renewCopies();

@@ -4,6 +4,7 @@
 
 import { countOf } from "../../../../base/count-of.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
+import { REWRITE_REQUEST } from "../../../../member/directory/layout.ts";
 import { logStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -51,8 +52,7 @@ export const damageFindings: readonly Finding[] = [
     id: "data.directory-lost",
     title: "A running member has lost its data directory",
     symptom: "Writes time out with `files of this member were deleted, moved or replaced`.",
-    cause:
-      "The directory of a member of Cairn was moved or replaced, or it was deleted and cannot be written again.",
+    cause: "The directory of a member of Cairn was emptied, moved or replaced while the member ran.",
     check: (observation) => eachMember(observation, (member) => directoryLost(observation, member)),
   },
 ];
@@ -154,9 +154,9 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
         text: "save the data before any restart.",
         command: etcdctl(observation, sh`snapshot save rescue.db`, member),
       },
-      logStep(observation, name, "see what keeps it from writing its files again."),
+      logStep(observation, name, "see what has happened to the directory."),
       {
-        text: `move the directory back, or clear its path and free some space. ${name} then continues by itself. Otherwise ${wayBack}.`,
+        text: `if the directory was moved, move it back. If it was emptied by accident, create the file ${REWRITE_REQUEST} in it, with the command from the log. ${name} then continues without loss. Otherwise ${wayBack}.`,
         on: name,
       },
     ],
