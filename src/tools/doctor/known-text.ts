@@ -21,7 +21,7 @@ const NAMED = new Set(
   `takenAt foundBy kind endpoint endpoints etcdctlFlags supervisor name id memberId clusterId leader version
   downgradeTarget alarm peerUrls clientUrls state stalledAt layer refusedBy largeLost withoutCertificate
   certificate certificates clientCertificate from to url host hostname memberName dataDirectory walDirectory neighbours
-  distribution settings condition conditions format owner use removed clusterVersion reason path paths modified at changes remote
+  distribution image kubeadmImage settings condition conditions format owner use removed clusterVersion reason path paths modified at changes remote
   filesystem details lastSeen last caller role unit manifest memoryLimit datastore server context kubectl priorityLevel
   clients service failurePolicy address pod serverName matches configuration resource webhook verb controlPlane
   etcdUrls failedAt user groups tokenExpiry notBefore notAfter lookup proxy by region keys load history decided best

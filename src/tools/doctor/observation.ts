@@ -386,6 +386,10 @@ export type NodeView = Usage & {
   readonly hasData?: boolean;
   /** Whether the objects of `kubeadm init` exist. Only asked of the single member of a kubeadm cluster. */
   readonly hasKubeadmObjects?: boolean;
+  /** The image of a static pod. */
+  readonly image?: string;
+  /** The image that kubeadm-config names for joins and upgrades. Only asked of Cairn. */
+  readonly kubeadmImage?: string;
   readonly filesystem?: FilesystemView;
   /** `wal` and `snap` below the data directory. */
   readonly files?: { readonly walFiles: number; readonly walBytes: number; readonly snapBytes: number };

@@ -131,7 +131,8 @@ data, it saves a copy in the data directory first.`,
 Changes the image of the static pod, or the program of the systemd unit. Cairn imports etcd's data
 in place. etcd joins as a new member and gets its data from the others; if they have no quorum, you
 are shown the restore command that converts the data. For etcd 3.5 or 3.6, it first lowers the
-cluster's version. Switch one node at a time.
+cluster's version. Switch one node at a time. With kubeadm, the switch is complete when the
+ConfigMap kubeadm-config names the new image, which the command checks on the last node.
 
 Before switching a unit to Cairn, even in a dry run, it starts a temporary member with the unit's
 user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
@@ -149,6 +150,7 @@ needs.`,
       NO_COPY,
       ACCEPT_LOSS,
       string("image", "the new image of a static pod"),
+      bool("record-image", "with kubeadm: also write the image to the ConfigMap kubeadm-config"),
       string("program", "the new executable, unless the member is a static pod"),
     ],
     run: withLocalMember("other", switchServer),

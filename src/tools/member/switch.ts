@@ -21,6 +21,7 @@ import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./clus
 import { editFile, settingsFiles } from "./configuration.ts";
 import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
+import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
 import { requireRunsUnderUnit } from "./sandbox/check.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
@@ -51,6 +52,10 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   const server = invocation.args[0] as Server;
   await refuseJournal(procedure);
   const program = await programOf(procedure, server);
+  const isKubeadm = local.settings.distribution === "kubeadm";
+  const records = invocation.flags.bool("record-image");
+  if (records && !isKubeadm)
+    throw new Refusal("--record-image applies only to a member that kubeadm has set up");
   // A trial takes time, so it comes before the look at the cluster on which the plan relies.
   if (server === "cairn" && (await runningServer(procedure)) !== "cairn")
     await requireRunsUnderUnit(procedure);
@@ -61,6 +66,11 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     found.own?.state === "serving" &&
     !found.own.isLearner &&
     (await serverOf(procedure.access, found.own)) === server;
+  const target = {
+    server,
+    image: (!isThere && invocation.flags.string("image")) || (local.settings.image ?? ""),
+  };
+  const recording = records ? [recordImageStep(target)] : [];
   // An interrupted run has prepared the directory, so only the join is left.
   const isJoining =
     facts.format !== "cairn" && server === "etcd" && program.installation.length === 0 && !isThere;
@@ -107,16 +117,13 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     for (const peer of found.others)
       if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
         return [there(nodeOf(peer), sh`member switch ${server} ${[...given, sh`--apply`]}`)];
-    if (local.settings.distribution === "kubeadm")
-      print(
-        '\nThe next "kubeadm join" or "kubeadm upgrade" takes the image from etcd.local in the ConfigMap kubeadm-config: change it there too.',
-      );
-    return needsOf(procedure, found.others);
+    const open = isKubeadm ? await openKubeadmStep(target, procedure.here, print) : [];
+    return [...needsOf(procedure, found.others), ...open];
   };
   await runPlan(
     {
       ...plan,
-      steps: isThere ? [] : [...program.preparation, ...downgrade, ...plan.steps],
+      steps: isThere ? recording : [...program.preparation, ...downgrade, ...plan.steps, ...recording],
       next,
       reminder: () => oldCopiesNotice(local),
     },

@@ -224,6 +224,7 @@ export class Nodes {
       nextFlags: member.nextFlags,
       changes: lastChanges(member, inside, root),
       distribution: member.distribution,
+      image: member.image,
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
       supervisor,
       neighbours: neighbours.length === 0 ? undefined : neighbours,

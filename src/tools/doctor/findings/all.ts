@@ -9,6 +9,7 @@ import { apiStorageFindings } from "./api/storage.ts";
 import { backupFindings } from "./backup/backup.ts";
 import { bottleneckFindings } from "./bottlenecks.ts";
 import { configDiffers } from "./config/differs.ts";
+import { etcdReturns } from "./config/etcd-returns.ts";
 import { damageFindings } from "./data/damage.ts";
 import { dataFindings } from "./data/data.ts";
 import { quotaFindings } from "./db/quota.ts";
@@ -48,6 +49,7 @@ export function allFindings(): readonly Finding[] {
     backupFindings,
     bottleneckFindings,
     configDiffers,
+    etcdReturns,
     damageFindings,
     dataFindings,
     quotaFindings,

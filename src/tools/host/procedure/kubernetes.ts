@@ -4,10 +4,12 @@
 import { existsSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { utf8FromBytes } from "../../../base/bytes.ts";
+import { errorText } from "../../../base/error-text.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Access, orProblem, withClient } from "../cluster/ask.ts";
 import { isAt } from "../settings/client-access.ts";
+import { type ClusterConfiguration, parseConfiguration } from "../settings/kubeadm-image.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
 import { apiServerFlags } from "../settings/static-pods.ts";
 import type { LocalMember } from "./local-member.ts";
@@ -49,7 +51,8 @@ async function restartApiServer(report: Print): Promise<void> {
   await restartKubelet(report);
 }
 
-function kubectl(...args: readonly string[]): string[] {
+/** The command line of kubectl, as the cluster's administrator. */
+export function kubectl(...args: readonly string[]): string[] {
   const kubeconfig = KUBECONFIGS.find((path) => existsSync(path));
   return [
     "kubectl",
@@ -111,6 +114,26 @@ async function staleList(
   );
   const cached = items.map(({ metadata: item }) => `${item.name} ${item.resourceVersion}`);
   return stored.sort().join() === cached.sort().join() ? undefined : stale;
+}
+
+/** Reads the ConfigMap kubeadm-config through the API. Never rejects. */
+export async function readKubeadmConfig(
+  seconds?: number,
+): Promise<{ configuration: ClusterConfiguration; resourceVersion: string } | { problem: string }> {
+  const got = await tryProgram(
+    kubectl("get", "--namespace=kube-system", "configmap", "kubeadm-config", "--output=json"),
+    seconds,
+  );
+  if (!got.ok) return got;
+  try {
+    const { metadata, data } = JSON.parse(got.output);
+    return {
+      configuration: parseConfiguration(data?.ClusterConfiguration ?? ""),
+      resourceVersion: metadata?.resourceVersion,
+    };
+  } catch (error) {
+    return { problem: `kubeadm-config is malformed: ${errorText(error).split("\n")[0]}` };
+  }
 }
 
 /** The client URLs that kubeadm has recorded on the pods of all members; empty if no API server responds. */
