@@ -1,6 +1,6 @@
 // Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.5 and its tools,
-// etcd 3.6.17, five of 3.5, kube-apiserver with kubectl, kine, k3s, kwok, crictl, h2spec, and our own Go programs. A
-// program is rebuilt only when its stamp, a hash of its sources, has changed.
+// etcd 3.6.17, five of 3.5, kube-apiserver with kubectl, kine, k3s, kwok, crictl, h2spec, e2e.test, and our own Go
+// programs. A program is rebuilt only when its stamp, a hash of its sources, has changed.
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -32,6 +32,7 @@ interface Peer {
   /** The program is built with cgo inside this module, whose `replace` directives apply nowhere else. */
   readonly inside?: string;
   readonly linkerFlags?: string;
+  readonly compilerFlags?: string;
 }
 
 const K3S_VERSION = "v1.35.1+k3s1";
@@ -81,6 +82,15 @@ const peers = {
       .map((name) => `-X ${name}=${K3S_VERSION}`)
       .join(" "),
     coldSeconds: 1200,
+    rare: true,
+  },
+  "e2e.test": {
+    module: "interop/pinned/kubernetes-e2e",
+    package: "k8s.io/kubernetes/test/e2e",
+    isTest: true,
+    // It mostly waits, so optimizing it would only lengthen the build.
+    compilerFlags: "all=-N -l -dwarf=false",
+    coldSeconds: 400,
     rare: true,
   },
   pause: { module: "interop/go", package: "./pause", coldSeconds: 10 },
@@ -182,8 +192,9 @@ function build(name: PeerName, cwd: string, pkg: string, target: string, coldSec
   console.log(`building ${name} (about ${coldSeconds} s when nothing is cached)`);
   const progress = setInterval(() => console.log(`building ${name}: ${seconds()} s`), 30_000);
   const part = `${target}.${process.pid}.part`;
-  const { isTest, buildTags = "", inside, linkerFlags = "" }: Peer = peers[name];
+  const { isTest, buildTags = "", inside, linkerFlags = "", compilerFlags }: Peer = peers[name];
   const verb = isTest === true ? ["test", "-c", "-vet=off"] : ["build"];
+  if (compilerFlags !== undefined) verb.push(`-gcflags=${compilerFlags}`);
   return new Promise((resolve, reject) => {
     const flags = inside === undefined ? buildFlags : foreignFlags(linkerFlags);
     const child = spawn("go", [...verb, ...flags, `-tags=${buildTags}`, "-o", part, pkg], {

@@ -58,6 +58,7 @@ import { chartObjectCases } from "./cases/kubernetes/chart-objects.ts";
 import { chartPodCases } from "./cases/kubernetes/chart-pods.ts";
 import { controlPlaneCases } from "./cases/kubernetes/control-plane.ts";
 import { erasedSecretsCase } from "./cases/kubernetes/erased-secrets.ts";
+import { firstYearCases } from "./cases/kubernetes/first-year.ts";
 import { k3sCases } from "./cases/kubernetes/k3s.ts";
 import { nodeCases } from "./cases/kubernetes/nodes.ts";
 import { rigCases } from "./cases/kubernetes/nodes-rig.ts";
@@ -233,6 +234,7 @@ const all: readonly Case[] = [
   ...requestPathCases,
   ...k3sCases,
   ...roundTripCases,
+  ...firstYearCases,
   ...systemdRunbookCases,
   ...sandboxedSwitchCases,
   ...chartNodeCases,

@@ -109,6 +109,7 @@ export const PARTS: readonly Part[] = [
   onNodes("restores-etcd", nodes(`(?!${OF_MEMBERS})runbook:.* on etcd$`)),
   onNodes("restores-cairn", nodes(`(?!${OF_MEMBERS})runbook:(?!.* on etcd$)`)),
   onNodes("distributions", nodes("the page|the doctor finds"), nodes("k3s|the chart")),
+  onNodes("first-year", nodes("the first year")),
   onNodes("migration", nodes("from etcd|a switch")),
   // Slow growth shows only in one long run, so this part takes twice as long as the others.
   weekly("soak", cases("control plane:", "--executable --minutes 90 --fault-seconds 200")),

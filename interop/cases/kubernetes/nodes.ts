@@ -47,7 +47,7 @@ async function doctorFindsNothing(nodes: Nodes, node: NodeName): Promise<void> {
   const { stdout, stderr } = await nodes.try(node, "cairn doctor --output=json");
   equal(stderr, "", "the doctor's errors");
   const { target, findings, couldNotLook } = JSON.parse(stdout);
-  equal([target.foundBy, target.endpoints.length], [MANIFEST, nodes.names.length], "what the doctor found");
+  equal([target.foundBy, target.endpoints.length], [MANIFEST, nodes.running.length], "what the doctor found");
   equal(couldNotLook, [], "sources that the doctor could not read");
   const problems = (findings as Finding[]).filter(
     (one) => one.severity !== "info" && !OF_A_BUSY_HOST.test(one.id),
@@ -71,7 +71,7 @@ export async function startBackup(nodes: Nodes, node: NodeName): Promise<void> {
   await nodes.until(node, "curl -fsS http://127.0.0.1:2384/health");
 }
 
-async function renewCertificates(nodes: Nodes, node: NodeName): Promise<void> {
+export async function renewCertificates(nodes: Nodes, node: NodeName): Promise<void> {
   const before = await certificateOf(nodes, node);
   await nodes.on(node, "kubeadm certs renew all");
   const after = await certificateOf(nodes, node);
@@ -110,7 +110,7 @@ async function everydayUse(nodes: Nodes, server: ServerName): Promise<void> {
 }
 
 /** Replaces the image settings of `etcd.local` in the ConfigMap kubeadm-config. */
-async function configureImage(nodes: Nodes, image: Readonly<Record<string, string>>): Promise<void> {
+export async function configureImage(nodes: Nodes, image: Readonly<Record<string, string>>): Promise<void> {
   const get = "kubectl -n kube-system get configmap kubeadm-config -o json";
   const object = JSON.parse(await nodes.on("cp1", get));
   const configuration = parse(object.data.ClusterConfiguration);
@@ -119,8 +119,8 @@ async function configureImage(nodes: Nodes, image: Readonly<Record<string, strin
   await nodes.on("cp1", "kubectl replace -f -", { input: JSON.stringify(object) });
 }
 
-/** Upgrades to the same version of Kubernetes, which takes the same steps for the member as any other. */
-function upgrade(nodes: Nodes, node: NodeName): Promise<string> {
+/** The cluster may have this version of Kubernetes already: kubeadm takes the same steps for the member. */
+export function upgrade(nodes: Nodes, node: NodeName): Promise<string> {
   const command = node === "cp1" ? `apply ${KUBERNETES_VERSION} ${UPGRADE_FLAGS}` : "node";
   return nodes.on(node, `kubeadm upgrade ${command} 2>&1`);
 }
@@ -162,7 +162,7 @@ async function upgradeCairn(nodes: Nodes): Promise<void> {
 }
 
 async function upgradeEtcd(nodes: Nodes): Promise<void> {
-  await form(nodes, "etcd-3.6");
+  await form(nodes, "kubeadm-default");
   await configureImage(nodes, SERVERS.etcd);
   await upgradeAll(nodes, `registry.k8s.io/etcd:${ETCD_TAG}`);
 }

@@ -4,12 +4,12 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, equal, say } from "../../lib/case.ts";
-import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL, voters } from "../../lib/nodes/kubeadm.ts";
-import { API_PORT } from "../../lib/nodes/layout.ts";
+import { checkCluster, ETCDCTL, formCluster, voters } from "../../lib/nodes/kubeadm.ts";
 import { nodeCase } from "../../lib/nodes/node-case.ts";
 import type { Nodes } from "../../lib/nodes/nodes.ts";
 import { type Operator, recoveryPage, withOperator } from "../../lib/nodes/operator.ts";
 import { CAIRN_REPOSITORY, CAIRN_TAG, OLD_ETCD_TAG } from "../../lib/nodes/software.ts";
+import { longestGap, requireAllWrites, startWriters, written } from "../../lib/nodes/writers.ts";
 import { realPeer } from "../../peers.ts";
 import { runningImage } from "./nodes.ts";
 
@@ -36,38 +36,6 @@ async function fill(nodes: Nodes, bytes: number): Promise<void> {
   const [{ Status }] = JSON.parse(await nodes.until("cp1", `${JUDGE} endpoint status -w json`));
   check(Status.dbSizeInUse >= bytes, `the database has only ${Status.dbSizeInUse} bytes`);
   say(`etcd's database has ${Math.round(Status.dbSize / 1e6)} MB`);
-}
-
-/** Each API server is asked to create an object every second. A line of /shared/written is a time and a name. */
-async function startWriters(nodes: Nodes): Promise<void> {
-  const script = `for part in certificate key; do grep client-$part-data /etc/kubernetes/admin.conf | awk '{print $2}' | base64 -d; done > /root/$1.pem
-    for ((n = 0; ; n++)); do
-      curl -fsk -m 5 -o /dev/null --cert /root/$1.pem -H content-type:application/json -d '{"metadata":{"name":"'$1-$n'"}}' \\
-        https://$2:${API_PORT}/api/v1/namespaces/default/configmaps && echo $EPOCHREALTIME $1-$n >> /shared/written
-      sleep 1
-    done`;
-  await nodes.write("cp1", "/root/writer.sh", script);
-  for (const node of nodes.names)
-    await nodes.on(
-      "cp1",
-      `setsid --fork bash /root/writer.sh ${node} ${nodes.address(node)} &> /dev/null < /dev/null`,
-    );
-}
-
-/** Waits for a new write through every API server, and returns all acknowledged writes. */
-async function written(nodes: Nodes): Promise<{ time: number; name: string }[]> {
-  const before = await nodes.until("cp1", "wc -l < /shared/written");
-  for (const node of nodes.names)
-    await nodes.until("cp1", `tail -n +${Number(before) + 1} /shared/written | grep -c ${node}`);
-  return (await nodes.on("cp1", "cat /shared/written"))
-    .split("\n")
-    .map((line) => ({ time: Number(line.split(" ")[0]), name: line.split(" ")[1]! }));
-}
-
-/** The longest time without a write, of those that ended after `since`. */
-function longestGap(writes: readonly { time: number }[], since: number): string {
-  const gaps = writes.slice(1).map(({ time }, at) => (time > since ? time - writes[at]!.time : 0));
-  return `${Math.max(...gaps).toFixed(1)} s`;
 }
 
 async function requireEqualHashes(nodes: Nodes): Promise<void> {
@@ -122,16 +90,7 @@ async function roundTrip(nodes: Nodes, bytes: number): Promise<void> {
     const [members] = await operator.run(recoveryPage("Check the result"));
     equal(members!.output.match(/ serving /g)?.length, nodes.names.length, "the members that serve");
   });
-  const writes = await written(nodes);
-  for (const node of nodes.names) {
-    const names = new Set((await nodes.until(node, `${LOCAL_KUBECTL} get configmaps -o name`)).split("\n"));
-    equal(
-      writes.filter(({ name }) => !names.has(`configmap/${name}`)),
-      [],
-      `acknowledged writes that ${node} lacks`,
-    );
-  }
-  say(`all ${writes.length} acknowledged writes are there`);
+  await requireAllWrites(nodes);
 }
 
 export const roundTripCases: readonly Case[] = [

@@ -6,14 +6,7 @@ import { stringify } from "yaml";
 import { keepLog } from "../failure-logs.ts";
 import { API_ENDPOINT, API_PORT, type NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
-import {
-  addOldEtcdImage,
-  CAIRN_REPOSITORY,
-  CAIRN_TAG,
-  ETCD_TAG,
-  KUBERNETES_VERSION,
-  OLD_ETCD_TAG,
-} from "./software.ts";
+import { addOldEtcdImage, CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, OLD_ETCD_TAG } from "./software.ts";
 
 const quota = (bytes: number) => [{ name: "quota-backend-bytes", value: `${bytes}` }];
 
@@ -22,7 +15,7 @@ export const SERVERS = {
   cairn: { imageRepository: CAIRN_REPOSITORY, imageTag: CAIRN_TAG },
   etcd: { imageTag: ETCD_TAG },
   "etcd-small-quota": { imageTag: ETCD_TAG, extraArgs: quota(256 * 2 ** 20) },
-  "etcd-3.6": {},
+  "kubeadm-default": {},
   "etcd-3.5.16": { imageTag: OLD_ETCD_TAG, extraArgs: quota(4 * 2 ** 30) },
   "etcd-3.5.16-small-quota": { imageTag: OLD_ETCD_TAG, extraArgs: quota(256 * 2 ** 20) },
 } as const;
@@ -75,7 +68,7 @@ export async function initCluster(
     {
       apiVersion,
       kind: "ClusterConfiguration",
-      kubernetesVersion: KUBERNETES_VERSION,
+      kubernetesVersion: await nodes.on(node, "kubeadm version --output=short"),
       controlPlaneEndpoint: endpoint,
       etcd: { local: SERVERS[server] },
     },

@@ -19,6 +19,7 @@ export interface NodeCase {
   readonly diskGib?: number;
   /** Set if `--quick` also runs the case. */
   readonly quick?: boolean;
+  readonly limitMs?: number;
   /** Receives booted nodes, without a cluster. */
   run(nodes: Nodes): Promise<void>;
 }
@@ -28,10 +29,17 @@ function needsSpace(gib: number): string | undefined {
   return bavail * bsize < gib * 2 ** 30 ? `needs ${gib} GiB of free space` : undefined;
 }
 
-export function nodeCase({ name, count = 3, diskGib, quick = false, run }: NodeCase): Case {
+export function nodeCase({
+  name,
+  count = 3,
+  diskGib,
+  quick = false,
+  limitMs = LIMIT_MS,
+  run,
+}: NodeCase): Case {
   return {
     name: `nodes: ${name}`,
-    limitMs: LIMIT_MS,
+    limitMs,
     // Three control planes would starve another case, and Kubernetes' own timeouts do not tolerate being starved.
     alone: true,
     longOnly: !quick,

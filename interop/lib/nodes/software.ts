@@ -9,6 +9,8 @@ import { mustRun } from "../process/command.ts";
 import type { Registry } from "./images.ts";
 
 export const KUBERNETES_VERSION = "v1.34.3";
+/** The minor version before it, from which a cluster is upgraded. */
+export const EARLIER_KUBERNETES_VERSION = "v1.33.4";
 /** The names that docs/install.md uses. */
 export const CAIRN_REPOSITORY = "registry.example/cairn";
 export const CAIRN_TAG = `${SERVER_VERSION}-cairn.${CAIRN_VERSION}`;
@@ -84,20 +86,41 @@ export async function fetchSoftware(): Promise<Software> {
   return { kubernetes: join(kubernetes, "env/bin"), containerd, crictl };
 }
 
-/** Adds every image that kubeadm pulls by default, and real etcd 3.7. */
-export async function addKubernetesImages(registry: Registry, { kubernetes }: Software): Promise<void> {
-  const etcdctl = await realPeer("etcdctl");
+/** Adds every image that the kubeadm in the directory `kubernetes` pulls by default. */
+async function addDefaultImages(
+  registry: Registry,
+  kubernetes: string,
+  version: string,
+  etcd: Record<string, string>,
+): Promise<void> {
   const special: Record<string, Record<string, string>> = {
     pause: { pause: await realPeer("pause") },
-    etcd: { etcd: await realPeer("etcd-3.6"), etcdctl, etcdutl: await realPeer("etcdutl-3.6") },
+    etcd,
+    coredns: { coredns: join((await fetchSoftware()).kubernetes, "coredns") },
     "kube-proxy": { "kube-proxy": join(kubernetes, "kube-proxy"), nft: NFT },
   };
-  const list = ["config", "images", "list", `--kubernetes-version=${KUBERNETES_VERSION}`];
+  const list = ["config", "images", "list", `--kubernetes-version=${version}`];
   for (const line of (await mustRun([join(kubernetes, "kubeadm"), ...list])).trim().split("\n")) {
     const image = line.slice(line.indexOf("/") + 1);
     const name = image.split(/[/:]/).at(-2)!;
     await registry.addPrograms(image, special[name] ?? { [name]: join(kubernetes, name) });
   }
+}
+
+/** Adds the images of the earlier Kubernetes, and returns the directory with its programs. */
+export async function addEarlierKubernetes(registry: Registry): Promise<string> {
+  const programs = join(await buildClient({ ...KUBERNETES, folder: "nodes-earlier" }), "env/bin");
+  await addDefaultImages(registry, programs, EARLIER_KUBERNETES_VERSION, {
+    etcd: await realPeer("etcd-3.5"),
+  });
+  return programs;
+}
+
+/** Adds every image that kubeadm pulls by default, and real etcd 3.7. */
+export async function addKubernetesImages(registry: Registry, { kubernetes }: Software): Promise<void> {
+  const etcdctl = await realPeer("etcdctl");
+  const usual = { etcd: await realPeer("etcd-3.6"), etcdctl, etcdutl: await realPeer("etcdutl-3.6") };
+  await addDefaultImages(registry, kubernetes, KUBERNETES_VERSION, usual);
   const etcd = { etcd: await realPeer("etcd"), etcdctl, etcdutl: await realPeer("etcdutl") };
   await registry.addPrograms(`etcd:${ETCD_TAG}`, etcd);
 }

@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
+import { programsOf } from "../commit-build.ts";
 import { makeRunDir, projectRoot } from "../paths.ts";
 import { mustRun } from "./command.ts";
 
@@ -15,8 +16,12 @@ let built = shared && existsSync(join(shared, "SHA256SUMS")) ? Promise.resolve(s
 let builtForLinux: Promise<string> | undefined;
 
 /** `args` are passed to `npm run release`. Returns `out`. */
-export async function buildRelease(out: string, ...args: string[]): Promise<string> {
-  const script = join(projectRoot, "dist/scripts/release/release.js");
+export function buildRelease(out: string, ...args: string[]): Promise<string> {
+  return buildReleaseOf(projectRoot, out, args);
+}
+
+async function buildReleaseOf(checkout: string, out: string, args: readonly string[]): Promise<string> {
+  const script = join(checkout, "dist/scripts/release/release.js");
   // A test must not depend on Node's download site.
   const env = { NODEJS_ORG_MIRROR: "http://127.0.0.1:1" };
   await mustRun([process.execPath, script, "--out", out, ...args], { env, timeoutMs: 900_000 });
@@ -38,6 +43,16 @@ export function linuxReleaseDir(): Promise<string> {
 
 export async function imageArchive(): Promise<string> {
   return join(await releaseDir(), `cairn-${CAIRN_VERSION}-image-linux-${ARCHITECTURE}.tar`);
+}
+
+/** Builds the image of a commit from the git history. */
+export async function earlierImageArchive(commit: string): Promise<string> {
+  const out = await buildReleaseOf(dirname(await programsOf(commit)), makeRunDir("release"), [
+    "image",
+    "--arch",
+    ARCHITECTURE,
+  ]);
+  return join(out, readdirSync(out).find((name) => name.endsWith(`-image-linux-${ARCHITECTURE}.tar`))!);
 }
 
 /** Returns the links and images in the documents below `folder` whose target is missing. */
