@@ -1,3 +1,4 @@
+// Goal: the image that kubeadm will use is predicted correctly. Method: tables of configurations and images.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {

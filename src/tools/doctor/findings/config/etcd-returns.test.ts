@@ -1,3 +1,4 @@
+// Goal: the doctor warns of what would replace Cairn, and of nothing else. Method: a table of small observations.
 import { testFindings } from "../../testing/finding-cases.ts";
 import { healthy, withNode } from "../../testing/observe.ts";
 
