@@ -33,13 +33,17 @@ export async function inspectDestination(procedure: Procedure): Promise<Director
   if (facts.isRestoring) return facts;
   requireKnownFormat(facts);
   requireRightPlace(facts);
-  // I/O errors do not prevent a salvage, which skips the unreadable parts and reports what is lost.
-  const isSalvaged = facts.isSalvageable && procedure.invocation.flags.bool("from-member");
-  if (applies) requireOwner(isSalvaged ? { ...facts, condition: "damaged" } : facts);
+  if (applies) requireAccess(procedure, facts);
   if (facts.isLogMissing && procedure.invocation.flags.bool("from-member"))
     throw noOwnData(facts, local.name);
   requireLogPlace(facts);
   return { ...facts, owner: memberOwner(local.settings, facts) };
+}
+
+export function requireAccess({ invocation }: Procedure, facts: DirectoryFacts): void {
+  // I/O errors do not prevent a salvage, which skips the unreadable parts and reports what is lost.
+  const isSalvaged = facts.isSalvageable && invocation.flags.bool("from-member");
+  requireOwner(isSalvaged ? { ...facts, condition: "damaged" } : facts);
 }
 
 /**

@@ -88,6 +88,16 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   assert.ok((await member.facts()).revision! > second.revision, "also without any trace of the last restore");
 });
 
+test("the dry run on a running member names the stop that --apply needs", async (context) => {
+  const member = memberIn(context, new Rig(context).directory);
+  const { text } = await member.running(() => member.restore("--from-member"));
+  assert.match(
+    text,
+    /dry run.*\nNext, .*: cairn member stop --apply .*\nNext, .*: cairn restore .* --apply\n$/,
+  );
+  assert.doesNotMatch((await member.restore("--from-member")).text, /member stop/);
+});
+
 test("--bump-revision is added to the revision but never lowers it, and a large revision is restored again", async (context) => {
   const member = memberIn(context, new Rig(context).directory);
   await member.running((client) => client.put("a", "saved"));

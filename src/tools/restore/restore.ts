@@ -19,6 +19,7 @@ import { type RestoredIdentity, restoredIdentity } from "../host/copies/origin.t
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { DirectoryRefusal } from "../host/data-directory/guards.ts";
 import {
   laterWritesAdvice,
   lossText,
@@ -30,12 +31,11 @@ import {
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
-import { type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
-import { isRunning } from "../host/procedure/service.ts";
 import { stage } from "./data-directory.ts";
-import { inspectDestination, withPeerUrls } from "./destination.ts";
+import { inspectDestination, requireAccess, withPeerUrls } from "./destination.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
@@ -124,13 +124,23 @@ class Restore {
       text: `Write and verify the data of a new cluster with the one member ${local.name} at ${local.peerUrls.join(",")}, at a higher revision.`,
       run: (report) => this.#build(others, report),
     };
-    // A bare member may keep running during a dry run, so that the loss can be judged before the outage begins.
-    const stop =
-      applies || local.service !== undefined ? await stopSteps(procedure, { isDataKept: true }) : [];
-    if (local.service === undefined && !applies && (await isRunning(local)))
-      print(
-        `${local.name} is running. Stop it before you add --apply: ${procedure.here(sh`member stop --apply`).command}`,
-      );
+    // A dry run tolerates these refusals, so that the loss can be judged before the outage begins.
+    const beforeApply: Next[] = [];
+    const defer = (error: unknown): Step[] => {
+      if (applies) throw error;
+      if (error instanceof Refusal && error.next.length > 0)
+        beforeApply.push(...error.next.filter(({ command }) => command !== procedure.again().command));
+      else if (error instanceof DirectoryRefusal)
+        beforeApply.push({ on: local.name, command: sh`resolve this first:`, details: error.message });
+      else throw error;
+      return [];
+    };
+    try {
+      if (!applies) requireAccess(procedure, this.#facts);
+    } catch (error) {
+      defer(error);
+    }
+    const stop = await stopSteps(procedure, { isDataKept: true }).catch(defer);
     const steps = [
       ...stop,
       build,
@@ -150,6 +160,7 @@ class Restore {
         unknownLoss,
         isLossless,
         confirmations,
+        beforeApply,
         alternative,
         next: () => nextAfterRestore(procedure, []),
       },

@@ -28,6 +28,8 @@ export type Plan = {
   readonly isLossless?: boolean;
   /** Further flags without which --apply would be refused. */
   readonly confirmations?: readonly Shell[];
+  /** What a dry run has tolerated, and must be done before --apply. */
+  readonly beforeApply?: readonly Next[];
   /** Lines about a way to lose less. They are printed until the loss is accepted. */
   readonly alternative?: readonly string[] | undefined;
   /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
@@ -47,6 +49,8 @@ export type Run = {
   readonly onStep: () => void;
   /** This command as it was typed, on this node, with the given flags added if it lacks them. */
   readonly again: (...flags: readonly Shell[]) => Next;
+  /** Corrects lines whose command would refuse on this node as it is now. */
+  readonly checked?: (next: readonly Next[]) => Promise<readonly Next[]>;
 };
 
 /** The command cannot begin, or cannot go on. It exits with code 1, after the message and `next`. */
@@ -73,12 +77,13 @@ export async function runPlan(
     unknownLoss,
     isLossless,
     confirmations = [],
+    beforeApply = [],
     alternative = [],
     shortfall,
     reminder,
     next,
   }: Plan,
-  { print, applies, acceptsLoss, again, onStep }: Run,
+  { print, applies, acceptsLoss, again, onStep, checked }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
     print("\nPlan:");
@@ -94,7 +99,7 @@ export async function runPlan(
     );
     if (!applies) {
       print("\nThis was a dry run. Nothing was changed.");
-      return printNext([confirmed], print);
+      return printNext([...beforeApply, confirmed], print);
     }
     if (loss !== undefined && !acceptsLoss)
       throw new Refusal("this plan gives up data, and needs --accept-loss", confirmed);
@@ -108,7 +113,7 @@ export async function runPlan(
   const left = await next();
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
   print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
-  printNext(left, print);
+  printNext((await checked?.(left)) ?? left, print);
 }
 
 /** A member without --name is called "default". That is the local one here, because the others go through `otherNode`. */
