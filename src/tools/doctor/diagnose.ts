@@ -4,6 +4,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { failureOf } from "../host/cluster/failure.ts";
 import { sharesUrl } from "../host/cluster/peer.ts";
+import { withCheckedSteps } from "./advice/checked-steps.ts";
 import { forThisMachine } from "./advice/control-plane-steps.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
 import { complaintOf } from "./complaint.ts";
@@ -209,7 +210,8 @@ function checked(finding: Finding, observation: Observation): Verdict {
     const occurrences = verdict.occurrences.map((one) =>
       withLooks(observation, withoutControlPlane(observation, forThisMachine(observation, one))),
     );
-    return { ...verdict, occurrences: occurrences.map((one) => withProvenSteps(observation, one)) };
+    const proven = occurrences.map((one) => withProvenSteps(observation, one));
+    return { ...verdict, occurrences: proven.map((one) => withCheckedSteps(observation, one)) };
   } catch (error) {
     return { occurrences: [], missing: [`this check failed: ${errorText(error)}`] };
   }

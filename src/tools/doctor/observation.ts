@@ -5,6 +5,7 @@
 import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { Condition, Owner, Use } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
+import type { Installation } from "../host/settings/installation.ts";
 import type { Defect, Distribution } from "../host/settings/member-settings.ts";
 import type { Role } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
@@ -366,6 +367,7 @@ export type NodeView = Usage & {
   readonly directory?: DirectoryView;
   /** What a start needs, and the machine lacks now. */
   readonly obstacles?: readonly StartFault[];
+  readonly installation?: Installation;
   /** The flags of this machine's kube-apiserver, from its static pod's manifest, without secrets. */
   readonly apiServerFlags?: Readonly<Record<string, string>>;
   /**

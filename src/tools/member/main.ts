@@ -105,7 +105,7 @@ on a voter that runs but cannot write, or if the newest data may exist only in t
     args: noName,
     commonFlags: ["apply"],
     flags: [APPLY, { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" }],
-    run: withLocalMember("other", stop, { startsMember: false }),
+    run: withLocalMember("other", stop),
   },
   {
     use: "start",
@@ -134,10 +134,14 @@ are shown the restore command that converts the data. For etcd 3.5 or 3.6, it fi
 cluster's version. Switch one node at a time. With kubeadm, the switch is complete when the
 ConfigMap kubeadm-config names the new image, which the command checks on the last node.
 
+A unit gets a drop-in, which survives upgrades of etcd's package and runs of kubespray. If the member
+runs Cairn already, --program only changes what its next start runs.
+
 Before switching a unit to Cairn, even in a dry run, it starts a temporary member with the unit's
 user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
 needs.`,
-    example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
+    example: `  cairn member switch cairn --program /opt/cairn/bin/etcd --apply
+  cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>
       args.exactly(1)(given, command) ??

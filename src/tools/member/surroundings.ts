@@ -1,5 +1,5 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
-import { sh } from "../../base/shell.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { nameOf, nodeOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { type Cluster, countingVoters, impairedVoters, votersOf } from "../host/cluster/rules.ts";
@@ -25,10 +25,15 @@ export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Cluster
 export const IF_MOST_ARE_LOST =
   'If most members have lost their data, run "cairn restore --from-member" on the node that still has it';
 
+const START = sh`member start --apply`;
+
 /** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
-export function waysToQuorum({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
+export function waysToQuorum(
+  { here, there, local }: Caller,
+  others: readonly Peer[],
+  start: Shell = START,
+): Next[] {
   const stopped = others.filter(({ state }) => state === "stopped");
-  const start = sh`member start --apply`;
   if (stopped.length > 0)
     return stopped.map((peer) => (isLocal(peer, local) ? here(start) : there(nodeOf(peer), start)));
   return [doctorOn(local.name)];
@@ -59,14 +64,18 @@ export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
  * What the other members of a serving cluster still need. A command that was run on the wrong node has little to do, and
  * must not report that nothing is left.
  */
-export function needsOf({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
+export function needsOf(
+  { here, there, local }: Caller,
+  others: readonly Peer[],
+  start: Shell = START,
+): Next[] {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
   const endpoint = local.clientUrls.length === 0 ? sh`` : sh` --endpoints=${publicUrl(local)}`;
   const known = current.flatMap((peer) => {
     if (isAbandoned(peer)) return here(sh`member remove ${peer.id}`);
     if (peer.isLearner) return there(nodeOf(peer), sh`member join${[endpoint]} --apply`);
-    return peer.state === "stopped" ? there(nodeOf(peer), sh`member start --apply`) : [];
+    return peer.state === "stopped" ? there(nodeOf(peer), start) : [];
   });
   const isUnexplained =
     current.some(({ state }) => state === "waiting" || state === "unreachable") ||

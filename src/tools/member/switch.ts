@@ -1,7 +1,8 @@
 // `cairn member switch`: changes the program that runs the local member. Cairn imports etcd's files in place. etcd cannot
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
-import { sh } from "../../base/shell.ts";
 
+import { existsSync } from "node:fs";
+import { type Shell, sh } from "../../base/shell.ts";
 import { isCairnDirectory } from "../datafile/export.ts";
 import { nodeOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
@@ -15,6 +16,8 @@ import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../h
 import { cannotStart, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
 import { serverArgs } from "../host/settings/flags.ts";
+import { CAIRN_PROGRAM, isEtcdPath, managedUnitOf } from "../host/settings/installation.ts";
+import { MachineFiles } from "../host/settings/machine-files.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { checkNoOutage } from "./checks.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
@@ -47,6 +50,11 @@ type Program = {
   readonly installation: readonly Step[];
 };
 
+const RELOAD: Step = {
+  text: "Reload systemd. The member keeps running, and uses that program from its next start on.",
+  run: async () => void (await runProgram(["systemctl", "daemon-reload"])),
+};
+
 export async function switchServer(procedure: Procedure): Promise<void> {
   const { invocation, local, print, there } = procedure;
   const server = invocation.args[0] as Server;
@@ -56,8 +64,10 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   const records = invocation.flags.bool("record-image");
   if (records && !isKubeadm)
     throw new Refusal("--record-image applies only to a member that kubeadm has set up");
+  const changesUnit =
+    server === "cairn" && local.settings.launcher !== undefined && program.installation.length > 0;
   // A trial takes time, so it comes before the look at the cluster on which the plan relies.
-  if (server === "cairn" && (await runningServer(procedure)) !== "cairn")
+  if (changesUnit || (server === "cairn" && (await runningServer(procedure)) !== "cairn"))
     await requireRunsUnderUnit(procedure);
   const facts = await readDirectory(procedure);
   const found = await lookAround(procedure, facts);
@@ -92,11 +102,14 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   if (!isThere && server === "cairn" && facts.format === "etcd")
     await requireImportable(procedure, facts, found);
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
+  // Whatever has put etcd back here has probably stopped the other members too. The switch starts them in either case.
+  const isRepair = server === "cairn" && facts.format === "cairn" && program.installation.length > 0;
+  const start = isRepair ? sameSwitch(procedure, sh`--apply`) : undefined;
   const plan = isThere
-    ? { steps: [], next: () => [] }
+    ? { steps: changesUnit ? [...program.installation, RELOAD] : [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"
       ? await toEtcd(procedure, program, found, facts)
-      : (resumed ?? (await inPlace(procedure, program, found, facts)));
+      : (resumed ?? (await inPlace(procedure, program, found, facts, start)));
   const next = async (): Promise<readonly Next[]> => {
     const left = await plan.next();
     const running = await runningServer(procedure);
@@ -111,24 +124,29 @@ export async function switchServer(procedure: Procedure): Promise<void> {
         procedure.again(),
       ];
     if (left.length > 0) return left;
-    const given = ["image", "program"]
-      .filter((name) => invocation.flags.string(name) !== "")
-      .map((name) => sh`--${name}=${invocation.flags.string(name)}`);
     for (const peer of found.others)
       if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
-        return [there(nodeOf(peer), sh`member switch ${server} ${[...given, sh`--apply`]}`)];
+        return [there(nodeOf(peer), sameSwitch(procedure, sh`--apply`))];
     const open = isKubeadm ? await openKubeadmStep(target, procedure.here, print) : [];
-    return [...needsOf(procedure, found.others), ...open];
+    return [...needsOf(procedure, found.others, start), ...open];
   };
   await runPlan(
     {
       ...plan,
-      steps: isThere ? recording : [...program.preparation, ...downgrade, ...plan.steps, ...recording],
+      steps: [...(isThere ? [] : program.preparation), ...downgrade, ...plan.steps, ...recording],
       next,
       reminder: () => oldCopiesNotice(local),
     },
     procedure,
   );
+}
+
+/** This command for another node, which would refuse it without the program or image. */
+function sameSwitch({ invocation: { args, flags } }: Procedure, ...more: readonly Shell[]): Shell {
+  const given = ["image", "program"]
+    .filter((name) => flags.string(name) !== "")
+    .map((name) => sh`--${name}=${flags.string(name)}`);
+  return sh`member switch ${[sh`${args[0]}`, ...given, ...more]}`;
 }
 
 async function runningServer({ local, access }: Procedure): Promise<Server | undefined> {
@@ -141,6 +159,7 @@ async function inPlace(
   { installation }: Program,
   found: Surroundings,
   facts: DirectoryFacts,
+  start: Shell | undefined,
 ): Promise<Plan> {
   const { local, access } = procedure;
   enforce(checkNoOutage(procedure, found));
@@ -169,7 +188,7 @@ async function inPlace(
         ? startByHand(local)
         : hasQuorum
           ? []
-          : waysToQuorum(procedure, found.others),
+          : waysToQuorum(procedure, found.others, start),
   };
 }
 
@@ -217,7 +236,7 @@ async function toEtcd(
     );
   const others = found.others
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => there(nodeOf(peer), sh`member switch etcd`));
+    .map((peer) => there(nodeOf(peer), sameSwitch(procedure)));
   return {
     steps: [...(await stopSteps(procedure)), ...installation],
     next: () => [...others, here(sh`restore --from-member --apply`)],
@@ -276,20 +295,30 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
   return { version, preparation: [pull], installation: [edit] };
 }
 
-async function executableOf({ local, again }: Procedure, server: Server, given: string): Promise<Program> {
+async function executableOf(
+  { local, again, print }: Procedure,
+  server: Server,
+  given: string,
+): Promise<Program> {
   const { unit, launcher } = local.settings;
   const { program: current, line } = launcher!;
   const program = given || current;
   if (given !== "" && (!/^\/[\w./+-]+$/.test(given) || serverArgs([given]) === undefined))
     throw new Refusal("--program must be the absolute path of a file named etcd or etcd-VERSION");
   const about = await runProgram([program, "--version"]);
+  const usual = server === "cairn" && existsSync(CAIRN_PROGRAM) ? CAIRN_PROGRAM : "PATH";
   if (about.includes("Cairn") !== (server === "cairn"))
     throw new Refusal(
       `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
-      ...(given === "" ? [again(sh`--program=PATH`)] : []),
+      ...(given === "" ? [again(sh`--program=${usual}`)] : []),
     );
   const version = versionIn(about);
-  if (program === current) return { version, preparation: [], installation: [] };
+  if (server === "cairn" && isEtcdPath(program))
+    print(
+      `Warning: a package or playbook that installs etcd will overwrite ${program}, and ${local.name} will then not start. Install Cairn as docs/install.md describes, and use --program=${CAIRN_PROGRAM}.`,
+    );
+  const isManaged = server === "cairn" && managedUnitOf(local.settings, new MachineFiles("")) !== undefined;
+  if (program === current && !isManaged) return { version, preparation: [], installation: [] };
   // A drop-in survives an upgrade of the package that owns the unit.
   const path = `/etc/systemd/system/${unit}.d/zz-program.conf`;
   // Debian's unit has Type=notify, and Cairn notifies systemd from a child process.

@@ -14,6 +14,7 @@ import { readRegularFile } from "../../../node/read-text.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
+import { installationOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
 import type { Flags, IgnoredProcess, LogSource } from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
@@ -232,6 +233,7 @@ export class Nodes {
       obstacles: attempt("settings", () =>
         startBlockersOf({ ...member, flags: member.nextFlags ?? flags }, shown.dataDirectory, root),
       ),
+      installation: installationOf(member, shown.dataDirectory, files),
       isRunning: pid !== undefined,
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory)),

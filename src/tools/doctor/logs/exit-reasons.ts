@@ -67,7 +67,7 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   "cairn-directory": {
     says: "etcd cannot read a directory that Cairn has written",
     remedy:
-      "run `cairn member switch etcd --apply`, or start Cairn again. The data is not damaged: leave it as it is.",
+      "run `cairn member switch cairn` with Cairn's --program or --image. The data is not damaged: leave it as it is. To go back to etcd, switch once all members serve again.",
     texts: /snap\/\.touch: is a directory/,
   },
   "journal-denied": {

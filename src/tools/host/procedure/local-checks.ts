@@ -2,44 +2,62 @@
 
 import { existsSync, lstatSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
+import { sh } from "../../../base/shell.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { isRoot } from "../../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { useOf } from "../data-directory/use.ts";
 import { isOwnDirectory } from "../settings/chosen-paths.ts";
-import { type Blocker, startBlockersOf, unsafeFlagsOf } from "../settings/hazards.ts";
+import { startBlockersOf } from "../settings/hazards.ts";
+import { installationOf } from "../settings/installation.ts";
+import { MachineFiles } from "../settings/machine-files.ts";
+import type { Caller } from "./caller.ts";
 import type { LocalMember } from "./local-member.ts";
-import { Refusal } from "./plan.ts";
-
-/** A start would use the wrong data, or would fail after the old member is gone. The commands repair the other blockers. */
-const BLOCKING: readonly Blocker["reason"][] = ["mount", "volume", "manifest-twice", "masked", "certificate"];
+import { type Next, Refusal } from "./plan.ts";
+import { type NodeState, unmetFor, verbOf, type Way } from "./preconditions.ts";
 
 /** The file that etcd, and the one that Cairn, keeps open for as long as it runs. */
 const MAIN_FILES = ["db", "LOCK"];
 
-/** Checks the settings of the next start, which may have been edited since the member started. */
-export function requireSafeSettings({ name, settings, dataDirectory, walDirectory }: LocalMember): void {
+/** Describes the next start, whose settings may have been edited since the member started. */
+export function stateOf({ name, settings, dataDirectory, walDirectory }: LocalMember): NodeState {
   const flags = settings.nextFlags ?? settings.flags;
-  const unsafe = unsafeFlagsOf(flags).find(({ severity }) => severity === "critical");
-  if (unsafe !== undefined)
-    throw new Refusal(
-      `the settings of ${name} have --${unsafe.flag}, so ${unsafe.why}. Remove it from ${settings.file?.path ?? settings.source}`,
-    );
-  const dangling = linksIn({ dataDirectory }).find((link) => !existsSync(link));
+  return {
+    name,
+    flags,
+    source: settings.file?.path ?? settings.source,
+    blockers: [dataDirectory, walDirectory]
+      .filter((directory) => directory !== "")
+      .flatMap((directory) => startBlockersOf({ ...settings, flags }, directory, "")),
+    installation: installationOf(settings, dataDirectory, new MachineFiles("")),
+  };
+}
+
+export function requireSafeSettings(local: LocalMember, verb: string, here: Caller["here"]): void {
+  const dangling = linksIn(local).find((link) => !existsSync(link));
   if (dangling !== undefined)
     throw new Refusal(
       `${dangling} is a symbolic link to a directory that does not exist: mount its volume, or remove the link`,
     );
-  const blocker = [dataDirectory, walDirectory]
-    .filter((directory) => directory !== "")
-    .flatMap((directory) => startBlockersOf({ ...settings, flags }, directory, ""))
-    .find(({ reason }) => BLOCKING.includes(reason));
-  if (blocker === undefined) return;
-  const text = blocker.reason === "masked" ? `${blocker.text} is masked` : blocker.text;
-  throw new Refusal(
-    `${name} cannot be started safely: ${text}${blocker.command === undefined ? "" : `. To correct that, run: ${blocker.command}`}`,
-  );
+  const unmet = unmetFor(verb, stateOf(local));
+  if (unmet !== undefined)
+    throw new Refusal(unmet.message, ...(unmet.instead ? linesOf(unmet.instead, here) : []));
+}
+
+export function linesOf({ preparation, words }: Way, here: Caller["here"]): Next[] {
+  const line = here(words);
+  return preparation === undefined ? [line] : [{ on: line.on, command: preparation }, line];
+}
+
+/** Checks the first of the lines for this node. Later ones depend on what that one does. */
+export function checkedLines(next: readonly Next[], state: NodeState, here: Caller["here"]): readonly Next[] {
+  const at = next.findIndex(({ on }) => on === state.name);
+  const unmet = unmetFor(verbOf(next[at]?.command ?? ""), state);
+  if (unmet === undefined) return next;
+  // That command ends by naming what the other nodes need.
+  if (unmet.instead !== undefined) return [...next.slice(0, at), ...linesOf(unmet.instead, here)];
+  return next.toSpliced(at, 0, { on: state.name, command: sh`resolve this first:`, details: unmet.message });
 }
 
 /** The parts of the data directory that an operator has moved to another volume, and replaced with a symbolic link. */

@@ -26,15 +26,18 @@ import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "./caller.ts
 import { type Need, ownProcedure } from "./distributions.ts";
 import { kubeadmEndpoints } from "./kubernetes.ts";
 import {
+  checkedLines,
   requireOwnDirectories,
   requireSafeSettings,
   requireSameDirectory,
   runsOnDeletedFiles,
+  stateOf,
 } from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
 import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
+import { startsMember, verbOf } from "./preconditions.ts";
 import { isRunning } from "./service.ts";
 
 const CONNECTION = [
@@ -72,13 +75,13 @@ const UNCHANGED = "Nothing was changed";
 export function withLocalMember(
   need: Need,
   body: (procedure: Procedure) => Promise<void>,
-  { startsMember = need !== "list" && need !== "remove" } = {},
 ): (invocation: Invocation) => Promise<void> {
   return async (invocation) => {
     const { flags, output } = invocation;
     const print = (line: string): void => output.out(printableLine(line));
     let procedure: Procedure | undefined;
     let hasBegun = false;
+    const verb = verbOf(invocation.command.path());
     try {
       procedure = await openProcedure(invocation, need, () => {
         hasBegun = true;
@@ -88,13 +91,13 @@ export function withLocalMember(
         print(
           `Member ${name}: data in ${dataDirectory}, ${service === undefined ? `settings from ${settings.source}` : `run by ${service.description}`}.`,
         );
-      if (startsMember) {
+      if (startsMember(verb)) {
         requireOwnDirectories(procedure.local, flags);
-        requireSafeSettings(procedure.local);
+        requireSafeSettings(procedure.local, verb, procedure.here);
         await requireSameDirectory(procedure.local);
       }
       if (need === "restore" || need === "other")
-        await keepDeletedFiles(procedure, need === "restore" || !startsMember);
+        await keepDeletedFiles(procedure, need === "restore" || !startsMember(verb));
       await body(procedure);
     } catch (error) {
       const isExpected =
@@ -108,7 +111,8 @@ export function withLocalMember(
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
-      printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : named, print);
+      const checked = (await procedure?.checked?.(named)) ?? named;
+      printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : checked, print);
       throw new SilentExit(Exit.Error);
     }
   };
@@ -185,6 +189,13 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
   // This is read first, because a restore or a join replaces the data that names the other members.
   const neighbours = isBare ? await neighboursOf(local) : [];
   const line = (on: string, ...parts: readonly Shell[]): Next => ({ on, command: sh`${parts}` });
+  const here = (text: Shell): Next =>
+    line(
+      local.name,
+      sh`cairn`,
+      text,
+      ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
+    );
   return {
     invocation,
     local,
@@ -202,13 +213,15 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
         ...args.map((word) => sh`${word}`),
         ...new Set([...words(() => true), ...more]),
       ),
-    here: (text) =>
-      line(
-        local.name,
-        sh`cairn`,
-        text,
-        ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
-      ),
+    here,
+    async checked(next) {
+      if (!next.some(({ on, command }) => on === local.name && startsMember(verbOf(command)))) return next;
+      // The steps may have changed the settings. A member that was found only as a process may be gone by now.
+      const now = await findLocalMember(flags, refuseManaged, false).catch((error: unknown) => {
+        if (!(error instanceof Refusal)) throw error;
+      });
+      return now ? checkedLines(next, stateOf(now), here) : next;
+    },
     there: (node, text) =>
       line(
         otherNode(node),

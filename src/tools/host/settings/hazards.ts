@@ -7,13 +7,14 @@ import { type Shell, sh } from "../../../base/shell.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { nodeProcesses } from "../../../node/host/processes.ts";
 import { keyPairProblem } from "./client-access.ts";
+import { etcdOf, hasCairnData } from "./installation.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
 
 type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 
 export type Blocker = Omit<Defect, "reason"> & {
-  readonly reason: Defect["reason"] | "mount" | "kubelet" | "certificate" | "permission";
+  readonly reason: Defect["reason"] | "mount" | "kubelet" | "certificate" | "permission" | "cairn-directory";
 };
 
 const UNITS = "/etc/systemd/system";
@@ -56,11 +57,13 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
     hasKubelet &&
     member.pid === undefined &&
     nodeProcesses((words) => words[0]!.endsWith("kubelet")).length === 0;
+  const etcd = hasCairnData(dataDirectory, files) ? etcdOf(member, files) : undefined;
   return [
     ...missingMounts(dataDirectory, files),
     ...(member.defects ?? []),
     ...(member.isAssumed ? [] : tlsFaults(member, files)),
     ...wrongOwner(member.user, dataDirectory, files),
+    ...(etcd === undefined ? [] : [{ reason: "cairn-directory" as const, text: `${etcd} is etcd` }]),
     ...(isAlone
       ? [
           {

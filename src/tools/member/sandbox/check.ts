@@ -6,6 +6,7 @@ import { basename } from "node:path";
 import { hereDocument, type Shell, sh } from "../../../base/shell.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
+import { managedUnitOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
 import { readUnit, type Setting, serviceSettings } from "../../host/settings/units.ts";
 import { neededRelaxations, type Relaxation, relaxationsOf } from "./relaxations.ts";
@@ -31,7 +32,8 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
   const program = invocation.flags.string("program") || launcher.program;
   const settings = serviceSettings(name, files);
   // The switch sets this together with the program.
-  if (program !== launcher.program) settings.push(["NotifyAccess", "all"]);
+  if (program !== launcher.program || managedUnitOf(local.settings, files) !== undefined)
+    settings.push(["NotifyAccess", "all"]);
   const dropIns = unit.paths.slice(1).map((path) => basename(path));
   const host = /\[(?!::\])/.test(flags["listen-client-urls"] ?? "") ? "::1" : "127.0.0.1";
   const failureWith = (added: readonly Relaxation[]): Promise<string | undefined> =>

@@ -52,6 +52,15 @@ const USAGE = "x509: certificate specifies an incompatible key usage";
 
 testFindings([
   {
+    finding: "member.program-at-risk",
+    when: "when Cairn has the place of etcd's program",
+    observation: withNode(healthy("cairn"), {
+      installation: { hasProgram: false, paths: ["/usr/local/bin/etcd"] },
+    }),
+    says: "warning",
+    text: "cairn member switch cairn --program=/opt/cairn/bin/etcd --apply",
+  },
+  {
     finding: "member.cannot-start",
     when: "with a dropped flag",
     observation: OBSOLETE,

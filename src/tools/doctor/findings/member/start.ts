@@ -1,6 +1,9 @@
 // Why the member of this machine does not run: its start blockers, its exit reason, and damage that its log shows.
+
 import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
 import { RESTORE_STEP } from "../../../../storage/log/errors.ts";
+import { wayToCairn } from "../../../host/procedure/preconditions.ts";
+import { switchSteps } from "../../advice/checked-steps.ts";
 import { startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
@@ -12,8 +15,8 @@ import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
-/** With these a member runs, but may serve the wrong data. */
-const WRONG_DATA: readonly ReasonId[] = ["mount", "manifest-twice"];
+/** With these a member runs, but may serve the wrong data, or will not start again. */
+const WHILE_RUNNING: readonly ReasonId[] = ["mount", "manifest-twice", "cairn-directory"];
 /**
  * A message about damaged files can be mistaken for these reasons, because it may name a missing file or a command with
  * flags.
@@ -40,6 +43,26 @@ export const startFindings: readonly Finding[] = [
     symptom: "Connections are refused or hang, and the log has no fatal line.",
     cause: "The member was stopped or killed, or it has started and finds no majority.",
     check: (observation) => startVerdict(observation, "symptom"),
+  },
+  {
+    id: "member.program-at-risk",
+    title: "A package or playbook will put etcd back",
+    symptom: "Nothing, until etcd's package is upgraded or kubespray runs. The member then does not start.",
+    cause: "Cairn was installed over etcd's program, or is named in a unit file that another tool owns.",
+    isAdvisory: true,
+    check(observation) {
+      const { installation, memberName: name = "" } = observation.node ?? {};
+      if (!installation?.paths.length) return { occurrences: [] };
+      const occurrence = {
+        severity: "warning",
+        subject: name,
+        summary: `${name} will not start once a package or playbook has overwritten ${installation.paths.join(" or ")}`,
+        evidence: installation.paths.map((path) => evidence("Cairn is started through", path)),
+        fix: switchSteps(observation, name, wayToCairn(installation)),
+        verify: sh`cairn doctor --strict`,
+      } as const;
+      return { occurrences: [occurrence] };
+    },
   },
   {
     id: "member.wiped",
@@ -103,7 +126,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
   if (!isUp && isMemberHostDown(observation) && (node.distribution === "k3s" || node.isRunning === false))
     return { occurrences: [] };
   const faults = isUp
-    ? (node.obstacles ?? []).filter(({ reason }) => WRONG_DATA.includes(reason))
+    ? (node.obstacles ?? []).filter(({ reason }) => WHILE_RUNNING.includes(reason))
     : faultsOf(
         node,
         observation.members.some(({ reachable }) => reachable),
@@ -189,6 +212,8 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
     ];
   if (remedy === undefined) return recoverySteps(observation, { kind: "unusable", member: on });
   const { reason } = fault;
+  if (reason === "cairn-directory" && (node.installation !== undefined || settings?.form === "manifest"))
+    return switchSteps(observation, on, wayToCairn(node.installation));
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };

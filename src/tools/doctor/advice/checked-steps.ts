@@ -1,0 +1,63 @@
+// Checks the commands of every finding with the functions by which those commands refuse. It has no rule of its own, and
+// never judges a command whose state an earlier step may have changed.
+
+import { type Shell, sh } from "../../../base/shell.ts";
+import { clusterOf } from "../../host/cluster/rules.ts";
+import type { Caller } from "../../host/procedure/caller.ts";
+import { startsMember, type Unmet, unmetFor, verbOf, type Way } from "../../host/procedure/preconditions.ts";
+import { checkRestart, checkStop } from "../../member/checks.ts";
+import { isJournal } from "../facts/journal-facts.ts";
+import { nodeOf } from "../facts/node-facts.ts";
+import type { Occurrence, Step } from "../finding.ts";
+import type { Observation } from "../observation.ts";
+import { cairnCommand } from "./member-commands.ts";
+
+export function withCheckedSteps(observation: Observation, occurrence: Occurrence): Occurrence {
+  const fix = occurrence.fix.flatMap((step, at, all): Step[] => {
+    const { on, command = "" } = step;
+    const verb = verbOf(command);
+    if (on === undefined || verb === "") return [step];
+    const earlier = all
+      .slice(0, at)
+      .flatMap((one) => ((one.on ?? on) === on ? verbOf(one.command ?? "") : []));
+    if (earlier.some(startsMember)) return [step];
+    const unmet =
+      unmetOnNode(observation, on, verb) ?? (at === 0 ? unmetInCluster(observation, on, verb) : undefined);
+    if (unmet?.instead !== undefined) return switchSteps(observation, on, unmet.instead);
+    // A manual step, or another program, may be the remedy already.
+    if (unmet === undefined || earlier.includes("")) return [step];
+    return [{ text: `resolve this first, or the next command refuses: ${unmet.message}.`, on }, step];
+  });
+  return { ...occurrence, fix };
+}
+
+export function switchSteps(observation: Observation, on: string, { preparation, words }: Way): Step[] {
+  return [
+    ...(preparation === undefined ? [] : [{ text: `${preparation}.`, on }]),
+    {
+      text: `let ${on} start with Cairn. Its data stays as it is.`,
+      command: cairnCommand(observation, on, words),
+      on,
+    },
+  ];
+}
+
+function unmetOnNode(observation: Observation, name: string, verb: string): Unmet | undefined {
+  const node = nodeOf(observation, name);
+  if (node === undefined) return undefined;
+  const { nextFlags: flags = node.flags, settings, obstacles: blockers = [], installation } = node;
+  return unmetFor(verb, { name, flags, source: settings?.path ?? "its flags", blockers, installation });
+}
+
+function unmetInCluster(observation: Observation, on: string, verb: string): Unmet | undefined {
+  const { survey = [] } = observation;
+  const own = survey.find(({ name, state }) => name === on && state === "serving");
+  if (own === undefined || isJournal(observation)) return undefined;
+  // Only the message of a refusal is used, and not its commands.
+  const line = (): { on: string; command: Shell } => ({ on, command: sh`` });
+  const local = { ...own, dataDirectory: "" };
+  const caller: Caller = { local, endpoints: [], gone: [], again: line, here: line, there: line };
+  const found = { own, others: survey.filter((peer) => peer !== own) };
+  if (verb === "restart") return checkRestart(caller, found, clusterOf(survey), []);
+  return verb === "stop" ? checkStop(caller, found) : undefined;
+}
