@@ -53,6 +53,7 @@ import { refusedCallCases } from "./cases/host/refused-calls.ts";
 import { restrictionCases } from "./cases/host/restrictions.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases, restoredApiserverCase } from "./cases/kubernetes/apiserver.ts";
+import { automationCases } from "./cases/kubernetes/automation.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
 import { chartObjectCases } from "./cases/kubernetes/chart-objects.ts";
 import { chartPodCases } from "./cases/kubernetes/chart-pods.ts";
@@ -236,6 +237,7 @@ const all: readonly Case[] = [
   ...roundTripCases,
   ...firstYearCases,
   ...systemdRunbookCases,
+  ...automationCases,
   ...sandboxedSwitchCases,
   ...chartNodeCases,
 ];

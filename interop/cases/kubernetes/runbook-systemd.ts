@@ -72,7 +72,6 @@ export async function underSystemd(nodes: Nodes, operator: Operator): Promise<vo
   const page = (heading: string, values = {}): Typed[] =>
     recoveryPage(heading, {
       "10.0.0.1": nodes.address("cp1"),
-      "/opt/cairn/bin": "/usr/local/bin",
       ...values,
     });
   const revision = async (): Promise<bigint> =>

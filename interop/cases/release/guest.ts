@@ -85,7 +85,7 @@ async function shippedUnits(guest: Guest): Promise<void> {
     verified() { curl -s 127.0.0.1:2384/metrics | grep '^cairn_backup_last_verified_timestamp_seconds [1-9]'; }
     eventually verified`);
   for (const unit of ["cairn-backup", "etcd"]) {
-    equal(await processOf(guest, unit), "etcd /usr/local/bin/cairn", `the process of ${unit}`);
+    equal(await processOf(guest, unit), "etcd /opt/cairn/bin/cairn", `the process of ${unit}`);
     equal(await guest.run(`systemctl show ${unit} --value -p NRestarts`), "0", `the restarts of ${unit}`);
     const result = await guest.run(`systemctl stop ${unit}; systemctl show ${unit} --value -p Result`);
     equal(result, "success", `the stop of ${unit}`);
@@ -93,7 +93,7 @@ async function shippedUnits(guest: Guest): Promise<void> {
 }
 
 async function sandboxedSwitch(guest: Guest): Promise<void> {
-  const command = "cairn member switch cairn --program /usr/local/bin/etcd --apply";
+  const command = "cairn member switch cairn --program /opt/cairn/bin/etcd --apply";
   const state = `${PID}; systemctl cat etcd; find /var/lib/etcd ! -name '*.tmp' | sort; ls /var/lib /run/systemd/system`;
   await guest.run(
     `${writeFile(UNIT, SANDBOXED_UNIT)}\nsystemctl daemon-reload; systemctl start etcd; ${PUT}`,
@@ -107,7 +107,7 @@ async function sandboxedSwitch(guest: Guest): Promise<void> {
   console.log(`        the drop-in: ${dropIn.match(/^\w+=.*/gm)?.join(", ")}`);
   await guest.run(dropIn);
   await guest.run(`${command}\n${HAS_KEY}\n${PUT}`);
-  equal(await processOf(guest, "etcd"), "etcd /usr/local/bin/cairn", "the process after the switch");
+  equal(await processOf(guest, "etcd"), "etcd /opt/cairn/bin/cairn", "the process after the switch");
   match(await guest.run(`cat /proc/$(${PID})/status`), /^Seccomp:\s+2$/m, "the sandbox after the switch");
 }
 
@@ -206,11 +206,14 @@ export const guestCases: readonly Case[] = [
     cannotRun: needsGuest,
     async run() {
       const files = {
-        "/usr/local/bin": await executableDir(),
+        "/opt/cairn/bin": await executableDir(),
         "/opt/cairn/deploy": join(projectRoot, "deploy"),
         "/usr/bin/etcd": await realPeer("etcd"),
       };
-      await Guest.boot(files, playAll);
+      await Guest.boot(files, async (guest) => {
+        await guest.run("ln -s /opt/cairn/bin/* /usr/local/bin");
+        await playAll(guest);
+      });
     },
   },
 ];

@@ -91,7 +91,7 @@ async function link(nodes: Nodes): Promise<void> {
   const [node, checkout] = [process.execPath, projectRoot].map((file) => `/host${realpathSync(file)}`);
   const input = `#!/bin/sh\nexec '${node}' '${checkout}/bin/'"\${0##*/}" "$@"\n`;
   for (const name of nodes.running)
-    await nodes.on(name, "cat | install -m 755 /dev/stdin /usr/local/bin/cairn; cairn --version", { input });
+    await nodes.on(name, "cat | install -m 755 /dev/stdin /opt/cairn/bin/cairn; cairn --version", { input });
 }
 
 async function release(nodes: Nodes): Promise<void> {
