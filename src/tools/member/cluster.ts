@@ -20,12 +20,12 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { refuseReplica } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { type Caller, doctorOn, isLocal, listedOf } from "../host/procedure/caller.ts";
+import { checkRemoval } from "../host/procedure/checks.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type Procedure, type Reach, surveyCluster } from "../host/procedure/procedure.ts";
-import { checkRemoval } from "./checks.ts";
+import type { Surroundings } from "../host/procedure/surroundings.ts";
 import { type Contacts, contactsIn, isSilent } from "./contacts.ts";
-import type { Surroundings } from "./surroundings.ts";
 
 export type Serving = Cluster & {
   readonly call: <T>(use: (client: ServiceClient) => Promise<T>) => Promise<T>;

@@ -24,8 +24,8 @@ import { tableOptions } from "../host/data-directory/replay.ts";
 import { enforce, Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { etcdDatabaseBytes, LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
+import type { Surroundings } from "../host/procedure/surroundings.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
-import type { Surroundings } from "./surroundings.ts";
 
 /** The data grows between the plan and the import, which refuses at the whole memory quota. */
 const QUOTA_SHARE_MAX = 0.9;

@@ -36,6 +36,7 @@ import { requireKnownFormat, requireOwner, requireRightPlace } from "../host/dat
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
+import { checkNoOtherCluster, checkReplacement } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import {
@@ -66,7 +67,13 @@ import {
 } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { checkNoOtherCluster, checkReplacement } from "./checks.ts";
+import {
+  allPeers,
+  IF_MOST_ARE_LOST,
+  needsOf,
+  type Surroundings,
+  waysToQuorum,
+} from "../host/procedure/surroundings.ts";
 import {
   change,
   corruptMembers,
@@ -79,7 +86,6 @@ import {
   servingCluster,
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";
-import { allPeers, IF_MOST_ARE_LOST, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 import { joiningVersion } from "./versions.ts";
 
 /** Everything that is known before the plan is made. */

@@ -6,6 +6,7 @@ import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
 import { doctorOn, listedOf } from "../host/procedure/caller.ts";
+import { checkRestart, checkStop } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { keepNewestData } from "../host/procedure/newest-data.ts";
@@ -13,10 +14,9 @@ import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts"
 import { cannotStart, type Procedure, startSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
-import { checkRestart, checkStop } from "./checks.ts";
+import { allPeers, hasQuorumWithoutLocal } from "../host/procedure/surroundings.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
-import { allPeers, hasQuorumWithoutLocal } from "./surroundings.ts";
 
 export async function stop(procedure: Procedure): Promise<void> {
   const { local, access, print, here, invocation } = procedure;

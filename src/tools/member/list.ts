@@ -12,8 +12,8 @@ import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
 import { type Procedure, withLocalMember } from "../host/procedure/procedure.ts";
+import { allPeers, NO_OTHER_IS_KNOWN } from "../host/procedure/surroundings.ts";
 import { areReplicas, lookAround, servingCluster } from "./cluster.ts";
-import { allPeers, NO_OTHER_IS_KNOWN } from "./surroundings.ts";
 
 /** With --output=json, the text goes to stderr. */
 export function list(invocation: Invocation): Promise<void> {

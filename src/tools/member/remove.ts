@@ -7,8 +7,8 @@ import { type Cluster, differenceFrom, votersOf } from "../host/cluster/rules.ts
 import { probe } from "../host/cluster/survey.ts";
 import { type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
+import { allPeers, needsOf, waysToQuorum } from "../host/procedure/surroundings.ts";
 import { lookAround, refuseJournal, removeStep, requireRemovable, servingCluster } from "./cluster.ts";
-import { allPeers, needsOf, waysToQuorum } from "./surroundings.ts";
 
 /** Longer than an election takes. */
 const CONFIRM_SECONDS = 30;

@@ -15,6 +15,7 @@ import { dial } from "../host/cluster/dial.ts";
 import { nameOf, nodeOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
 import { firstNode, listedOf } from "../host/procedure/caller.ts";
+import { checkAddressIsFree, checkScheme } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { inspectLocal, storedIn } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
@@ -22,12 +23,11 @@ import { enforce, type Next, Refusal, runPlan, type Step } from "../host/procedu
 import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { waysToQuorum } from "../host/procedure/surroundings.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
-import { checkAddressIsFree, checkScheme } from "./checks.ts";
 import { change, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
-import { waysToQuorum } from "./surroundings.ts";
 
 const KUBERNETES = "/etc/kubernetes";
 /** The files in which kubeadm writes the node's address. */

@@ -13,6 +13,7 @@ import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
 import { type Caller, doctorOn, listedOf } from "../host/procedure/caller.ts";
+import { checkNoSplit, checkOthersAreKnown } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
@@ -26,10 +27,9 @@ import {
 import { etcdDatabaseBytes } from "../host/procedure/room.ts";
 import { safetyCopySteps } from "../host/procedure/safety-copy.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { checkNoSplit, checkOthersAreKnown } from "./checks.ts";
+import { allPeers, needsOf, type Surroundings, waysToQuorum } from "../host/procedure/surroundings.ts";
 import { lookAround, servingCluster } from "./cluster.ts";
 import { differenceAmong } from "./list.ts";
-import { allPeers, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
 /**
  * The rate at which etcd loads its database, or Cairn imports it, on a slow disk. The member does not respond during

@@ -10,16 +10,22 @@ import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { listedOf } from "../host/procedure/caller.ts";
+import { checkNoOutage } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { cannotStart, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
+import {
+  hasQuorumWithoutLocal,
+  needsOf,
+  type Surroundings,
+  waysToQuorum,
+} from "../host/procedure/surroundings.ts";
 import { serverArgs } from "../host/settings/flags.ts";
 import { CAIRN_PROGRAM, isEtcdPath, managedUnitOf } from "../host/settings/installation.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
-import { checkNoOutage } from "./checks.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { requireImportable } from "./importable.ts";
@@ -27,7 +33,6 @@ import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
 import { requireRunsUnderUnit } from "./sandbox/check.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
-import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 import {
   checkImageVersion,
   downgradeSteps,

@@ -13,9 +13,9 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { tryProgram } from "../host/procedure/programs.ts";
+import { allPeers, type Surroundings, waysToQuorum } from "../host/procedure/surroundings.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 import type { Serving } from "./cluster.ts";
-import { allPeers, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
 /** The leader decides on the cluster's version every four seconds. */
 const DOWNGRADE_SECONDS = 60;

@@ -4,8 +4,8 @@
 import { type Shell, sh } from "../../../base/shell.ts";
 import { clusterOf } from "../../host/cluster/rules.ts";
 import type { Caller } from "../../host/procedure/caller.ts";
+import { checkRestart, checkStop } from "../../host/procedure/checks.ts";
 import { startsMember, type Unmet, unmetFor, verbOf, type Way } from "../../host/procedure/preconditions.ts";
-import { checkRestart, checkStop } from "../../member/checks.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";

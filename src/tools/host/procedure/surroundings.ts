@@ -1,10 +1,10 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
-import { type Shell, sh } from "../../base/shell.ts";
-import { quorumOf } from "../../core/cluster/quorum.ts";
-import { nameOf, nodeOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
-import { type Cluster, countingVoters, impairedVoters, votersOf } from "../host/cluster/rules.ts";
-import { type Caller, doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
-import type { Next } from "../host/procedure/plan.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
+import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { nameOf, nodeOf, type Peer, publicUrl } from "../cluster/peer.ts";
+import { type Cluster, countingVoters, impairedVoters, votersOf } from "../cluster/rules.ts";
+import { type Caller, doctorOn, isLocal, otherNode } from "./caller.ts";
+import type { Next } from "./plan.ts";
 
 export type Surroundings = {
   readonly own: Peer | undefined;

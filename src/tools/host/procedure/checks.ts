@@ -1,9 +1,9 @@
 // The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
-import { sh } from "../../base/shell.ts";
-import { quorumOf } from "../../core/cluster/quorum.ts";
-import { countsForQuorum, impairmentOf } from "../host/cluster/health.ts";
-import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
+import { sh } from "../../../base/shell.ts";
+import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { countsForQuorum, impairmentOf } from "../cluster/health.ts";
+import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../cluster/peer.ts";
 import {
   belongsTo,
   type Cluster,
@@ -12,12 +12,12 @@ import {
   impairedVoters,
   isUp,
   votersOf,
-} from "../host/cluster/rules.ts";
-import { minorOf } from "../host/cluster/versions.ts";
-import type { Contents, DirectoryFacts } from "../host/data-directory/facts.ts";
-import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
-import { storedIn } from "../host/procedure/local-data.ts";
-import { Refusal } from "../host/procedure/plan.ts";
+} from "../cluster/rules.ts";
+import { minorOf } from "../cluster/versions.ts";
+import type { Contents, DirectoryFacts } from "../data-directory/facts.ts";
+import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "./caller.ts";
+import { storedIn } from "./local-data.ts";
+import { Refusal } from "./plan.ts";
 import {
   hasQuorumWithoutLocal,
   IF_MOST_ARE_LOST,

@@ -3,15 +3,15 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clusterId, memberId } from "../../base/brand.ts";
-import { sh } from "../../base/shell.ts";
-import { brokenCommands, HOSTILE, stringsIn, withHostile } from "../../cli/testing/hostile-text.ts";
-import { reportedSalvageCommand, salvageCommand } from "../../member/membership/advice.ts";
-import type { Listed, Peer, PeerState } from "../host/cluster/peer.ts";
-import { clusterOf } from "../host/cluster/rules.ts";
-import type { Caller } from "../host/procedure/caller.ts";
-import type { Refusal } from "../host/procedure/plan.ts";
+import { clusterId, memberId } from "../../../base/brand.ts";
+import { sh } from "../../../base/shell.ts";
+import { brokenCommands, HOSTILE, stringsIn, withHostile } from "../../../cli/testing/hostile-text.ts";
+import { reportedSalvageCommand, salvageCommand } from "../../../member/membership/advice.ts";
+import type { Listed, Peer, PeerState } from "../cluster/peer.ts";
+import { clusterOf } from "../cluster/rules.ts";
+import type { Caller } from "./caller.ts";
 import * as checks from "./checks.ts";
+import type { Refusal } from "./plan.ts";
 import { needsOf } from "./surroundings.ts";
 
 const entry = (id: string): Listed => ({
