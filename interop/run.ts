@@ -105,6 +105,7 @@ import { etcdFilesCases } from "./cases/storage/etcd-files.ts";
 import { etcdSalvageCases } from "./cases/storage/etcd-salvage.ts";
 import { importCases } from "./cases/storage/import.ts";
 import { inspectCases } from "./cases/storage/inspect.ts";
+import { liveDirectoryCases } from "./cases/storage/live-directory.ts";
 import { printedSalvageCases } from "./cases/storage/printed-salvage.ts";
 import { realDiskCases } from "./cases/storage/real-disks.ts";
 import { rollbackCases } from "./cases/storage/rollback.ts";
@@ -197,6 +198,7 @@ const all: readonly Case[] = [
   ...planCases,
   ...corruptionCases,
   ...selfRepairCases,
+  ...liveDirectoryCases,
   ...etcdFilesCases,
   ...diskErrorCases,
   ...slowDiskCases,

@@ -23,6 +23,7 @@ import {
   logFiles,
   refuseUnrecordedRebuild,
   resumeRebuild,
+  toleranceOf,
 } from "../damage/rebuild/damaged-log.ts";
 import { LogInventory } from "../damage/rebuild/log-inventory.ts";
 import { Rebuilder } from "../damage/rebuild/rebuilder.ts";
@@ -81,7 +82,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
   await importEtcdDirectory(directory, options, world);
   const open = async (): Promise<Member> => {
     const { hasOtherVoters } = await resumeRebuild(options, world);
-    const tolerates = hasOtherVoters && options.forceNewCluster !== true ? "all entries" : "applied entries";
+    const tolerates = toleranceOf(hasOtherVoters && options.forceNewCluster !== true);
     return openOnLog(options, world, (log) => openOn(log, directory, options, world), tolerates);
   };
   try {

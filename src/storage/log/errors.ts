@@ -40,8 +40,10 @@ export class CorruptionError extends DamagedDataError {
   }
 }
 
+/** Every advice on a damaged log begins with this sentence. */
+export const KEEP_STEP = "Keep the directory as it is";
 export const RESTORE_STEP =
-  "Keep the directory as it is. A member of a cluster repairs this by itself while it runs, and needs " +
+  `${KEEP_STEP}. A member of a cluster repairs this by itself while it runs, and needs ` +
   "`cairn member join` only if it refuses to start. For a single member, salvage its data or restore the newest snapshot";
 
 /** What the operator can do when a disk operation fails, by errno. */

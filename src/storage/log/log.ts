@@ -114,6 +114,8 @@ export async function openLog(options: LogOptions, prepare?: () => Promise<void>
 type DamageAtOpen = {
   /** The damage to the checkpoint that other bytes have made up for. Complete once the image has been read. */
   readonly repaired: readonly CorruptionError[];
+  /** The first damaged record that was tolerated. */
+  readonly gap: CorruptionError | undefined;
   /** The term in which the log was opened, if it then ended in an incomplete record or had no flush mark. */
   readonly tornInTerm: Term | undefined;
 };
@@ -220,9 +222,9 @@ export class Log {
   }
 
   get damageAtOpen(): DamageAtOpen {
-    const { cut, hardState, flushMark, repaired } = this.#recovered;
+    const { cut, hardState, flushMark, repaired, gap } = this.#recovered;
     const isTorn = flushMark === undefined || (cut !== undefined && cut.to > cut.from);
-    return { repaired, tornInTerm: isTorn ? hardState?.term : undefined };
+    return { repaired, gap, tornInTerm: isTorn ? hardState?.term : undefined };
   }
 
   /** Reads the index image of checkpointMeta. Each chunk is valid until the next one is requested. */

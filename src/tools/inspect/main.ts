@@ -11,7 +11,7 @@ import { advisedLimitMib } from "../../core/apply/memory-quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Loss, writesKept } from "../../member/damage/salvage/loss.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
-import type { DirectoryFacts, Use } from "../host/data-directory/facts.ts";
+import { type DirectoryFacts, startOnDamage, type Use } from "../host/data-directory/facts.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import {
@@ -34,6 +34,12 @@ With several directories, it reports which one has the most data; the JSON outpu
 with that directory marked "hasMost". In JSON, ids are hexadecimal, and unknown values are omitted.
 
 The exit code is 0 if every directory is intact ("whole"), otherwise 1.`;
+
+const STARTS = {
+  repairs: "keeps the log, and fetches the damaged parts from other members, if any",
+  rebuilds: "sets the log aside, and copies the leader's data; salvage only if no leader can be elected",
+  refuses: "is refused",
+};
 
 const INSPECT: CommandSpec = {
   use: "inspect DIR...",
@@ -139,6 +145,10 @@ function textOf(facts: Inspected): string {
     directory: facts.dataDirectory,
     condition: facts.condition,
     problem,
+    "next start":
+      facts.condition === "damaged" && facts.format === "cairn" && !facts.isReplica
+        ? STARTS[startOnDamage(facts)]
+        : undefined,
     format: facts.format,
     journal: facts.isReplica
       ? "a replica's copy; PostgreSQL may have newer data: cairn journal status"

@@ -5,17 +5,24 @@ import { FormatError } from "../../../base/format-error.ts";
 import type { LogEnd } from "../../../core/raft/lost-log.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { Identity } from "../../../storage/log/contract.ts";
-import { CorruptionError, LogOpenError } from "../../../storage/log/errors.ts";
+import { CorruptionError, KEEP_STEP, LogOpenError, RESTORE_STEP } from "../../../storage/log/errors.ts";
 import type { LogFiles } from "../../../storage/log/files/log-file.ts";
 import { readManifest } from "../../../storage/log/files/manifest.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
 import { removeIfPresent } from "../../../storage/log/files/replace-file.ts";
 import { unlessDamaged } from "../../../storage/log/files/unreadable.ts";
+import type { Tolerance } from "../../../storage/log/recovery/gaps.ts";
 import { asOpenError, lockDirectory } from "../../../storage/log/recovery/open-error.ts";
 import { imageHeads, readLostEnd } from "../../../storage/log/remains/lost-end.ts";
 import { restoreTables } from "../../checkpoint/tables.ts";
 import { namesIn } from "../../directory/layout.ts";
-import { advice, BeyondRepairError, type CannotContinueError, joinStep } from "../../membership/advice.ts";
+import {
+  advice,
+  BeyondRepairError,
+  type CannotContinueError,
+  joinStep,
+  salvageCommand,
+} from "../../membership/advice.ts";
 import type { MemberOptions } from "../../options.ts";
 import { newSmallTables } from "../../snapshot/small-tables.ts";
 import type { World } from "../../world.ts";
@@ -36,6 +43,11 @@ const PROBE_BYTES = 1 << 20;
 
 export function logFiles(place: Place, { disk, digest }: Pick<World, "disk" | "digest">): LogFiles {
   return { directory: logDirectory(place.dataDirectory, place.walDirectory), disk, digest };
+}
+
+/** The rules by which a start and every tool judge a log. They depend on whether the vote file lists other voters. */
+export function toleranceOf(isInCluster: boolean): Tolerance {
+  return isInCluster ? "all entries" : "applied entries";
 }
 
 /** Whether opening failed because of damaged data. An EIO counts only if reading the file fails again. */
@@ -60,7 +72,7 @@ async function readThrough(disk: Disk, path: string): Promise<void> {
   }
 }
 
-/** Records in the vote file that the log is given up, or rethrows `damage`. `resumeRebuild` then moves the log. */
+/** Records in the vote file that the log is given up, or refuses the start. `resumeRebuild` then moves the log. */
 export async function abandonLog(damage: LogOpenError, options: MemberOptions, world: World): Promise<void> {
   if (options.forceNewCluster === true) throw damage;
   const { disk, clock, logger } = world;
@@ -70,7 +82,8 @@ export async function abandonLog(damage: LogOpenError, options: MemberOptions, w
     const stored = await file.read();
     if (stored?.lost === undefined) await refuseUnrecordedRebuild(files);
     const known = await voteRecordOf(files, stored, world);
-    if (known === undefined) throw damage;
+    if (known === undefined)
+      throw (await isAlone(files, stored, world)) ? withSalvage(damage, options) : damage;
     const { cause } = damage;
     logger.warn(
       "found damaged data",
@@ -84,6 +97,18 @@ export async function abandonLog(damage: LogOpenError, options: MemberOptions, w
     await file.write({ ...known.record, lost: await planMove(disk, options, known.end, stored?.lost) });
     await history.add("copy");
   });
+}
+
+/** Whether nothing in the directory suggests another voter. A member that has always been alone has no vote file. */
+async function isAlone(files: LogFiles, stored: VoteRecord | undefined, world: World): Promise<boolean> {
+  if (stored !== undefined) return !hasOtherVoters(stored);
+  if ((await files.disk.list(files.directory)).some((name) => VOTE_NAMES.includes(name))) return false;
+  return !hasOtherVoters(await newestCluster(files, undefined, world));
+}
+
+function withSalvage({ kind, path, message, cause }: LogOpenError, options: MemberOptions): LogOpenError {
+  const step = `${KEEP_STEP}. Unless a backup or another member has more, salvage it. This shows the plan: ${salvageCommand(options)}`;
+  return new LogOpenError(kind, path, `${message.replace(`. ${RESTORE_STEP}`, "")}. ${step}`, cause);
 }
 
 /** Whether a start would begin or continue a rebuild of this damaged log. Changes nothing. */

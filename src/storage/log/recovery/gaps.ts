@@ -25,6 +25,8 @@ const GAP_BYTES_MAX = 4 << 20;
 const GAPS_MAX = 256;
 
 export class Gaps {
+  /** The first damaged record that was skipped. */
+  first: CorruptionError | undefined;
   readonly #table: EntryTable;
   readonly #manifest: Manifest | undefined;
   readonly #tolerates: Tolerance;
@@ -47,6 +49,7 @@ export class Gaps {
   /** Marks the damaged record at `offset`, and returns where the next one starts. Throws `error` if there is none. */
   async skip(file: LogFile, offset: number, error: CorruptionError): Promise<number> {
     if (++this.#count > GAPS_MAX) throw error;
+    this.first ??= error;
     const buffer = new Uint8Array(Math.max(0, Math.min(GAP_BYTES_MAX, file.diskBytes - offset)));
     const bytes = buffer.subarray(0, await readAround(file.disk, buffer, offset));
     const bodyAt = (at: number): number =>

@@ -107,6 +107,7 @@ class Recovery {
       previous: this.#previous,
       spare: this.#spare,
       flushMark: this.#flushMark,
+      gap: this.#gaps?.first,
       cut: this.#cut,
       untrimmed: this.#untrimmed,
       leftovers: this.#leftovers,

@@ -23,6 +23,8 @@ export type Recovered = {
   readonly spare: LogFile | undefined;
   /** The flush mark: the position up to which the log is known to be durable. */
   readonly flushMark: FlushPlace | undefined;
+  /** The first damaged record that was tolerated. */
+  readonly gap: CorruptionError | undefined;
   /**
    * The byte range of a torn flush, which was never acknowledged. Before the next append, the range must be zeroed, and
    * a shortened file must be extended to its allocated size.

@@ -9,8 +9,9 @@ import { newSlotList } from "../../../core/mvcc/slot-list.ts";
 import { Store } from "../../../core/mvcc/store.ts";
 import { isSkipped, readSkipped } from "../../../member/apply/skipped-entries.ts";
 import { restoreTables, type Tables } from "../../../member/checkpoint/tables.ts";
+import { toleranceOf } from "../../../member/damage/rebuild/damaged-log.ts";
 import { REBUILDING_NAME, setAsidePath } from "../../../member/damage/rebuild/set-aside.ts";
-import { VoteFile } from "../../../member/damage/rebuild/vote-file.ts";
+import { hasOtherVoters, VoteFile } from "../../../member/damage/rebuild/vote-file.ts";
 import type { StoppedState } from "../../../member/snapshot/backup.ts";
 import { replayer } from "../../../member/snapshot/replayer.ts";
 import { attachLeases, newSmallTables } from "../../../member/snapshot/small-tables.ts";
@@ -24,7 +25,7 @@ import { CorruptionError, LogOpenError } from "../../../storage/log/errors.ts";
 import { MANIFEST_NAME, readManifest } from "../../../storage/log/files/manifest.ts";
 import { filePath, logDirectory } from "../../../storage/log/files/paths.ts";
 import { unlessDamaged } from "../../../storage/log/files/unreadable.ts";
-import { type Log, type LogOptions, openLog } from "../../../storage/log/log.ts";
+import { type Log, openLog } from "../../../storage/log/log.ts";
 import { readLostEnd } from "../../../storage/log/remains/lost-end.ts";
 import { readImageChunks, readImageHead } from "../../../storage/log/runs/image.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
@@ -32,30 +33,32 @@ import { membershipContents, type Reading, revisionsOf, stateContents, tableOpti
 
 const ROWS_PER_STEP = 4096;
 
-/** Opens the log read-only, without a lock. */
-export function openLogForReading(directory: string, tolerates?: LogOptions["tolerates"]): Promise<Log> {
-  return openLog({
-    directory,
-    disk: readOnlyDisk(),
+/** Opens the log by the rules of its member's start, but read-only and without a lock. Rejects if a record is damaged. */
+export async function openLogForReading(directory: string): Promise<Log> {
+  const files = { directory, disk: readOnlyDisk(), digest: nodeDigest() };
+  const log = await openLog({
+    ...files,
     clock: nodeClock(),
-    digest: nodeDigest(),
     logger: silentLogger,
     expected: undefined,
-    tolerates,
+    tolerates: toleranceOf(hasOtherVoters(await new VoteFile(files).read())),
     limits: LOG_LIMITS,
     onFatal: () => {},
     onSpace: () => {},
   });
+  const { gap } = log.damageAtOpen;
+  if (gap === undefined) return log;
+  await log.close();
+  throw new ToleratedDamage("corrupt", directory, gap.message, gap);
 }
 
+/** A damaged record with which a member starts. */
+class ToleratedDamage extends LogOpenError {}
+
 /** Whether a member starts in spite of this error of `readCairn`, and repairs the damage while it runs. */
-export async function isValueDamage(error: unknown, directory: string): Promise<boolean> {
-  // This error comes from a log that has opened.
-  if (error instanceof CorruptionError) return true;
-  if (!(error instanceof LogOpenError && error.cause instanceof CorruptionError)) return false;
-  const log = await openLogForReading(directory, "applied entries").catch(() => undefined);
-  await log?.close();
-  return log !== undefined;
+export function isValueDamage(error: unknown): boolean {
+  // A CorruptionError comes from a log that has opened.
+  return error instanceof CorruptionError || error instanceof ToleratedDamage;
 }
 
 /**

@@ -85,3 +85,12 @@ export type DirectoryFacts = DataPlace &
     readonly owner: Owner | undefined;
     readonly use: Use;
   };
+
+/** What the start of a Raft member does with a damaged directory. */
+export function startOnDamage({
+  hasDamagedValues,
+  canRebuild,
+}: Pick<DirectoryFacts, "hasDamagedValues" | "canRebuild">): "repairs" | "rebuilds" | "refuses" {
+  if (hasDamagedValues) return "repairs";
+  return canRebuild ? "rebuilds" : "refuses";
+}

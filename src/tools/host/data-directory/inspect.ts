@@ -140,7 +140,7 @@ async function read(
       problem: errorText(error).replace(/\. Nothing was changed.*/s, ""),
     });
     const isOnRaft = found.format === "cairn" && !isReplica({ dataDirectory, settings });
-    if (isOnRaft && (await isValueDamage(error, found.logDirectory!)))
+    if (isOnRaft && isValueDamage(error))
       note({ hasDamagedValues: true, problem: found.problem?.replace(RAFT_REPAIR, "") });
   }
   if (existsSync(`${dataDirectory}/${RESTORE_FENCE}`)) note({ isRestoring: true, isSalvageable: false });

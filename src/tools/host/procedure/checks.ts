@@ -14,7 +14,7 @@ import {
   votersOf,
 } from "../cluster/rules.ts";
 import { minorOf } from "../cluster/versions.ts";
-import type { Contents, DirectoryFacts } from "../data-directory/facts.ts";
+import { type Contents, type DirectoryFacts, startOnDamage } from "../data-directory/facts.ts";
 import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "./caller.ts";
 import { storedIn } from "./local-data.ts";
 import { Refusal } from "./plan.ts";
@@ -60,7 +60,7 @@ export function checkNoSplit(
   if (facts.condition === "incomplete")
     return refusal(`${local.dataDirectory} is incomplete: ${facts.problem}`);
   if (serving === undefined) return undefined;
-  if (facts.condition === "damaged" && !facts.canRebuild && !facts.hasDamagedValues)
+  if (facts.condition === "damaged" && startOnDamage(facts) === "refuses")
     return refusal(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
   const { clusterId, memberId } = storedIn(facts);
   if (clusterId === undefined) return undefined;

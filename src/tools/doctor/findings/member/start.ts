@@ -1,7 +1,7 @@
 // Why the member of this machine does not run: its start blockers, its exit reason, and damage that its log shows.
 
 import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
-import { RESTORE_STEP } from "../../../../storage/log/errors.ts";
+import { KEEP_STEP } from "../../../../storage/log/errors.ts";
 import { wayToCairn } from "../../../host/procedure/preconditions.ts";
 import { switchSteps } from "../../advice/checked-steps.ts";
 import { startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
@@ -166,7 +166,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
 
 /** The log's advice covers every kind of cluster, whereas the steps are for this one. */
 function withoutAdvice(text: string): string {
-  return text.split(`. ${RESTORE_STEP.split(". ")[0]}`)[0]!.split(". If it is lost")[0]!;
+  return text.split(`. ${KEEP_STEP}`)[0]!.split(". If it is lost")[0]!;
 }
 
 /** Ends after a sentence if it can, and otherwise shows that the text was cut. */
