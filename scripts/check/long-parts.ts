@@ -56,6 +56,7 @@ export const PARTS: readonly Part[] = [
     campaign("calls --minutes 5 --members 3 --seed $SEED"),
     campaign("cost --minutes 20 --seed $SEED"),
   ),
+  weekly("year", "node dist/src/sim/scenarios/year.slow.test.js --long"),
   weekly("planted", campaign("planted"), "node dist/bench/budget/run.js --planted"),
   weekly(
     "api",

@@ -30,6 +30,11 @@ export class Inode {
   /** The pages that are not in the page cache. */
   readonly #evicted = new Set<number>();
 
+  /** The memory in which the contents are simulated. */
+  get memoryBytes(): number {
+    return this.data.length + this.#durable.length;
+  }
+
   /** Drops the whole file from the page cache. */
   evict(): void {
     for (let page = 0; page * PAGE_BYTES < this.size; page++) this.#evicted.add(page);

@@ -52,6 +52,8 @@ export class SimDisk implements Disk {
   readonly #options: SimDiskOptions;
   fault: SimDiskOptions["fault"];
   capacityBytes: number;
+  /** Totals over all processes. The files of a process that has died still count as open. */
+  readonly counts = { readBytes: 0, writtenBytes: 0, openFiles: 0 };
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
@@ -81,6 +83,13 @@ export class SimDisk implements Disk {
     let used = 0;
     for (const inode of new Set(this.#names.values())) used += inode.size;
     return used;
+  }
+
+  /** The memory in which the files are simulated, including those whose deletion is not durable yet. */
+  get memoryBytes(): number {
+    const pending = this.#pendingNames.flatMap(({ inode }) => inode ?? []);
+    const all = new Set([...this.#names.values(), ...this.#durableNames.values(), ...pending]);
+    return [...all].reduce((sum, inode) => sum + inode.memoryBytes, 0);
   }
 
   /** Cuts the power: all handles become invalid, and every call fails until restart(). */
@@ -196,6 +205,7 @@ export class SimDisk implements Disk {
       inode = new Inode();
       this.#changeName(path, inode);
     }
+    this.counts.openFiles++;
     return new SimFile(this, path, inode, this.#generation, this.#options.coldReads);
   }
 
@@ -475,6 +485,7 @@ class SimFile implements DiskFile {
   }
 
   async close(): Promise<void> {
+    if (!this.#closed) this.#disk.counts.openFiles--;
     this.#closed = true;
   }
 
@@ -483,6 +494,7 @@ class SimFile implements DiskFile {
     for (const chunk of chunks) {
       this.#disk.checkSpace(this.path, this.#inode, at + chunk.length);
       this.#inode.write(chunk, at);
+      this.#disk.counts.writtenBytes += chunk.length;
       at += chunk.length;
     }
   }
@@ -492,6 +504,7 @@ class SimFile implements DiskFile {
     if (!this.#inode.read(position, position + count))
       throw new DiskError("EIO", this.path, "EIO: bad sector");
     into.set(this.#inode.data.subarray(position, position + count));
+    this.#disk.counts.readBytes += count;
     return count;
   }
 

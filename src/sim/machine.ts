@@ -125,6 +125,7 @@ export class Machine {
   readonly #options: MachineOptions;
   /** Options for the next process. */
   memberOptions: MemberOptions;
+  logLimits: LogLimits = SIM_LOG_LIMITS;
   #process: Process | undefined;
   #running: Running | undefined;
   #paused = false;
@@ -376,7 +377,7 @@ export class Machine {
       auditExpiries: audit && ((replica) => new Auditor(replica, audit.policy, audit.sink).observeExpiry),
       passwords: simPasswords,
       logger: this.#options.logger ?? silentLogger,
-      logLimits: SIM_LOG_LIMITS,
+      logLimits: this.logLimits,
       ...this.#networkFor(process),
       ...(this.#options.hasLineage && { peers: LONE_NETWORK.peers }),
       ...this.#journalFor(process),

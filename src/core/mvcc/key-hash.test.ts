@@ -66,3 +66,18 @@ for (const [expected, depthMax] of [
       assert.equal(hash.find(arena.probe(latin1ToBytes(`key${i}`))), ids[i] ?? NO_KEY);
   });
 }
+
+test("the search for a missing key ends although every bucket has been skipped", () => {
+  const arena = new KeyArena(5);
+  const hash = new KeyHash(arena);
+  for (let bucket = 0; bucket < 256; bucket++) {
+    const ids = Array.from({ length: 13 }, (_, n) => {
+      arena.probe(latin1ToBytes(`${bucket}/${n}`));
+      return arena.addProbe();
+    });
+    for (const id of ids) hash.add(bucket, id);
+    for (const id of ids.slice(0, -1)) hash.remove(bucket, id);
+    assert.equal(hash.find(bucket), ids.at(-1));
+  }
+  assert.equal(hash.find(arena.probe(latin1ToBytes("missing"))), NO_KEY);
+});

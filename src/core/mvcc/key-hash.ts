@@ -98,6 +98,8 @@ export class KeyHash {
   find(hash: number): KeyId {
     const { words, mask } = this.#segmentOf(hash);
     const pattern = Math.imul((hash >>> TAG_SHIFT) & 0xff, EACH_BYTE);
+    // After many additions and removals, every bucket may have been skipped by a key that still exists.
+    const last = (hash - 1) & mask;
     for (let bucket = hash & mask; ; bucket = (bucket + 1) & mask) {
       const at = bucket << BUCKET_BITS;
       for (let word = 0; word < BUCKET_KEYS >>> 2; word++) {
@@ -111,7 +113,7 @@ export class KeyHash {
           matches &= matches - 1;
         }
       }
-      if (words[at + STATE]! < ONE_SKIPPED) return NO_KEY;
+      if (words[at + STATE]! < ONE_SKIPPED || bucket === last) return NO_KEY;
     }
   }
 

@@ -52,6 +52,7 @@ import {
 } from "./runs/reclaim.ts";
 import { RunWriter } from "./runs/run.ts";
 import { RunCopies } from "./runs/run-copy.ts";
+import { SmallRuns } from "./runs/small-runs.ts";
 import { Appender } from "./write/appender.ts";
 import { FlushMark } from "./write/flush-mark.ts";
 import { FlushPace } from "./write/flush-pace.ts";
@@ -144,6 +145,7 @@ export class Log {
   #nextFile: number;
   #running: Running | undefined;
   readonly #jobs: JobQueue;
+  readonly #smallRuns: SmallRuns;
   #budget: DiskBudget;
   #failure: Error | undefined;
   #spareFailure: unknown;
@@ -161,6 +163,7 @@ export class Log {
     this.#lock = lock;
     this.#recovered = recovered;
     this.#jobs = new JobQueue(options, () => this.#failure !== undefined);
+    this.#smallRuns = new SmallRuns(options.limits.segmentBytesMax);
     this.#cache = new BlockCache(options);
     this.#superseded = new SupersededFiles({
       ...this.#options,
@@ -362,6 +365,9 @@ export class Log {
       if (victims.length === 0 && !forced) return;
       do {
         const round = takeRound(victims, source.store, this.#budget.roundBytes);
+        const merged = victims.length === 0 ? await this.#runsToMerge(round, source) : [];
+        const succeeded = this.#smallRuns.charge(merged, round, source.store);
+        round.push(...merged);
         try {
           await copyLive(round, source.store, { ...this.#reclaimOptions(), stopped });
         } catch (error) {
@@ -372,6 +378,7 @@ export class Log {
           victims.unshift(...sound);
         }
         await this.#checkpoint(source);
+        succeeded();
         // An emptied segment may have to stay behind an earlier one, and is deleted with it.
         for (const file of round) file.mustErase &&= source.store.liveBytesOf(file.number) > 0;
       } while (victims.length > 0 && !stopped());
@@ -489,13 +496,26 @@ export class Log {
     );
   }
 
-  /** The files to reclaim. Only sealed files whose entries Raft no longer needs are considered. */
   #victims(source: LogSource, forced: boolean): LogFile[] {
+    return chooseVictims(this.#reclaimable(source), source.store, this.#budget.slackBytes, forced);
+  }
+
+  /** A merge frees nothing, so it must leave the space that the victims' copies and the next segments need. */
+  async #runsToMerge(victims: readonly LogFile[], source: LogSource): Promise<LogFile[]> {
+    const { disk, directory } = this.#options;
+    const runs = this.#smallRuns.choose(this.#reclaimable(source), victims, source.store);
+    if (runs.length === 0 || this.full) return [];
+    const needed = sharesOf([...victims, ...runs], source.store).liveBytes + 2 * this.#budget.segmentBytes;
+    return (await disk.freeBytes(directory).catch(() => 0)) < needed ? [] : runs;
+  }
+
+  /** The sealed files whose entries Raft no longer needs. */
+  #reclaimable(source: LogSource): LogFile[] {
     const retained = this.#run.checkpointer.startFor(source.appliedIndex);
     const files = this.#files.files.filter(
       (file) => file.sealed && !file.adopted && (file.kind === "run" || file.lastIndex <= retained),
     );
-    return chooseVictims(files.filter(isSound), source.store, this.#budget.slackBytes, forced);
+    return files.filter(isSound);
   }
 
   /** Recomputes the disk budget from the current size of the live values. */

@@ -106,7 +106,7 @@ export class LogFile {
     if (read < length) throw new CorruptionError(this.disk.path, position + read, "unexpected end of file");
   }
 
-  /** Grows the tables: a segment may exceed its allocation while the next one is not ready. */
+  /** Grows the tables of a run, or of a segment that exceeds its allocation while the next one is not ready. */
   ensureBlock(block: number): void {
     if (block < this.slots.length) return;
     const blocks = Math.max(block + 1, this.slots.length * 2);

@@ -309,3 +309,99 @@ test("a failed flush is fatal and is never reported as done", async () => {
   disk.fault = undefined;
   await assert.rejects(log.checkpoint(new LogModel()), { code: "EIO" });
 });
+
+const runsOf = ({ inodes }: SimDisk): string[] => [...inodes.keys()].filter((path) => path.endsWith(".run"));
+
+/** Writes one lasting value, and enough overwritten ones to make a reclaim due. */
+async function churn(bench: Bench, lastingBytes = 600): Promise<void> {
+  await put(bench, 100 + bench.last, lastingBytes);
+  for (let n = 0; n < 5; n++) await put(bench, 0, 30_000);
+  await put(bench, 0, 10);
+}
+
+async function aged(reclaims: number): Promise<Bench> {
+  const bench = await start(Number.POSITIVE_INFINITY, { ...limits, catchUpEntries: 0 });
+  for (let n = 0; n < reclaims; n++) {
+    await churn(bench);
+    await bench.log.reclaim(bench.model, false);
+  }
+  return bench;
+}
+
+test("a few lasting values among many overwritten ones do not leave a file per reclaim", async () => {
+  const { log, model, disk } = await aged(40);
+  assert.ok(runsOf(disk).length <= 6, `${runsOf(disk).length} runs`);
+  assert.equal(model.wrongRow(log), undefined);
+  await log.close();
+});
+
+test("merges copy at most 1/32 of what was written, however much lasts", async () => {
+  const bench = await aged(0);
+  const { log, model, disk } = bench;
+  const sizes = new Map<string, number>();
+  for (let n = 0; n < 12; n++) {
+    await churn(bench, 12_000);
+    await log.reclaim(model, false);
+    for (const path of runsOf(disk)) sizes.set(path, disk.sizeOf(path));
+  }
+  const copied = [...sizes.values()].reduce((sum, size) => sum + size);
+  assert.ok(copied - model.liveBytes <= (12 * 162_000) / 32, `${copied} bytes were copied`);
+  await log.close();
+});
+
+test("a power loss at any operation of a merge loses no value", async () => {
+  for (let operation = 1, wasCut = true; wasCut; operation++) {
+    const bench = await aged(1);
+    const { log, model, disk } = bench;
+    await churn(bench);
+    await turns(3);
+    const [small] = runsOf(disk);
+    const at = disk.operations + operation;
+    disk.fault = (_kind, _path, count) => (count === at ? "crash" : undefined);
+    await log.reclaim(model, false);
+    wasCut = disk.crashed;
+    assert.ok(wasCut || (small !== undefined && !runsOf(disk).includes(small)), "the small run is merged");
+    disk.fault = undefined;
+    disk.crash();
+    disk.restart();
+    const again = await openTestLog({ directory, disk: disk.attach(), expected: identity, limits });
+    const restored = new LogModel();
+    await restored.restore(again);
+    assert.equal(restored.rows.size, model.rows.size);
+    assert.equal(restored.wrongRow(again), undefined);
+    await again.close();
+  }
+});
+
+for (const isAnnounced of [true, false]) {
+  test(`a reclaim does without its merge on a disk that ${isAnnounced ? "is nearly full" : "has refused a write"}`, async () => {
+    const bench = await aged(1);
+    const { log, model, disk } = bench;
+    await churn(bench);
+    await turns(3);
+    const [small] = runsOf(disk);
+    const used = disk.usedBytes;
+    if (isAnnounced) disk.capacityBytes = used + limits.segmentBytesMax;
+    else {
+      disk.fault = (kind, path) =>
+        kind === "write" && path.endsWith(".run") ? { code: "ENOSPC" } : undefined;
+      await log.reclaim(model, false);
+      assert.deepEqual(runsOf(disk), [small]);
+      disk.fault = undefined;
+    }
+    await log.reclaim(model, false);
+    assert.ok(runsOf(disk).includes(small!));
+    assert.ok(disk.usedBytes < used - limits.segmentBytesMax / 2);
+    assert.equal(model.wrongRow(log), undefined);
+    await log.close();
+  });
+}
+
+test("the tables of a run are sized by its contents", async () => {
+  const { log } = await start(Number.POSITIVE_INFINITY, { ...limits, segmentBytesMax: 64 << 20 });
+  const runs = log.newRuns();
+  runs.add(new Uint8Array(2000));
+  const [run] = await runs.finish();
+  assert.ok(run!.pageCrcs.byteLength + run!.slots.byteLength < 1000);
+  await log.close();
+});

@@ -25,7 +25,8 @@ const MOVES_FIRST = 1 << 10;
 /** Files with a larger share of live values are skipped, because copying them frees too little. */
 const LIVE_SHARE_MAX = 0.8;
 const LIVE_SHARE_MAX_FORCED = 0.95;
-const SMALL_RUN_SHARE = 1 / 4;
+/** A run below this share of the largest size is merged with others. */
+export const SMALL_RUN_SHARE: number = 1 / 4;
 
 export type ReclaimOptions = RunOptions & {
   readonly clock: Clock;

@@ -107,7 +107,8 @@ export class RunWriter {
 
   /** Writes buffers and computes their page checksums. */
   async #write(run: OpenRun, buffers: readonly Uint8Array[]): Promise<void> {
-    run.file ??= await this.#files.create(run.number, this.#options.runBytesMax);
+    // Most runs stay far below the largest size, so their tables grow with their contents.
+    run.file ??= await this.#files.create(run.number, 0);
     const { file } = run;
     for (const bytes of buffers) {
       file.ensureBlock((run.written + bytes.length) >>> BLOCK_SHIFT);
