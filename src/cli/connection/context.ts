@@ -8,7 +8,7 @@ import { grpcTarget, targetProblem } from "../../client/transport/endpoint.ts";
 import type { ClientOptions, FailedAttempt } from "../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import type { Invocation } from "../command.ts";
-import { Exit, ExitError, fail } from "../exit.ts";
+import { Exit, fail } from "../exit.ts";
 import type { FlagSet } from "../flag-set.ts";
 import { logLine } from "../log.ts";
 import { askPassword } from "../terminal.ts";
@@ -178,23 +178,12 @@ export async function tlsOf(secure: SecureFlags): Promise<TlsOptions | undefined
   if ((cert === "") !== (key === "")) {
     fail(Exit.BadArgs, `KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   }
-  const { readCaFile, readKeyPair } = await import("./tls-files.ts");
+  const { readTlsFiles } = await import("./tls-files.ts");
   return {
-    ...(cert === "" ? {} : readKeyPair(cert, key)),
-    ...(cacert === "" ? {} : { ca: readCaFile(cacert) }),
+    ...readTlsFiles(secure),
     ...(serverName === "" ? {} : { serverName }),
     insecureSkipVerify,
   };
-}
-
-/** Rereads the TLS files. Returns undefined if they do not match each other, as in the middle of a renewal. */
-export async function currentTls(flags: FlagSet): Promise<TlsOptions | undefined> {
-  try {
-    return await tlsOf(secureFlags(flags));
-  } catch (error) {
-    if (error instanceof ExitError) return undefined;
-    throw error;
-  }
 }
 
 async function authOf(flags: FlagSet): Promise<Pick<ClientOptions, "username" | "password" | "token">> {

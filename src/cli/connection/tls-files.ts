@@ -1,6 +1,7 @@
 // Reads the certificate and key files of the command line, and checks them like Go's crypto/tls before any connection.
 // On error the process exits with code 128 and Go's message.
 import { errnoText } from "../../base/go/errno.ts";
+import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { readFileOrOwnPipe } from "../../node/read-text.ts";
 import { keyPairProblem } from "../../node/tls/key-pair.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
@@ -18,6 +19,18 @@ function read(path: string): Buffer {
   }
 }
 
+/** An empty path means no file. The transport reads the files again when they have been renewed. */
+export function readTlsFiles({
+  cacert,
+  cert,
+  key,
+}: Readonly<Record<"cacert" | "cert" | "key", string>>): TlsOptions {
+  return {
+    ...(cert === "" ? {} : { ...readKeyPair(cert, key), certFile: cert, keyFile: key }),
+    ...(cacert === "" ? {} : { ca: readCaFile(cacert), caFile: cacert }),
+  };
+}
+
 export function readKeyPair(certPath: string, keyPath: string): { cert: Buffer; key: Buffer } {
   const pair = { cert: read(certPath), key: read(keyPath) };
   const error = keyPairProblem(pair.cert, pair.key);
@@ -25,7 +38,7 @@ export function readKeyPair(certPath: string, keyPath: string): { cert: Buffer; 
   return pair;
 }
 
-export function readCaFile(path: string): Buffer {
+function readCaFile(path: string): Buffer {
   const bytes = read(path);
   try {
     certificatesInPem(bytes);

@@ -24,6 +24,7 @@ import { pause, whenAborted } from "../background.ts";
 import { sleep } from "../clock.ts";
 import { deadlineExceeded, RpcError } from "../errors.ts";
 import type { Call } from "../transport/call.ts";
+import { isMemberRefusal } from "../transport/repetition.ts";
 import { type CallOptions, decodeMessage, MessageQueue, type Rpc } from "../transport/rpc.ts";
 import type { Calls } from "./kv.ts";
 
@@ -145,7 +146,7 @@ export class Lease {
   /** True if a retry, with another member or a new token, can succeed. */
   #mayRetry(error: unknown): boolean {
     if (!(error instanceof RpcError)) return false;
-    const isOfMember = error.code === Code.Internal || error.is(errors.notSupportedForLearner);
+    const isOfMember = error.code === Code.Internal || isMemberRefusal(error);
     return error.temporary || isOfMember || this.#rpc.mayRenewToken(error);
   }
 }

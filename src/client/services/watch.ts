@@ -14,6 +14,7 @@ import { sleep } from "../clock.ts";
 import { canceled, RpcError } from "../errors.ts";
 import { type Bytes, type RangeOptions, rangeOf } from "../keys.ts";
 import type { Call } from "../transport/call.ts";
+import { isMemberRefusal } from "../transport/repetition.ts";
 import { decodeMessage, type Rpc } from "../transport/rpc.ts";
 import type { Namespace } from "./namespace.ts";
 import { requestProgressRegularly } from "./watch-progress.ts";
@@ -341,10 +342,7 @@ class WatchStream {
     const isBroken = reason.code === Code.Unavailable || reason.code === Code.Internal;
     // A member that shuts down may also cancel or close the stream, and a learner rejects it.
     const isOfMember =
-      isBroken ||
-      error === undefined ||
-      reason.code === Code.Canceled ||
-      reason.is(errors.notSupportedForLearner);
+      isBroken || error === undefined || reason.code === Code.Canceled || isMemberRefusal(reason);
     const forOwner =
       isOfMember && !reason.temporary ? new RpcError(Code.Unavailable, reason.description) : reason;
     for (const watcher of this.#watchers) {

@@ -8,6 +8,7 @@ import { type Call, type CallSettings, startUnary } from "./call.ts";
 import type { Channel } from "./channel.ts";
 import type { Connection } from "./connection.ts";
 import type { Session } from "./http2/session.ts";
+import { isMemberRefusal } from "./repetition.ts";
 
 /** The delay before each hedged request is the smaller of WAIT_MILLIS_MAX and WAIT_SHARE of the read's timeout. */
 const WAIT_MILLIS_MAX = 1000;
@@ -115,6 +116,6 @@ export class HedgedRead {
 /** True if the failure is specific to this member, so another may still succeed. */
 function isFailureOfMember(result: Uint8Array | RpcError): boolean {
   if (result instanceof Uint8Array) return false;
-  if (result.is(errors.notSupportedForLearner) || result.is(errors.tooManyRequests)) return true;
+  if (isMemberRefusal(result) || result.is(errors.tooManyRequests)) return true;
   return [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled].some((code) => code === result.code);
 }

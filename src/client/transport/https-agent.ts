@@ -11,10 +11,11 @@ import { connectVerified, secureContextOf, type TlsOptions } from "./secure-cont
  * means a direct connection.
  */
 export function httpsAgent(tls: TlsOptions, options: AgentOptions, proxy: string | false = ""): Agent {
-  // Unlike etcd, the Go clients of Kubernetes and AWS skip certificates in a bundle that they cannot parse.
-  const readable = pemBlocks(tls.ca ?? "").filter(({ text }) => readableCertificates(text).length > 0);
-  const ca = readable.map(({ text }) => text).join("\n");
-  const context = secureContextOf(tls.ca === undefined ? tls : { ...tls, ca });
+  const context = secureContextOf({
+    ...tls,
+    selectCas,
+    ...(tls.ca !== undefined && { ca: selectCas(tls.ca) }),
+  });
   const createConnection = ({ host, port, lookup }: RequestOptions) => {
     const to = { host: host ?? "localhost", port: Number(port) };
     const through = proxy === false ? "" : proxy || proxyFor(to);
@@ -24,4 +25,10 @@ export function httpsAgent(tls: TlsOptions, options: AgentOptions, proxy: string
     return connectVerified(where, trust, tls.serverName).setNoDelay();
   };
   return Object.assign(new Agent(options), { createConnection });
+}
+
+/** Unlike etcd, the Go clients of Kubernetes and AWS skip certificates in a bundle that they cannot parse. */
+function selectCas(bundle: string | Buffer): string {
+  const readable = pemBlocks(bundle).filter(({ text }) => readableCertificates(text).length > 0);
+  return readable.map(({ text }) => text).join("\n");
 }

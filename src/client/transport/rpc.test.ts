@@ -7,6 +7,9 @@ import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream, type Se
 import { type AddressInfo, createServer as createTcpServer, Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { nameResolver } from "../../node/dns/resolver.ts";
+import { forwardServerStream, forwardUnary } from "../../server/proxy/forward.ts";
+import { Upstream } from "../../server/proxy/upstream.ts";
+import { LocalCall } from "../../service/local-call.ts";
 import {
   createResponseHeader,
   createWatchResponse,
@@ -291,3 +294,47 @@ for (const fault of ["is closed", "is frozen", "falls silent"]) {
     assert.equal(await read(connect(t, [{ endpoint: "two.test:2379" }], { clock: hastyClock })), "x");
   });
 }
+
+test("a server stream that was not processed is opened again, and a lost one is not", async (t) => {
+  let count = 0;
+  const server = await serve(t, (stream) =>
+    ++count === 2 ? echo(stream) : stream.close(count === 1 ? 7 : 2),
+  );
+  const rpc = connect(t, [server]);
+  const first = () => rpc.serverStream("/KV/RangeStream", Buffer.of(1, 2), ({ length }) => length).next();
+  assert.equal((await first()).value, 2);
+  await assert.rejects(first(), /INTERNAL_ERROR/);
+  assert.equal(count, 3);
+});
+
+test("the gRPC proxy repeats a write or a server stream only if it was not processed", async (t) => {
+  let count = 0;
+  const server = await serve(t, (stream) => {
+    if (++count === 1) stream.close(7);
+    else if (count === 2) echo(stream);
+    else server.cut();
+  });
+  const upstream = new Upstream({
+    endpoints: [server.endpoint],
+    tls: undefined,
+    keepaliveTimeMillis: 0,
+    keepaliveTimeoutMillis: 0,
+    pingsWithoutCalls: false,
+    sendBytesMax: 100,
+    receiveBytesMax: 100,
+    now: () => 0,
+  });
+  t.after(() => upstream.close());
+  const options = { upstream, path: "/KV/Put", rewrite: undefined };
+  for (const method of [forwardUnary(options, false), forwardServerStream(options)]) {
+    assert.ok(method.kind !== "bidi");
+    count = 0;
+    for (const code of [undefined, 14]) {
+      const call = new LocalCall({});
+      method.handle(call, Buffer.of(1));
+      await call.ended;
+      assert.equal(call.error?.code, code);
+    }
+    assert.equal(count, 3);
+  }
+});

@@ -22,6 +22,7 @@ import { HedgedRead } from "./hedged-read.ts";
 import type { Metadata } from "./http2/request-headers.ts";
 import { Login } from "./login.ts";
 import { timedOut } from "./plain-errors.ts";
+import { repeatsUnprocessed } from "./repetition.ts";
 import { type ClientTls, secureContextOf, type TlsOptions } from "./secure-context.ts";
 
 export type CallOptions = {
@@ -327,7 +328,9 @@ export class Rpc {
     const { path, options, deadline, attempt } = call;
     if (call.connection === undefined || attempt + 1 >= ATTEMPTS_MAX || this.clock.now() >= deadline)
       return false;
-    if (error instanceof UnprocessedError) return error.temporary;
+    const endpoints = this.#endpointCount(options);
+    const repeats = repeatsUnprocessed(error, endpoints);
+    if (repeats !== undefined) return repeats;
     if (path !== AUTHENTICATE && (this.options.token ?? "") === "") {
       const stale = error.is(errors.invalidAuthToken) || error.is(errors.authOldRevision);
       if (stale || (error.is(errors.userEmpty) && this.#hasCredentials)) {
@@ -336,11 +339,13 @@ export class Rpc {
         return true;
       }
     }
-    const endpoints = options?.endpoint === undefined ? this.channel.endpoints.length : 1;
-    if (MEMBER_REFUSALS.some((each) => error.is(each))) return endpoints > 1;
     if (call.policy !== "once") return error.code === Code.Unavailable;
     const isRefused = options?.requireLeader === true && error.is(errors.noLeader);
     return isRefused && this.options.plainErrors === true && attempt + 1 < endpoints;
+  }
+
+  #endpointCount(options: CallOptions | undefined): number {
+    return options?.endpoint === undefined ? this.channel.endpoints.length : 1;
   }
 
   async #backoff(attempt: number, deadline: number): Promise<void> {
@@ -360,11 +365,21 @@ export class Rpc {
   /**
    * Opens a stream on a ready connection. Requests a new token first, because a stream can outlive the current token.
    */
-  async stream(path: string, listener: CallListener, options?: CallOptions): Promise<Call> {
-    const deadline =
-      (options?.timeoutMillis ?? 0) > 0
-        ? this.clock.now() + options!.timeoutMillis!
-        : Number.POSITIVE_INFINITY;
+  stream(path: string, listener: CallListener, options?: CallOptions): Promise<Call> {
+    return this.#openStream(path, listener, options, this.#streamDeadline(options));
+  }
+
+  /** The client's default timeout does not apply to streams. */
+  #streamDeadline(options: CallOptions | undefined): number {
+    return this.#deadline({ timeoutMillis: options?.timeoutMillis ?? 0 });
+  }
+
+  async #openStream(
+    path: string,
+    listener: CallListener,
+    options: CallOptions | undefined,
+    deadline: number,
+  ): Promise<Call> {
     if (options?.reuseToken !== true || !this.#login.isDone) await this.#logIn(deadline, options?.signal);
     const connection = await this.channel.ready(deadline, options?.signal, options?.endpoint);
     return new Call(connection, this.settings(path, options, deadline), {
@@ -390,18 +405,28 @@ export class Rpc {
     options?: CallOptions,
     opened?: () => void,
   ): AsyncGenerator<T, void, undefined> {
-    const queue = new MessageQueue();
-    const call = await this.stream(path, queue, options);
-    opened?.();
-    queue.attach(call);
-    call.send(request);
-    call.endRequests();
-    try {
-      for (let message = await queue.next(); message !== undefined; message = await queue.next()) {
-        yield decodeMessage(message, decode);
+    const deadline = this.#streamDeadline(options);
+    for (let attempt = 1; ; attempt++) {
+      const queue = new MessageQueue();
+      const call = await this.#openStream(path, queue, options, deadline);
+      if (attempt === 1) opened?.();
+      queue.attach(call);
+      call.send(request);
+      call.endRequests();
+      let hasReceived = false;
+      try {
+        for (let message = await queue.next(); message !== undefined; message = await queue.next()) {
+          hasReceived = true;
+          yield decodeMessage(message, decode);
+        }
+        return;
+      } catch (error) {
+        if (hasReceived || attempt >= ATTEMPTS_MAX || !(error instanceof RpcError)) throw error;
+        if (repeatsUnprocessed(error, this.#endpointCount(options)) !== true) throw error;
+      } finally {
+        call.cancel();
       }
-    } finally {
-      call.cancel();
+      await this.#backoff(attempt, deadline);
     }
   }
 

@@ -1,25 +1,45 @@
-// The TLS context of a client, with the given CA certificates or else the system's. The context is created once and on
+// The TLS context of a client, with the given CA certificates or else the system's. The context is created on
 // demand, because reading the system's certificates is slow. Connections without TLS must not request it.
+// It follows renewed files, because a client may outlive its certificate, but never a renewal that is half written.
 
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { lookupFor } from "../../node/dns/connect.ts";
+import { readRegularFile } from "../../node/read-text.ts";
+import { keyPairProblem } from "../../node/tls/key-pair.ts";
 import { sentCertificates, verifyPeer } from "../../node/tls/peer-certificate.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
+import { requireWholePem } from "../../node/x509/pem.ts";
 import { systemCas } from "../../node/x509/system-cas.ts";
 import { SERVER_USAGE, Verifier } from "../../node/x509/verifier.ts";
 
 const HTTPS_PORT = 443;
 
-/** Certificates and keys are PEM texts. */
+/**
+ * Certificates and keys are PEM texts or files. A file is read again for each connection. While it is unusable, its last
+ * usable content applies, or else the text.
+ */
 export type TlsOptions = {
   readonly ca?: string | Buffer;
   readonly cert?: string | Buffer;
   readonly key?: string | Buffer;
+  readonly caFile?: string;
+  readonly certFile?: string;
+  readonly keyFile?: string;
   /** The name that the server's certificate must contain, instead of the endpoint's host. */
   readonly serverName?: string;
   readonly insecureSkipVerify?: boolean;
+  /**
+   * Throws if a renewed certificate must not be used.
+   * @internal
+   */
+  readonly checkRenewed?: (cert: Buffer) => void;
+  /**
+   * Selects the trusted certificates of a renewed CA file.
+   * @internal
+   */
+  readonly selectCas?: (bundle: Buffer) => string;
 };
 
 export type ClientTls = {
@@ -34,17 +54,75 @@ export type ClientTls = {
   refusal(socket: TLSSocket, host: string, sent?: readonly Buffer[]): string | undefined;
 };
 
-/** The returned function throws if the certificates or the key cannot be used. */
+/** Call the returned function for each connection. It throws if the certificates or the key cannot be used. */
 export function secureContextOf(tls: TlsOptions = {}): () => ClientTls {
-  const { ca, cert, key, insecureSkipVerify } = tls;
-  let created: ClientTls | undefined;
+  let created: (ClientTls & { readonly from: TlsOptions }) | undefined;
   return () => {
-    created ??= {
+    const from = currentTls(tls);
+    if (created?.from === from) return created;
+    const { ca, cert, key, insecureSkipVerify } = from;
+    created = {
+      from,
       context: createSecureContext({ minVersion: "TLSv1.2", ca: [], cert, key }),
       refusal: insecureSkipVerify === true ? () => undefined : certificateCheck(ca),
     };
     return created;
   };
+}
+
+/** The number of a process or descriptor may later belong to another, so such a path is read only once. */
+const TRANSIENT_PATH = /^\/(proc|dev\/fd|dev\/stdin)(\/|$)/;
+
+/** Shared by all clients with the same options, so that one that is created during a renewal has the last good pair. */
+const lastUsable = new WeakMap<TlsOptions, TlsOptions>();
+
+/**
+ * Returns the options with the current texts; the same object for as long as nothing has changed. Throws if a file has
+ * never been usable.
+ */
+export function currentTls(given: TlsOptions): TlsOptions {
+  let tls = lastUsable.get(given) ?? given;
+  try {
+    if (tls.certFile || tls.keyFile) tls = withCurrentPair(tls);
+  } catch (error) {
+    if (tls.cert === undefined || tls.key === undefined) throw error;
+  }
+  try {
+    if (tls.caFile) tls = withCurrentCas(tls);
+  } catch (error) {
+    if (tls.ca === undefined) throw error;
+  }
+  lastUsable.set(given, tls);
+  return tls;
+}
+
+function withCurrentPair(tls: TlsOptions): TlsOptions {
+  const [cert, key] = [read(tls.certFile, tls.cert), read(tls.keyFile, tls.key)];
+  if (isSame(cert, tls.cert) && isSame(key, tls.key)) return tls;
+  const problem = keyPairProblem(cert, key);
+  if (problem !== undefined) throw new Error(problem.replace(/^tls: /, ""));
+  createSecureContext({ ca: [], cert, key });
+  tls.checkRenewed?.(cert);
+  return { ...tls, cert, key };
+}
+
+function withCurrentCas(tls: TlsOptions): TlsOptions {
+  const bundle = read(tls.caFile, tls.ca);
+  const ca = Buffer.from(tls.selectCas?.(bundle) ?? bundle);
+  if (isSame(ca, tls.ca)) return tls;
+  if (certificatesInPem(ca).length === 0) throw new Error(`${tls.caFile} contains no certificate`);
+  return { ...tls, ca };
+}
+
+function read(path: string | undefined, known: string | Buffer | undefined): Buffer {
+  if (!path || (known !== undefined && TRANSIENT_PATH.test(path))) return Buffer.from(known ?? "");
+  const { bytes } = readRegularFile(path);
+  requireWholePem(bytes, path);
+  return bytes;
+}
+
+function isSame(bytes: Buffer, known: string | Buffer | undefined): boolean {
+  return known !== undefined && bytes.equals(Buffer.from(known));
 }
 
 /**

@@ -1,5 +1,5 @@
-// Reads the password file and the TLS files by libpq's rules. Nothing is cached, so they can be replaced while a
-// replica runs.
+// Reads the password file and the TLS files by libpq's rules. They are read for each connection, so they can be replaced
+// while a replica runs.
 import { readFile, stat } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext, type SecureVersion } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
@@ -51,7 +51,23 @@ async function plainPassword(path: string): Promise<string> {
   return password;
 }
 
-export async function tlsOptions({ parameters, home }: Target): Promise<ConnectionOptions> {
+type KeyPair = { readonly cert: string | undefined; readonly key: string | undefined };
+
+/** Used while a renewal is half written. Unusable CAs and CRLs refuse the connection instead. */
+const lastUsablePairs = new WeakMap<Target, KeyPair>();
+
+export async function tlsOptions(target: Target): Promise<ConnectionOptions> {
+  try {
+    return await readTlsOptions(target, undefined);
+  } catch (error) {
+    const pair = lastUsablePairs.get(target);
+    if (pair?.cert === undefined) throw error;
+    return await readTlsOptions(target, pair);
+  }
+}
+
+async function readTlsOptions(target: Target, pair: KeyPair | undefined): Promise<ConnectionOptions> {
+  const { parameters, home } = target;
   const { sslmode = "", sslrootcert, sslpassword } = parameters;
   // Unlike in libpq, a configured file must exist. libpq ignores a missing file, and then verifies less than the user
   // requested.
@@ -65,11 +81,11 @@ export async function tlsOptions({ parameters, home }: Target): Promise<Connecti
   };
   const verifies = sslmode.startsWith("verify");
   const ca = sslrootcert === "system" ? undefined : await read("sslrootcert", "root.crt", verifies);
-  const cert = await read("sslcert", "postgresql.crt", false);
+  const cert = pair?.cert ?? (await read("sslcert", "postgresql.crt", false));
   const files = {
     ca,
     cert,
-    key: cert && (await read("sslkey", "postgresql.key", true)),
+    key: pair?.key ?? (cert && (await read("sslkey", "postgresql.key", true))),
     // Node reads only the first CRL in a PEM string.
     crl: (await read("sslcrl", "root.crl", false))?.split(
       /(?<=-----END X509 CRL-----)(?=(?:(?!-----END).)*?-----BEGIN)/s,
@@ -79,8 +95,10 @@ export async function tlsOptions({ parameters, home }: Target): Promise<Connecti
     maxVersion: (parameters["ssl_max_protocol_version"] || "TLSv1.3") as SecureVersion,
   };
   try {
+    const secureContext = createSecureContext(files);
+    lastUsablePairs.set(target, { cert, key: files.key });
     return {
-      secureContext: createSecureContext(files),
+      secureContext,
       rejectUnauthorized: verifies || ca !== undefined,
       ...(sslmode === "verify-full" ? {} : { checkServerIdentity: () => undefined }),
     };

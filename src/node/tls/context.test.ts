@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect as tlsConnect } from "node:tls";
@@ -147,4 +147,26 @@ test("a client without a certificate receives an alert that one is required", as
       "rejected connection on client endpoint: tls: client didn't provide a certificate",
     ]);
   }
+});
+
+test("a certificate that was renewed while its key file was missing is loaded when the key is back", async () => {
+  const own = await certificate("interrupted");
+  const context = new TlsContext(tlsOptions(own), logger);
+  appendFileSync(own.certFile, readFileSync(client.certFile));
+  renameSync(own.keyFile, `${own.keyFile}.away`);
+  context.refresh();
+  renameSync(`${own.keyFile}.away`, own.keyFile);
+  context.refresh();
+  assert.deepEqual(context.secureContextOptions.cert, readFileSync(own.certFile));
+});
+
+test("a bundle of CAs that is half written is not loaded", async () => {
+  const { certFile: trustedCaFile } = await certificate("bundle", 5);
+  const context = new TlsContext(tlsOptions(server, { trustedCaFile }), logger);
+  const before = context.expiries();
+  writeFileSync(
+    trustedCaFile,
+    `${readFileSync(client.certFile)}${readFileSync(trustedCaFile)}`.slice(0, -100),
+  );
+  assert.deepEqual(context.expiries(), before);
 });

@@ -62,6 +62,8 @@ export class TlsContext {
   #current: SecureContextOptions;
   /** When the certificate of `#current` expires. */
   #notAfter = 0;
+  /** Remembers a new certificate while its key file cannot be read. */
+  #hasChanged = false;
   /** Incremented with each new secure context, so that the listener knows when to replace its cached context. */
   generation = 1;
 
@@ -132,8 +134,9 @@ export class TlsContext {
     const { certFile, keyFile } = this.#options;
     this.#cas.refresh();
     try {
-      const changed = [this.#cert.refresh(), this.#key.refresh()];
-      if (!changed.includes(true)) return;
+      for (const file of [this.#cert, this.#key]) if (file.refresh()) this.#hasChanged = true;
+      if (!this.#hasChanged) return;
+      this.#hasChanged = false;
       this.#current = this.#build();
       this.generation++;
       this.#logger.info("reloaded TLS certificates", { "cert-file": certFile });

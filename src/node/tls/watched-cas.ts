@@ -3,6 +3,7 @@
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { type Certificate, certificatesInPem } from "../x509/certificate.ts";
+import { requireWholePem } from "../x509/pem.ts";
 import { systemCas } from "../x509/system-cas.ts";
 import { Verifier } from "../x509/verifier.ts";
 import { WatchedFile } from "./watched-file.ts";
@@ -47,6 +48,7 @@ export class WatchedCas {
     const fields = { "trusted-ca-file": file.path };
     try {
       if (!file.refresh()) return;
+      requireWholePem(file.content, file.path);
       this.#verifier = readCaFile(file, this.#logger);
       this.#logger.info("reloaded TLS certificates", fields);
     } catch (error) {

@@ -11,3 +11,11 @@ export function pemBlocks(pem: string | Buffer): PemBlock[] {
     bytes: Buffer.from(body!, "base64"),
   }));
 }
+
+/** Throws if the text ends within a block, as that of a file does while it is being written. */
+export function requireWholePem(pem: Buffer, path: string): void {
+  const text = pem.toString("latin1");
+  const last = text.lastIndexOf("-----BEGIN");
+  if (last >= 0 && pemBlocks(text.slice(last)).length === 0)
+    throw new Error(`${path} ends within a PEM block`);
+}

@@ -151,9 +151,9 @@ async function discoveryClient(discovery: DiscoveryConfig): Promise<ServiceClien
   const filesGiven = [certFile, keyFile, caFile].some((path) => path !== "");
   const tls = {
     insecureSkipVerify,
-    ...(cert === undefined ? {} : { cert }),
-    ...(key === undefined ? {} : { key }),
-    ...(ca === undefined ? {} : { ca }),
+    ...(cert === undefined ? {} : { cert, certFile }),
+    ...(key === undefined ? {} : { key, keyFile }),
+    ...(ca === undefined ? {} : { ca, caFile }),
   };
   // A member has no other use for the client, whose code would stay in its memory.
   const { ServiceClient } = await import("../../client/services/service-client.ts");

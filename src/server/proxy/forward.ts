@@ -79,11 +79,20 @@ class ForwardedStream implements RequestStream, CallListener {
   readonly #rewrite: Rewrite | undefined;
   #upstream: Call | undefined;
   #isEnded = false;
+  /** Opens a server stream again if its error allows that. Undefined once a response has arrived. */
+  #repeat: ((error: RpcError) => boolean) | undefined;
 
   constructor({ upstream, path, rewrite }: ForwardOptions, call: ServerCall, first: Uint8Array | undefined) {
     this.#call = call;
     this.#rewrite = rewrite;
-    void this.#open(upstream, upstream.settings(call, path), first);
+    const settings = upstream.settings(call, path);
+    let attempts = 0;
+    this.#repeat = (error) => {
+      if (first === undefined || !upstream.mayRepeat(error, ++attempts, false)) return false;
+      void this.#open(upstream, settings, first);
+      return true;
+    };
+    void this.#open(upstream, settings, first);
   }
 
   async #open(upstream: Upstream, settings: CallSettings, first: Uint8Array | undefined): Promise<void> {
@@ -114,12 +123,13 @@ class ForwardedStream implements RequestStream, CallListener {
   }
 
   onMessage(message: Uint8Array): void {
+    this.#repeat = undefined;
     this.#call.send(this.#rewrite?.response(message) ?? message);
     if (this.#call.bufferedBytes > UNREAD_BYTES_MAX) this.#upstream?.pause();
   }
 
   onEnd(error: RpcError | undefined): void {
     if (error === undefined) this.#call.end();
-    else this.#call.fail(statusOf(error));
+    else if (this.#repeat?.(error) !== true) this.#call.fail(statusOf(error));
   }
 }

@@ -33,11 +33,22 @@ export function clusterTls(flags: FlagSet, logger: Logger): TlsOptions | undefin
       "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS certificates. This option should be enabled only for testing purposes.",
     );
   }
-  if (cert === "") return { insecureSkipVerify, ...(ca === "" ? {} : { ca: read(ca) }) };
+  const trust = { insecureSkipVerify, ...(ca === "" ? {} : { ca: read(ca), caFile: ca }) };
+  if (cert === "") return trust;
+  const problemOf = (pem: Buffer): string | undefined => {
+    const name = leafInPem(pem).commonName;
+    return name === "" ? undefined : `cert has non empty Common Name (${name}): ${cert}`;
+  };
+  const checkRenewed = (pem: Buffer): void => {
+    const error = problemOf(pem);
+    if (error === undefined) return;
+    logger.warn("failed to reload TLS files; keeping the current files", { error });
+    throw new Error(error);
+  };
   const own = read(cert);
-  const name = leafInPem(own).commonName;
-  if (name !== "") throw new Error(`cert has non empty Common Name (${name}): ${cert}`);
-  return { insecureSkipVerify, cert: own, key: read(key), ...(ca === "" ? {} : { ca: read(ca) }) };
+  const problem = problemOf(own);
+  if (problem !== undefined) throw new Error(problem);
+  return { ...trust, cert: own, key: read(key), certFile: cert, keyFile: key, checkRenewed };
 }
 
 export type ListenTls = {
@@ -69,7 +80,8 @@ export async function listenTls(flags: FlagSet, logger: Logger): Promise<ListenT
     },
     logger,
   );
-  const identity = { cert: read(files.certFile), key: read(files.keyFile) };
+  const { certFile, keyFile } = files;
+  const identity = { cert: read(certFile), key: read(keyFile), certFile, keyFile };
   // The health check only tests that the proxy's own port responds. It skips certificate verification, because the
   // certificate may not list that address.
   return { context, client: { ...identity, insecureSkipVerify: true } };

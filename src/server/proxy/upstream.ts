@@ -1,11 +1,12 @@
 // The proxy's connections to the cluster. Each call carries the metadata of the client that made it, so the cluster
 // checks the client's own token, never a token of the proxy.
-import { Code, type EtcdError, etcdError, MEMBER_REFUSALS } from "../../base/errors.ts";
+import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { systemClock } from "../../client/clock.ts";
 import { RpcError } from "../../client/errors.ts";
 import { Call, type CallListener, type CallSettings, callOnce } from "../../client/transport/call.ts";
 import { Channel } from "../../client/transport/channel.ts";
 import type { Connection } from "../../client/transport/connection.ts";
+import { repeatsUnprocessed } from "../../client/transport/repetition.ts";
 import { secureContextOf, type TlsOptions } from "../../client/transport/secure-context.ts";
 import type { ServerCall } from "../../ports/call.ts";
 
@@ -89,10 +90,17 @@ export class Upstream {
       try {
         return await callOnce(connection, settings, request);
       } catch (error) {
-        const isLast = attempt > this.channel.endpoints.length;
-        if (isLast || !(error instanceof RpcError) || !mayRepeat(error, repeatable)) throw error;
+        if (!(error instanceof RpcError) || !this.mayRepeat(error, attempt, repeatable)) throw error;
       }
     }
+  }
+
+  /** The proxy tries each endpoint only about once, because its clients retry too. */
+  mayRepeat(error: RpcError, attempts: number, repeatable: boolean): boolean {
+    const { length } = this.channel.endpoints;
+    return (
+      attempts <= length && (repeatsUnprocessed(error, length) ?? (repeatable && isConnectionLost(error)))
+    );
   }
 
   /** Opens a stream. Rejects with an RpcError if no endpoint can be reached. */
@@ -114,10 +122,6 @@ export class Upstream {
   close(): void {
     void this.channel.close();
   }
-}
-
-function mayRepeat(error: RpcError, repeatable: boolean): boolean {
-  return MEMBER_REFUSALS.some((each) => error.is(each)) || (repeatable && isConnectionLost(error));
 }
 
 /** True if the error is a connection failure. Errors that the cluster returned must reach the client. */

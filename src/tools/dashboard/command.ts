@@ -11,6 +11,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { readKeyPair } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
+import { currentTls, type TlsOptions } from "../../client/transport/secure-context.ts";
 import { firstAddress } from "../../node/dns/resolver.ts";
 import { commandContainment, containServer } from "../../node/net/containment.ts";
 import { TlsAcceptor } from "../../node/tls/acceptor.ts";
@@ -20,7 +21,6 @@ import { Dashboard } from "./server/dashboard.ts";
 import { remoteSource } from "./server/source.ts";
 
 type Flags = Invocation["flags"];
-type KeyPair = ReturnType<typeof readKeyPair>;
 type Cluster = { readonly found: Found; readonly backupUrl: string };
 
 export async function runDashboard({ flags, output }: Invocation): Promise<void> {
@@ -85,24 +85,30 @@ async function listenerOf(text: string): Promise<Server> {
   }
 }
 
-function keyPairOf(flags: Flags): KeyPair {
+function keyPairOf(flags: Flags): TlsOptions {
   try {
-    return readKeyPair(flags.string("listen-cert"), flags.string("listen-key"));
+    const [certFile, keyFile] = [flags.string("listen-cert"), flags.string("listen-key")];
+    return { ...readKeyPair(certFile, keyFile), certFile, keyFile };
   } catch (error) {
     throw new ExitError(1, `${errorText(error)}: check --listen-cert and --listen-key`);
   }
 }
 
 /** Creates the TLS listener. The server of node:tls is not used, because it runs all waiting handshakes in one turn. */
-function secureServer(keyPair: KeyPair, http: Server): Server {
-  const acceptor = new TlsAcceptor({
-    tls: {
-      secureContextOptions: keyPair,
-      generation: 1,
-      refresh: () => {},
-      requiresClientCertificate: false,
-      screen: () => undefined,
+function secureServer(keyPair: TlsOptions, http: Server): Server {
+  const tls = {
+    secureContextOptions: keyPair,
+    generation: 1,
+    refresh: (): void => {
+      const current = currentTls(keyPair);
+      if (current !== tls.secureContextOptions) tls.generation++;
+      tls.secureContextOptions = current;
     },
+    requiresClientCertificate: false,
+    screen: () => undefined,
+  };
+  const acceptor = new TlsAcceptor({
+    tls,
     protocols: ["http/1.1"],
     account: new InputAccount(() => MEMORY_LIMITS.unfinishedBytesMax),
     onSecure: (socket) => http.emit("connection", socket),

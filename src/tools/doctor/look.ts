@@ -2,7 +2,7 @@
 
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
-import { readCaFile, readKeyPair } from "../../cli/connection/tls-files.ts";
+import { readTlsFiles } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { type Listed, sharesUrl } from "../host/cluster/peer.ts";
@@ -220,16 +220,10 @@ function connectionOrGap(found: Found, gaps: Gap[]): Connection | undefined {
 }
 
 export function connectionOf({ target, files, insecureSkipVerify, metricsUrls, auth }: Found): Connection {
-  const { cacert, cert, key } = files;
+  const { cacert, cert } = files;
   const isPlain = cacert + cert === "" && !insecureSkipVerify;
   try {
-    const tls = isPlain
-      ? undefined
-      : {
-          ...(cert === "" ? {} : readKeyPair(cert, key)),
-          ...(cacert === "" ? {} : { ca: readCaFile(cacert) }),
-          insecureSkipVerify,
-        };
+    const tls = isPlain ? undefined : { ...readTlsFiles(files), insecureSkipVerify };
     return { endpoints: target.endpoints, tls, auth, metricsUrls };
   } catch (error) {
     const advice = /permission denied/.test(errorText(error))

@@ -85,12 +85,12 @@ function configOf(options: S3Options, attempts: Attempts): S3ClientConfig {
   };
 }
 
-function trustOf(caFile: string): { readonly ca?: string } {
+function trustOf(caFile: string): { readonly ca?: string; readonly caFile?: string } {
   if (caFile === "") return {};
   try {
     const text = readFileOrOwnPipe(caFile).toString("utf8");
     if (!text.includes("CERTIFICATE-----")) throw new Error("the file contains no PEM certificate");
-    return { ca: text };
+    return { ca: text, caFile };
   } catch (error) {
     throw new StoreError("failed", `cannot use ${caFile}: ${errorText(error)}. Check --s3-cacert.`);
   }

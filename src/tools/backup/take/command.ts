@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { errorText } from "../../../base/error-text.ts";
 import { splitHostPort } from "../../../base/host-port.ts";
 import { args, type CommandSpec } from "../../../cli/command.ts";
-import { currentTls, openContext } from "../../../cli/connection/context.ts";
+import { openContext } from "../../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import { bool, duration, string, uint } from "../../../cli/specs.ts";
@@ -87,7 +87,7 @@ async function run(task: Task): Promise<void> {
     task,
     GLOBAL_FLAGS.map(({ name }) => task.flags.lookup(name)!),
   );
-  const source = new Source({ ...options, timeoutMillis }, () => currentTls(task.flags));
+  const source = new Source({ ...options, timeoutMillis });
   const backup = new Backup(task.repository, source, settings);
   const address = task.flags.string("listen-metrics");
   const server = address === "" ? undefined : await serveMetrics(address, backup.health);

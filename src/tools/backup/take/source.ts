@@ -1,5 +1,4 @@
 // The cluster that is backed up. The backup reads from one member at a time, preferably a follower.
-import { isDeepStrictEqual } from "node:util";
 import { Code } from "../../../base/errors.ts";
 import { ZERO_BYTE } from "../../../base/key-range.ts";
 import { pause, whenAborted } from "../../../client/background.ts";
@@ -12,8 +11,6 @@ import { BackupError } from "../errors.ts";
 export type Head = { readonly clusterId: string; readonly revision: number };
 /** Which member has responded, and in which term. */
 export type Responder = { readonly memberId: bigint; readonly raftTerm: number };
-/** Returns the current contents of the certificate files, or undefined if they are unusable. */
-type ReadTls = () => Promise<ClientOptions["tls"]>;
 
 /** How long to wait for a follower once the leader has responded. */
 const FOLLOWER_MILLIS = 300;
@@ -34,14 +31,10 @@ const HASH_MILLIS = 600_000;
 export const UNUSED_AUTH_STATES: readonly string[] = ["false 0", "false 1"];
 
 export class Source {
-  readonly #readTls: ReadTls | undefined;
-  #options: ClientOptions;
-  #members: readonly ServiceClient[];
+  readonly #members: readonly ServiceClient[];
   #chosen = 0;
 
-  constructor(options: ClientOptions, readTls?: ReadTls) {
-    this.#readTls = readTls;
-    this.#options = options;
+  constructor(options: ClientOptions) {
     this.#members = clientsOf(options);
   }
 
@@ -51,7 +44,6 @@ export class Source {
 
   /** Chooses a member that is part of a quorum. Rejects with the first endpoint's error if there is none. */
   async choose(signal: AbortSignal): Promise<void> {
-    await this.#useRenewedCertificates();
     const candidates = this.#members.map(async (member, at) => {
       await headOf(member, signal);
       const { header, leader } = await member.maintenance.status({ signal });
@@ -168,15 +160,6 @@ export class Source {
 
   close(): void {
     for (const member of this.#members) member.close();
-  }
-
-  /** Reloads the certificates, because a backup may run for longer than its certificate is valid. */
-  async #useRenewedCertificates(): Promise<void> {
-    const tls = await this.#readTls?.();
-    if (tls === undefined || isDeepStrictEqual(tls, this.#options.tls)) return;
-    this.close();
-    this.#options = { ...this.#options, tls };
-    this.#members = clientsOf(this.#options);
   }
 }
 

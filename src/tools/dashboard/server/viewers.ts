@@ -1,6 +1,7 @@
 // The users who view one cluster. Each login has its own client, and visitors without a login share one.
 import { randomBytes } from "node:crypto";
 import { Client } from "../../../client/client.ts";
+import { currentTls } from "../../../client/transport/secure-context.ts";
 import { leafInPem } from "../../../node/x509/certificate.ts";
 import type { Overview } from "../page/api.ts";
 import { Failure, failureOf } from "./failure.ts";
@@ -144,7 +145,7 @@ export class Viewers {
       sendBytesMax: MESSAGE_BYTES_MAX,
       receiveBytesMax: MESSAGE_BYTES_MAX,
     });
-    const cert = options.tls?.cert;
+    const cert = options.tls && currentTls(options.tls).cert;
     const certified = cert === undefined ? undefined : leafInPem(cert).commonName;
     return new Viewer(client, options.username ?? certified ?? "", this.#keepMillis);
   }
