@@ -24,7 +24,11 @@ export type OperationKind =
  */
 export type Fault = undefined | "crash" | { readonly code: string };
 
+/** Totals over all processes. The files of a process that has died still count as open. */
+export type DiskCounts = { readBytes: number; writtenBytes: number; openFiles: number };
+
 export type SimDiskOptions = {
+  readonly counts?: DiskCounts | undefined;
   readonly random: Random;
   readonly capacityBytes?: number;
   /** Called before each operation; `count` numbers them from 1. */
@@ -52,8 +56,6 @@ export class SimDisk implements Disk {
   readonly #options: SimDiskOptions;
   fault: SimDiskOptions["fault"];
   capacityBytes: number;
-  /** Totals over all processes. The files of a process that has died still count as open. */
-  readonly counts = { readBytes: 0, writtenBytes: 0, openFiles: 0 };
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
@@ -83,13 +85,6 @@ export class SimDisk implements Disk {
     let used = 0;
     for (const inode of new Set(this.#names.values())) used += inode.size;
     return used;
-  }
-
-  /** The memory in which the files are simulated, including those whose deletion is not durable yet. */
-  get memoryBytes(): number {
-    const pending = this.#pendingNames.flatMap(({ inode }) => inode ?? []);
-    const all = new Set([...this.#names.values(), ...this.#durableNames.values(), ...pending]);
-    return [...all].reduce((sum, inode) => sum + inode.memoryBytes, 0);
   }
 
   /** Cuts the power: all handles become invalid, and every call fails until restart(). */
@@ -205,8 +200,7 @@ export class SimDisk implements Disk {
       inode = new Inode();
       this.#changeName(path, inode);
     }
-    this.counts.openFiles++;
-    return new SimFile(this, path, inode, this.#generation, this.#options.coldReads);
+    return new SimFile(this, path, inode, this.#generation, this.#options);
   }
 
   async exists(path: string): Promise<boolean> {
@@ -384,9 +378,18 @@ class SimFile implements DiskFile {
   readonly #inode: Inode;
   readonly #generation: number;
   readonly #coldReads: ColdReads | undefined;
+  readonly #counts: DiskCounts;
   #closed = false;
 
-  constructor(disk: SimDisk, path: string, inode: Inode, generation: number, coldReads?: ColdReads) {
+  constructor(
+    disk: SimDisk,
+    path: string,
+    inode: Inode,
+    generation: number,
+    { coldReads, counts }: SimDiskOptions,
+  ) {
+    this.#counts = counts ?? { readBytes: 0, writtenBytes: 0, openFiles: 0 };
+    this.#counts.openFiles++;
     this.#coldReads = coldReads;
     this.#disk = disk;
     this.path = path;
@@ -485,7 +488,7 @@ class SimFile implements DiskFile {
   }
 
   async close(): Promise<void> {
-    if (!this.#closed) this.#disk.counts.openFiles--;
+    if (!this.#closed) this.#counts.openFiles--;
     this.#closed = true;
   }
 
@@ -494,7 +497,7 @@ class SimFile implements DiskFile {
     for (const chunk of chunks) {
       this.#disk.checkSpace(this.path, this.#inode, at + chunk.length);
       this.#inode.write(chunk, at);
-      this.#disk.counts.writtenBytes += chunk.length;
+      this.#counts.writtenBytes += chunk.length;
       at += chunk.length;
     }
   }
@@ -504,7 +507,7 @@ class SimFile implements DiskFile {
     if (!this.#inode.read(position, position + count))
       throw new DiskError("EIO", this.path, "EIO: bad sector");
     into.set(this.#inode.data.subarray(position, position + count));
-    this.#disk.counts.readBytes += count;
+    this.#counts.readBytes += count;
     return count;
   }
 

@@ -24,7 +24,7 @@ import { methodTable } from "../service/methods.ts";
 import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
 import type { SimAuditLog } from "./audit-log.ts";
 import type { ClockDrift, ProcessClock, SimClock } from "./clock.ts";
-import { type Fault, type OperationKind, SimDisk } from "./disk.ts";
+import { type DiskCounts, type Fault, type OperationKind, SimDisk } from "./disk.ts";
 import type { SimDatabase } from "./journal/database.ts";
 import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
@@ -89,6 +89,8 @@ export type MachineOptions = {
   readonly digest: Digest;
   readonly member: MemberOptions;
   readonly logger?: Logger;
+  readonly logLimits?: LogLimits;
+  readonly diskCounts?: DiskCounts;
   /** Undefined for a single member. */
   readonly network?: Pick<SimNetwork, "attach">;
   /** The speed of its clock relative to true time; 1 by default. */
@@ -125,7 +127,6 @@ export class Machine {
   readonly #options: MachineOptions;
   /** Options for the next process. */
   memberOptions: MemberOptions;
-  logLimits: LogLimits = SIM_LOG_LIMITS;
   #process: Process | undefined;
   #running: Running | undefined;
   #paused = false;
@@ -161,6 +162,7 @@ export class Machine {
       initialCluster?.localId ?? computeMemberId(peerUrls, clusterToken, undefined, options.digest.sha1);
     this.clockDrift = { rate: options.clockRate ?? 1, wallSkewMillis: 0 };
     this.disk = new SimDisk({
+      counts: options.diskCounts,
       random: options.random,
       clock: options.clock,
       delay: (kind) => this.#delay(kind),
@@ -377,7 +379,7 @@ export class Machine {
       auditExpiries: audit && ((replica) => new Auditor(replica, audit.policy, audit.sink).observeExpiry),
       passwords: simPasswords,
       logger: this.#options.logger ?? silentLogger,
-      logLimits: this.logLimits,
+      logLimits: this.#options.logLimits ?? SIM_LOG_LIMITS,
       ...this.#networkFor(process),
       ...(this.#options.hasLineage && { peers: LONE_NETWORK.peers }),
       ...this.#journalFor(process),

@@ -43,14 +43,12 @@ const SHORT_LIMITS = {
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
-function newMember(): Serving {
-  const serving = new Serving();
-  serving.machine.logLimits = IS_LONG_FORM ? LOG_LIMITS : SHORT_LIMITS;
-  return serving;
-}
-
 class Life {
-  readonly serving = newMember();
+  readonly counts = { readBytes: 0, writtenBytes: 0, openFiles: 0 };
+  readonly serving = new Serving({}, undefined, {
+    logLimits: IS_LONG_FORM ? LOG_LIMITS : SHORT_LIMITS,
+    diskCounts: this.counts,
+  });
   readonly random = new SeededRandom(1);
   /** The keys that must exist. Each value repeats the text `fill`. */
   readonly expected = new Map<string, { readonly fill: string; readonly bytes: number }>();
@@ -81,12 +79,12 @@ class Life {
 
   /** Starts a copy, as after kill -9, and checks all its values. Returns the work of the start. */
   async restartCopy(): Promise<{ restartOperations: number; restartBytes: number }> {
-    const copy = newMember();
+    const { serving: copy, counts } = new Life();
     const { disk } = copy.machine;
     for (const [path, { data, size }] of this.serving.machine.disk.inodes)
       disk.place(path, data.subarray(0, size));
     await copy.boot();
-    const work = { restartOperations: disk.operations, restartBytes: disk.counts.readBytes };
+    const work = { restartOperations: disk.operations, restartBytes: counts.readBytes };
     const all = await copy.call(
       "KV/Range",
       encodeRangeRequest(rangeRequest("\0", "\0")),
@@ -135,18 +133,20 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 /** Files and restarts are averaged over the quarter, because they rise and fall with each reclaim. */
 async function liveQuarter(life: Life, workload: Workload) {
   const { disk, member } = life.serving.machine;
-  const [written, requests] = [disk.counts.writtenBytes, life.requests];
+  const [written, requests] = [life.counts.writtenBytes, life.requests];
   const mean = { files: 0, descriptors: 0, restartOperations: 0, restartBytes: 0 };
   for (let day = 0; day < QUARTER_DAYS; day++) {
     await workload(life);
     await life.endDay();
     mean.files += disk.inodes.size / QUARTER_DAYS;
-    mean.descriptors += disk.counts.openFiles / QUARTER_DAYS;
+    mean.descriptors += life.counts.openFiles / QUARTER_DAYS;
     if (day % RESTART_DAYS !== 0) continue;
     const work = await life.restartCopy();
     for (const name of ["restartOperations", "restartBytes"] as const)
       mean[name] += (work[name] * RESTART_DAYS) / QUARTER_DAYS;
   }
+  // The simulated disk keeps a deleted file in memory until its directory is synced.
+  await disk.syncDirectory("/data/member/cairn");
   // The second collection waits until the buffers that the first has found are freed.
   collectGarbage();
   collectGarbage();
@@ -154,8 +154,9 @@ async function liveQuarter(life: Life, workload: Workload) {
   return {
     liveBytes: member.replica.store.liveBytes,
     ...mean,
-    memoryBytes: heapUsed + arrayBuffers - disk.memoryBytes,
-    writtenPerRequest: (disk.counts.writtenBytes - written) / (life.requests - requests),
+    memoryBytes:
+      heapUsed + arrayBuffers - [...disk.inodes.values()].reduce((sum, inode) => sum + inode.memoryBytes, 0),
+    writtenPerRequest: (life.counts.writtenBytes - written) / (life.requests - requests),
   };
 }
 
@@ -179,7 +180,8 @@ for (const [name, workload] of Object.entries(WORKLOADS)) {
       descriptors: young.descriptors + 4,
       restartOperations: 1.25 * young.restartOperations,
       restartBytes: 1.25 * young.restartBytes,
-      memoryBytes: young.memoryBytes + (4 << 20),
+      // The short form shares its process with other tests.
+      memoryBytes: young.memoryBytes + (IS_LONG_FORM ? 2 << 20 : 16 << 20),
       writtenPerRequest: 1.05 * young.writtenPerRequest,
     };
     for (const what of Object.keys(allowed) as (keyof typeof allowed)[])

@@ -12,7 +12,7 @@ import type { LocalCall, LocalCallOptions } from "../../service/local-call.ts";
 import { decodePutResponse, encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { putRequest } from "../client.ts";
 import { SimClock } from "../clock.ts";
-import { Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
+import { Machine, type MachineOptions, SIM_MEMBER_OPTIONS } from "../machine.ts";
 import { SeededRandom } from "../random.ts";
 import { Stepper } from "../stepper.ts";
 
@@ -23,8 +23,13 @@ export class Serving {
   clientMemory: HeldMemory = new HeldMemory();
   readonly #stepper = new Stepper(this.clock, turn);
 
-  constructor(options: Partial<MemberOptions> = {}, digest: Digest = nodeDigest()) {
+  constructor(
+    options: Partial<MemberOptions> = {},
+    digest: Digest = nodeDigest(),
+    machine: Partial<MachineOptions> = {},
+  ) {
     this.machine = new Machine({
+      ...machine,
       clock: this.clock,
       random: new SeededRandom(1),
       digest,
