@@ -133,9 +133,10 @@ async function deletedDirectory(scenario: Scenario): Promise<void> {
   // Otherwise the member could create files while they are being deleted.
   server.signal("SIGSTOP");
   rmSync(join(volume.path, "member"), { recursive: true, maxRetries: 3 });
-  await mustRun(["sh", "-c", rewriteCommand(volume.path)]);
   await volume.sync();
   server.signal("SIGCONT");
+  await until(() => server.log().includes(rewriteCommand(volume.path)), "the member's advice");
+  await mustRun(["sh", "-c", rewriteCommand(volume.path)]);
   await writeRange(server, 50, 51);
   await cutPower();
   await server.restart();

@@ -64,9 +64,10 @@ function joinCommand({ endpoints }: Pick<Rejoining, "endpoints">): Shell {
     : sh`cairn member join --endpoints ${endpoints.join(",")}`;
 }
 
-/** The dry run of a restore from this member's damaged data, with the flags that describe the member. */
+/** The dry run of a restore from this member's damaged data or another source, with the flags that describe the member. */
 export function salvageCommand(
   options: Pick<MemberOptions, "name" | "dataDirectory" | "walDirectory" | "peerUrls" | "clientUrls">,
+  source: Shell = sh`--from-member`,
 ): Shell {
   const flags = Object.entries({
     name: options.name,
@@ -75,7 +76,7 @@ export function salvageCommand(
     "initial-advertise-peer-urls": options.peerUrls.join(","),
     "advertise-client-urls": options.clientUrls.join(","),
   }).flatMap(([name, value]) => (value === "" ? [] : sh`--${name}=${value}`));
-  return sh`cairn restore --from-member ${flags}`;
+  return sh`cairn restore ${[source, ...flags]}`;
 }
 
 /** Accepts a `salvageCommand` from a peer or a file. Another flag, such as --stop-command, could run anything. */

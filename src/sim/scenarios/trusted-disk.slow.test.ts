@@ -123,6 +123,14 @@ for (const members of [1, 3]) {
   });
 }
 
+test("a request to write the files again does not count for a later deletion", async () => {
+  const { cluster, leader } = await prepared(1);
+  leader.disk.place("/data/REWRITE", new Uint8Array());
+  await cluster.finish("a deletion", remove(leader, /(?<!REWRITE)$/));
+  await cluster.pass(60_000);
+  assert.deepEqual([...leader.disk.inodes.keys()], []);
+});
+
 test("a member creates no file during a slow deletion", async () => {
   const { cluster, leader } = await prepared(1);
   for (const path of [...leader.disk.inodes.keys()].sort()) {

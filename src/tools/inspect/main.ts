@@ -3,6 +3,7 @@
 import { countOf } from "../../base/count-of.ts";
 import { printable } from "../../base/printable.ts";
 import type { CommandSpec, Invocation } from "../../cli/command.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import { Exit, ExitError, SilentExit } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
@@ -109,6 +110,13 @@ async function inspect(dataDirectory: string, wal: string): Promise<Inspected> {
   }
 }
 
+/** Without settings, a restore cannot read the member's name and URLs from a damaged directory, and would use defaults. */
+function identityFlags({ members, memberId, settingsFrom, isLogMissing }: Inspected): Shell {
+  const own = members?.find(({ id }) => id === memberId);
+  if (!own?.name || settingsFrom !== undefined || isLogMissing) return sh``;
+  return sh` --name=${own.name} --initial-advertise-peer-urls=${own.peerUrls.join(",")}`;
+}
+
 /** Logs are compared as Raft does, unless values are missing from one of them. */
 function rank(all: readonly Inspected[]): { readonly best?: Inspected; readonly verdict: string } {
   const usable = all.filter(({ condition, salvage }) => condition === "whole" || salvage !== undefined);
@@ -174,7 +182,8 @@ function textOf(facts: Inspected): string {
       ? `${countOf(facts.unverified, "value")}: etcd's database has no checksums, and its WAL does not have those writes`
       : undefined,
     salvage:
-      facts.salvage && `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${salvageWords(facts)}`,
+      facts.salvage &&
+      `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${salvageWords(facts)}${identityFlags(facts)}`,
     lost: facts.salvage && lossText(facts.salvage),
     "old files": facts.condition === "whole" ? oldCopiesNotice(facts) : undefined,
     "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,

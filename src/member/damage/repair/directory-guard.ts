@@ -16,7 +16,7 @@ import {
   rewriteCommand,
 } from "../../directory/layout.ts";
 import { layoutOf } from "../../directory/start-check.ts";
-import { advice } from "../../membership/advice.ts";
+import { advice, salvageCommand } from "../../membership/advice.ts";
 import type { Replica } from "../../replica.ts";
 
 const CHECK_MILLIS = 1000;
@@ -137,8 +137,12 @@ export class DirectoryGuard implements FlushGate {
       if (obstacle !== undefined)
         return this.#report(
           `${options.walDirectory || options.dataDirectory} was ${obstacle}`,
-          "move the directory back, or clear its path",
+          obstacle === "moved"
+            ? "its files still exist under another name or as hard links: move them back, because a copy does not count"
+            : "move the files that are there now to another place",
         );
+      // A request that is left from an earlier accident must not undo a reset.
+      if (this.#reported === "") await removeIfPresent(disk, request);
       const isRequested = await disk.exists(request);
       if (!isRequested && !(await this.#isAccident())) return;
       await log.repair.restoreFiles(source, isRequested);
@@ -205,7 +209,7 @@ export class DirectoryGuard implements FlushGate {
       advice(why, [
         remedy,
         `otherwise save its data before any restart, with your usual TLS flags: "${sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db`}"`,
-        'then stop it, and run "cairn member join" in a cluster, or "cairn restore rescue.db" for a single member',
+        `then stop it, and run "cairn member join" in a cluster, or "${salvageCommand(options, sh`rescue.db`)}" for a single member`,
       ]),
     );
   }

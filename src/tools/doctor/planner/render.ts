@@ -21,7 +21,7 @@ export type Scene = {
 };
 
 export const FIND_BACKUP =
-  "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`.";
+  "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`, or for Cairn make a snapshot of it with `cairn export`.";
 
 export function render(actions: readonly Action[], scene: Scene): Step[] {
   const machine = (name: string) => scene.machines.find((one) => one.name === name);
