@@ -257,6 +257,8 @@ test("a deadline ends the call on both sides", async () => {
     const options = { deadline: Date.now() + millis };
     const error = await failure(call("/t.T/Never", Buffer.alloc(1), new grpc.Metadata(), options));
     assert.equal(error.code, Code.DeadlineExceeded);
+    // A call that is still on its way must not be sent a second time.
+    await collect(client.makeServerStreamRequest("/t.T/Count", identity, identity, Buffer.from([1])));
   }
   await told;
   assert.match(cancelReason, /context (deadline exceeded|canceled)/);
