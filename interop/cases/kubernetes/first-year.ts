@@ -47,7 +47,7 @@ async function requireVersion(nodes: Nodes, node: NodeName, version: string): Pr
   );
 }
 
-export async function startOnEtcd(nodes: Nodes): Promise<void> {
+async function startOnEtcd(nodes: Nodes): Promise<void> {
   await nodes.off("cp4");
   // A node sees the host's root file system at /host.
   const programs = `/host${realpathSync(await addEarlierKubernetes(nodes.registry))}`;
@@ -136,7 +136,7 @@ async function replaceNode(nodes: Nodes): Promise<void> {
   await startWriters(nodes, ["cp4"]);
 }
 
-export async function resetAll(nodes: Nodes): Promise<void> {
+async function resetAll(nodes: Nodes): Promise<void> {
   // kubeadm empties the directory before it stops the pods, so with these the last member outlives its files.
   const pause = `$(kubeadm config images list --kubernetes-version=${KUBERNETES_VERSION} | grep pause)`;
   await nodes.on(
@@ -153,7 +153,7 @@ export async function resetAll(nodes: Nodes): Promise<void> {
   );
 }
 
-export const EVENTS: Readonly<Record<string, Event>> = {
+const EVENTS: Readonly<Record<string, Event>> = {
   "the move to Cairn": moveToCairn,
   "the upgrade of Kubernetes": upgradeKubernetes,
   "the upgrade of Cairn": upgradeCairn,
@@ -162,7 +162,7 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   "the conformance tests": runApiMachineryTests,
 };
 
-export async function live(nodes: Nodes, name: string): Promise<void> {
+async function live(nodes: Nodes, name: string): Promise<void> {
   const since = (await written(nodes)).at(-1)!.time;
   await withOperator(nodes, (operator) => EVENTS[name]!(nodes, operator));
   await checkCluster(nodes);
