@@ -14,6 +14,7 @@ import {
   memberSettings,
   parseRetention,
 } from "./member-settings.ts";
+import { parsePrefixQuotas } from "./prefix-quotas.ts";
 import { clientTlsProblem, missingTlsProblem, peerTlsProblem } from "./tls-checks.ts";
 import type { Warn } from "./validate.ts";
 
@@ -42,6 +43,7 @@ export function startProblem(input: BuildInput): StartProblem | undefined {
     missingTlsProblem(values) ??
     sharedUrlProblem(values) ??
     checkRetention(values) ??
+    checkPrefixQuotas(values) ??
     checkAuthToken(values);
   if (error !== undefined) return { message: "discovery failed", error };
   const late = clientTlsProblem(values, input.clientAllowedCommonNames);
@@ -58,6 +60,11 @@ function sharedUrlProblem(values: FlagValues): string | undefined {
 function checkRetention(values: FlagValues): string | undefined {
   const compaction = parseRetention(values);
   return compaction.ok ? undefined : compaction.error;
+}
+
+function checkPrefixQuotas(values: FlagValues): string | undefined {
+  const quotas = parsePrefixQuotas(values.text("prefix-quota-bytes"));
+  return quotas.ok ? undefined : quotas.error;
 }
 
 function checkAuthToken(values: FlagValues): string | undefined {

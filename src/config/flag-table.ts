@@ -384,6 +384,12 @@ const TRACING = section("Distributed tracing", [
 
 const FEATURES = section("Features", [
   [
+    "prefix-quota-bytes",
+    "string",
+    "",
+    "Quotas for key prefixes, with their history, such as '/registry/events/=500MiB,/tenant-a/=1GiB'. Set the same on every member. Cairn only.",
+  ],
+  [
     "scrub-interval",
     "duration",
     "24h0m0s",

@@ -5,6 +5,7 @@ import type { AuthenticationOptions, AutoCompaction } from "../member/options.ts
 import { LOG_LIMITS } from "../storage/log/disk-budget.ts";
 import type { MemberSettings } from "./config.ts";
 import type { FlagValues } from "./flag-values.ts";
+import { parsePrefixQuotas } from "./prefix-quotas.ts";
 
 /** etcd's default, used when --quota-backend-bytes is 0. */
 export const QUOTA_BYTES_DEFAULT: number = 2 * 1024 * 1024 * 1024;
@@ -24,6 +25,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
   const gates = values.gates();
   const quota = values.number("quota-backend-bytes");
   const retention = parseRetention(values);
+  const prefixQuotas = parsePrefixQuotas(values.text("prefix-quota-bytes"));
   const batchLimit = values.number("compaction-batch-limit");
   const progress = values.millis("watch-progress-notify-interval");
   const hashCheckMillis = values.millis("compact-hash-check-time");
@@ -36,6 +38,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
     preVote: values.bool("pre-vote"),
     earlyCommit: gates.enabled("EarlyCommit"),
     quotaBytes: quota < 0 ? Number.POSITIVE_INFINITY : quota || QUOTA_BYTES_DEFAULT,
+    prefixQuotas: prefixQuotas.ok ? prefixQuotas.value : [],
     requestBytesMax: values.number("max-request-bytes"),
     txnOpsMax: values.number("max-txn-ops"),
     learnersMax: values.number("max-learners"),

@@ -5,7 +5,6 @@ import { assert, must } from "../base/assert.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
 import { Signal } from "../base/signal.ts";
-import { AlarmType } from "../core/cluster/alarms.ts";
 import { hexId } from "../core/cluster/ids.ts";
 import type { Lineage } from "../core/cluster/lineage.ts";
 import type { ClusterMember, MemberChange } from "../core/cluster/membership.ts";
@@ -45,6 +44,7 @@ import { CorruptionCheck } from "./upkeep/corruption-check.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
+import { PrefixQuotas } from "./upkeep/prefix-quotas.ts";
 import { WatchPacer } from "./watch/watch-pacer.ts";
 
 export type MemberParts = ReplicaParts & {
@@ -135,7 +135,7 @@ export class Member implements EngineEvents {
     this.departure = new Departure(replica);
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
-    this.alarms = new AlarmRaiser(replica, () => this.health.memory.room);
+    this.alarms = new AlarmRaiser(replica, () => this.health.memory.room, new PrefixQuotas(replica));
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     const reports = new PeerReports(replica);
@@ -331,7 +331,7 @@ export class Member implements EngineEvents {
    * event.
    */
   #sweep(): void {
-    const { clock, proposals, appliedWaits, counters, timings, applyContext, store } = this.replica;
+    const { clock, proposals, appliedWaits, counters, timings, store } = this.replica;
     const now = clock.now();
     for (const { type, started } of proposals.expire(now, (began) => this.#timeoutReason(began))) {
       counters.proposalsFailed++;
@@ -342,8 +342,7 @@ export class Member implements EngineEvents {
     this.leases.tick();
     this.leaderWatch.check(now);
     this.replica.longReads.check();
-    this.alarms.checkMemory();
-    if (applyContext.alarms.has(AlarmType.NoSpace)) this.alarms.clearNoSpace();
+    this.alarms.poll();
     if (store.compactionPending && !store.compactionHeld) this.compaction.resume();
   }
 }

@@ -3,6 +3,9 @@
 import type { ProcessMemory } from "../core/apply/memory-quota.ts";
 import type { InitialCluster } from "./membership/initial-cluster.ts";
 
+/** The most that the keys with this prefix may take, with their history. The prefix is in Latin-1. */
+export type PrefixQuota = { readonly prefix: string; readonly quotaBytes: number };
+
 export type AutoCompaction =
   | { readonly mode: "periodic"; readonly periodMillis: number }
   | { readonly mode: "revision"; readonly retention: number };
@@ -41,6 +44,7 @@ export type MemberOptions = {
   readonly earlyCommit: boolean;
   /** Infinity means no quota. */
   readonly quotaBytes: number;
+  readonly prefixQuotas?: readonly PrefixQuota[];
   /** Without these limits, the member has no memory quota. */
   readonly memory?: ProcessMemory;
   readonly requestBytesMax: number;

@@ -10,6 +10,7 @@ export type JobKind =
   | "transfer"
   | "backup"
   | "storage"
+  | "prefixes"
   | "compaction"
   | "lateCompaction"
   | "urgentCompaction";
@@ -37,6 +38,8 @@ export const ALLOWANCES: Readonly<Record<JobKind, Allowance>> = {
   backup: { sliceMillis: 2, pause: 1 },
   /** Checkpoints and reclaim. */
   storage: { sliceMillis: 1, pause: 3 },
+  /** The sizes by prefix. The count must keep up with the writes. */
+  prefixes: { sliceMillis: 0.5, pause: 4 },
   compaction: { sliceMillis: 0.5, pause: 4 },
   /** The next compaction is already waiting, and they must not pile up. */
   lateCompaction: { sliceMillis: 0.5, pause: 1 },

@@ -4,6 +4,7 @@
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { inapplicable } from "../../base/inapplicable.ts";
+import { prefixLength } from "../../base/key-prefix.ts";
 import { type Caller, NOBODY } from "../../ports/call.ts";
 import { committedRequest, type PlainWrite, plainWrite } from "../../wire/entry-request.ts";
 import {
@@ -32,6 +33,7 @@ import type { ApplyContext, CurrentEntry } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
+import { isUpdate, putsOf } from "./put-effect.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
 import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
@@ -106,6 +108,8 @@ export class Applier {
     return applied(header.id, "Put", this.#put(request), this.#lateError);
   }
 
+  /** Set when keys were created above the quota. The caller raises the alarm, and resets it. */
+  hasOutgrownQuota = false;
   #lateError: EtcdError | undefined = undefined;
 
   #applyRequest(request: InternalRaftRequest): Applied {
@@ -261,9 +265,12 @@ export class Applier {
   #quotaError(cost: number, write?: PutRequest | TxnRequest): EtcdError | undefined {
     const { context } = this;
     const { quotaBytes } = context;
-    if (!exceedsQuota(context, cost, quotaBytes) || fitsReserve(context, cost, quotaBytes, write))
-      return undefined;
-    return errors.noSpace;
+    if (!exceedsQuota(context, cost, quotaBytes)) return undefined;
+    if (!fitsReserve(context, cost, quotaBytes)) return errors.noSpace;
+    const growing = write === undefined ? [] : putsOf(write).filter((put) => !isUpdate(context.store, put));
+    this.hasOutgrownQuota ||= growing.length > 0;
+    // Whether a prefix may use the reserve was decided before the write was proposed.
+    return growing.every(({ key }) => prefixLength(key) > 0) ? undefined : errors.noSpace;
   }
 
   #header(): { header: ResponseHeader } {

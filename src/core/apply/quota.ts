@@ -1,9 +1,8 @@
 // The storage quota: computes the database size and the cost of requests, using etcd's estimates. The quota is checked
 // before a request is proposed and again when it is applied. The size is that of the live data, not of a file
 // (docs/decisions/004), so deleting and compacting free space immediately.
-import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
-import type { PutRequest, RequestOp, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
-import { NO_SLOT } from "../mvcc/contract.ts";
+import type { RequestOp, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
+import { ROW_BYTES } from "../mvcc/prefix-sizes.ts";
 import type { Store } from "../mvcc/store.ts";
 import { allTxns, hasNested, isTxn } from "./txn-tree.ts";
 
@@ -13,10 +12,9 @@ import { allTxns, hasNested, isTxn } from "./txn-tree.ts";
  */
 const TABLES_BYTES = 20_480;
 /**
- * What a revision and a lease add to the database size, besides key and value. Neither may exceed what it takes in etcd's
+ * What a lease adds to the database size. Like ROW_BYTES, it must not exceed what it takes in etcd's
  * file, or data that fits etcd's quota would not fit ours. memory-quota.ts covers the rest of their memory.
  */
-const ROW_BYTES = 44;
 const LEASE_BYTES = 32;
 const KEY_OVERHEAD_BYTES = 256;
 const LEASE_OVERHEAD_BYTES = 64;
@@ -28,20 +26,11 @@ export const RESERVE_SHARE = 0.1;
  * updates could exhaust the reserve, which small writes need: kube-apiserver writes a 20-byte key before it compacts.
  */
 const RESERVE_WRITES_MIN = 16;
-/**
- * An update above the quota may grow the value by this many bytes, because Kubernetes adds a timestamp to an object
- * before deleting it.
- */
-const UPDATE_GROWTH_MAX = 4096;
 
-/** kube-apiserver updates this key before each compaction. Before the first compaction it has to create the key. */
-const COMPACTION_KEY = utf8ToBytes("compact_rev_key");
-
-type StoredValues = Pick<
-  Store,
-  "liveBytes" | "rows" | "keptTombstones" | "currentRevision" | "find" | "valueLengthOf"
->;
-type Database = { readonly store: StoredValues; readonly lessor: { readonly size: number } };
+type Database = {
+  readonly store: Pick<Store, "liveBytes" | "rows" | "keptTombstones">;
+  readonly lessor: { readonly size: number };
+};
 
 /** The database size that the quota uses and that clients see. */
 export function databaseBytes({ store, lessor }: Database): number {
@@ -58,38 +47,9 @@ export function exceedsQuota(database: Database, cost: number, quotaBytes: numbe
   return cost > 0 && databaseBytes(database) + cost >= quotaBytes;
 }
 
-/**
- * Whether a request that exceeds the quota may still be proposed (docs/decisions/105). `write` is undefined for a
- * lease.
- */
-export function fitsReserve(
-  database: Database,
-  cost: number,
-  quotaBytes: number,
-  write: PutRequest | TxnRequest | undefined,
-): boolean {
-  if (exceedsQuota(database, RESERVE_WRITES_MIN * cost, (1 + RESERVE_SHARE) * quotaBytes)) return false;
-  if (write === undefined) return true;
-  const { store } = database;
-  return "compare" in write ? onlyUpdates(store, write) : isUpdate(store, write);
-}
-
-function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
-  const known = store.find(key, store.currentRevision);
-  if (known === NO_SLOT) return equalBytes(key, COMPACTION_KEY) && value.length <= UPDATE_GROWTH_MAX;
-  return ignoreValue || value.length <= store.valueLengthOf(known) + UPDATE_GROWTH_MAX;
-}
-
-/**
- * Whether the txn only updates existing keys. Both branches count, because the outcome of the compares may change
- * before the txn is applied.
- */
-function onlyUpdates(store: StoredValues, request: TxnRequest): boolean {
-  const onlyUpdate = ({ request: op }: RequestOp): boolean =>
-    op?.case !== "requestPut" || isUpdate(store, op.value);
-  return allTxns(request).every(
-    ({ success, failure }) => success.every(onlyUpdate) && failure.every(onlyUpdate),
-  );
+/** Whether the reserve above the quota has space for a request (docs/decisions/105). */
+export function fitsReserve(database: Database, cost: number, quotaBytes: number): boolean {
+  return !exceedsQuota(database, RESERVE_WRITES_MIN * cost, (1 + RESERVE_SHARE) * quotaBytes);
 }
 
 export function costOfPut(keyBytes: number, valueBytes: number): number {

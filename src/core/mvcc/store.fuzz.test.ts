@@ -198,7 +198,7 @@ class History {
     const { random, store, model } = this;
     // Compacting at revision 0, which a never-compacted store accepts once, is covered by a separate test.
     const revision = random.below(model.current + 2) || -1;
-    const completed = store.scheduledCompaction === store.finishedCompaction;
+    const completed = store.compactedRevision === store.finishedCompaction;
     const error = store.compact(revision as Revision);
     if (revision <= model.compacted) assert.equal(error, errors.compacted);
     else if (revision > model.current) assert.equal(error, errors.futureRevision);
@@ -216,7 +216,7 @@ class History {
   /** After all compactions only the rows that etcd keeps, and those held by pins, may be left. */
   compareCompacted(): void {
     const { store, model, pins } = this;
-    assert.equal(store.finishedCompaction, store.scheduledCompaction);
+    assert.equal(store.finishedCompaction, store.compactedRevision);
     assert.equal(store.finishedCompaction, Math.max(0, model.compacted));
     assert.deepEqual(store.compactionHashes, model.hashes);
     const left = model.backend;

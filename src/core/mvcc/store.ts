@@ -24,6 +24,7 @@ import { NO_KEY } from "./key-entry.ts";
 import { NO_LEAF } from "./key-tree.ts";
 import type { KeyValueHash } from "./key-value-hash.ts";
 import type { Pin } from "./pins.ts";
+import type { PrefixSizes } from "./prefix-sizes.ts";
 import { countIndexed, countRange, KeyCursor, TOO_LONG, walkRange } from "./ranges.ts";
 import { type Relocation, relocate, rowsInFiles } from "./reclaim.ts";
 import {
@@ -81,11 +82,7 @@ export class Store implements ReadView {
     return this.#compactor.compacted;
   }
 
-  /** Revision of the newest compaction that was requested; 0 if there is none. See finishedCompaction. */
-  get scheduledCompaction(): Revision {
-    return Math.max(0, this.#compactor.scheduled) as Revision;
-  }
-
+  /** Revision of the newest compaction that has removed its rows; 0 if there is none. */
   get finishedCompaction(): Revision {
     return Math.max(0, this.#compactor.finished) as Revision;
   }
@@ -253,6 +250,10 @@ export class Store implements ReadView {
    */
   get liveBytes(): number {
     return this.#tables.liveBytes;
+  }
+
+  get prefixes(): PrefixSizes {
+    return this.#tables.prefixes;
   }
 
   /** Bytes of live values in a file of the log. */

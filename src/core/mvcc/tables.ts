@@ -8,6 +8,7 @@ import type { KeyId } from "./key-entry.ts";
 import { KeyHash } from "./key-hash.ts";
 import { KeyTree } from "./key-tree.ts";
 import { LeaseTable } from "./lease-table.ts";
+import { PrefixSizes } from "./prefix-sizes.ts";
 import {
   CHUNK_BITS,
   FILE,
@@ -30,6 +31,7 @@ export class Tables {
   readonly rows: RowTable = new RowTable(this.checksums);
   readonly leases = new LeaseTable();
   readonly files = new FileTable();
+  readonly prefixes: PrefixSizes;
   /** The current revision; an empty store has revision 1. */
   current = 1;
   /** Revision of the newest row. It is current + 1 while a txn with changes is open. */
@@ -41,6 +43,7 @@ export class Tables {
     this.arena = new KeyArena(seed);
     this.hash = new KeyHash(this.arena, keysExpected);
     this.tree = new KeyTree(this.arena);
+    this.prefixes = new PrefixSizes(this.rows, this.arena);
   }
 
   /** Finds a key, or returns NO_KEY. Also makes `key` the arena's probe. */
@@ -92,6 +95,7 @@ export class Tables {
    */
   dropRow(slot: Slot): boolean {
     const { arena, rows } = this;
+    this.prefixes.dropping(slot);
     const key = rows.word(slot, KEY);
     const previous = rows.word(slot, PREVIOUS);
     const next = rows.word(slot, NEXT);

@@ -239,9 +239,9 @@ export class ApplyLoop {
         versions.versionSet();
         break;
     }
-    if (result.error === errors.noSpace && !applyContext.alarms.has(AlarmType.NoSpace)) {
-      alarms.refused(0);
-    }
+    if (result.error !== errors.noSpace && !this.#applier.hasOutgrownQuota) return;
+    this.#applier.hasOutgrownQuota = false;
+    if (!applyContext.alarms.has(AlarmType.NoSpace)) alarms.refused(0);
   }
 
   #countLease({ response }: Applied): void {

@@ -186,9 +186,9 @@ export class LongReads {
   }
 
   #block(used: number, since: number): Blocked {
-    const { scheduledCompaction, finishedCompaction } = this.#replica.store;
+    const { compactedRevision, finishedCompaction } = this.#replica.store;
     // A pass that only removes formerly pinned rows finishes no compaction, and ends when nothing is pending.
-    const revision = Math.max(scheduledCompaction, finishedCompaction + 1);
+    const revision = Math.max(compactedRevision, finishedCompaction + 1);
     if (this.#blocked === undefined) {
       const garbage = { next: finishedCompaction, rows: 0, bytes: 0 };
       this.#blocked = { revision, used, since, hasPriority: false, garbage };
@@ -201,7 +201,7 @@ export class LongReads {
   #countGarbage(blocked: Blocked): void {
     const { store } = this.#replica;
     const { garbage } = blocked;
-    const end = store.scheduledCompaction + 1;
+    const end = store.compactedRevision + 1;
     if (garbage.next >= end || this.#freesSpace(blocked)) return;
     const count = (slot: Slot): void => {
       if (slot === NO_SLOT) return;

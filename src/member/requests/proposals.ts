@@ -41,6 +41,10 @@ export class Proposals {
     return this.#pending.size;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Whether another proposal of this size may be pending. */
   admits(bytes: number): boolean {
     return this.#pending.size < PENDING_MAX && this.#bytes + bytes <= PENDING_BYTES_MAX;

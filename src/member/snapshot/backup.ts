@@ -135,7 +135,7 @@ export function backendTables(replica: TableSource): BackendTables {
       learnersNext: [],
       autoLeave: false,
     },
-    scheduledCompactRevision: store.scheduledCompaction === 0 ? undefined : store.scheduledCompaction,
+    scheduledCompactRevision: store.compactedRevision === 0 ? undefined : store.compactedRevision,
     finishedCompactRevision: store.finishedCompaction === 0 ? undefined : store.finishedCompaction,
     storageVersion: membership.storageVersion,
     clusterVersion: membership.version,

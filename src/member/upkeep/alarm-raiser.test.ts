@@ -22,7 +22,12 @@ function setup(version = "3.7.0") {
     lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });
-  const raiser = new AlarmRaiser(replica, () => "none");
+  const raiser = new AlarmRaiser(replica, () => "none", {
+    admits: () => true,
+    admitsToReserve: () => false,
+    largestFields: () => ({}),
+    poll() {},
+  });
   const { propose } = replica;
   replica.propose = (field, body, waiter) => {
     const { action, memberId, alarm } = decodeAlarmRequest(body);

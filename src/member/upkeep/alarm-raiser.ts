@@ -19,6 +19,7 @@ import {
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../requests/request.ts";
+import type { PrefixQuotas } from "./prefix-quotas.ts";
 
 /**
  * A NOSPACE alarm is cleared when the database and the rejected request together need no more than this share of the
@@ -49,9 +50,12 @@ const MEMORY_STOP_SHARE = 1.15;
  */
 export type Room = "quorum" | "absent" | "none" | "unknown";
 
+type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "largestFields" | "poll">;
+
 export class AlarmRaiser {
   readonly #replica: Replica;
   readonly #room: () => Room;
+  readonly #prefixes: Prefixes;
   #pending = false;
   #proposedInTerm = 0;
   /** True while no quorum has disk space. What remains is reserved for deletes, compactions and the alarm itself. */
@@ -69,7 +73,8 @@ export class AlarmRaiser {
 
   #logged: readonly Alarm[];
 
-  constructor(replica: Replica, room: () => Room) {
+  constructor(replica: Replica, room: () => Room, prefixes: Prefixes) {
+    this.#prefixes = prefixes;
     this.#replica = replica;
     this.#room = room;
     this.#logged = [...replica.applyContext.alarms.get(AlarmType.None)];
@@ -95,7 +100,7 @@ export class AlarmRaiser {
 
   /**
    * Checks a client request against the quota. The first request that exceeds the quota raises the alarm through the
-   * log. After that, only updates and leases are admitted, within a reserve. `write` is undefined for a lease.
+   * log. After that, there is only a reserve, which the prefixes share. `write` is undefined for a lease.
    */
   admits(cost: number, write?: PutRequest | TxnRequest): boolean {
     if (cost === 0) return true;
@@ -105,12 +110,25 @@ export class AlarmRaiser {
       this.raise(AlarmType.NoSpace);
       return false;
     }
+    if (write !== undefined && !this.#prefixes.admits(write)) return false;
     const memoryUsed = this.#memoryUsed;
     if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
     else if (memoryUsed >= 1) this.#memoryExceeded();
     else if (!this.#isUnderWay && !applyContext.alarms.stopsGrowth) return true;
     if (memoryUsed >= 1 + RESERVE_SHARE) return false;
-    return !applyContext.alarms.stopsWrites && fitsReserve(this.#replica, cost, quotaBytes, write);
+    if (applyContext.alarms.stopsWrites || !fitsReserve(this.#replica, cost, quotaBytes)) return false;
+    return write === undefined || this.#prefixes.admitsToReserve(write, cost);
+  }
+
+  /** Call it once per heartbeat. */
+  poll(): void {
+    const {
+      applyContext: { alarms },
+      conditions,
+    } = this.#replica;
+    if (!conditions.has("starting")) this.#prefixes.poll(this.#isUnderWay || alarms.stopsGrowth);
+    this.checkMemory();
+    if (alarms.has(AlarmType.NoSpace)) this.clearNoSpace();
   }
 
   /**
@@ -133,6 +151,7 @@ export class AlarmRaiser {
     logger.warn("message exceeded backend quota; raising alarm", {
       "quota-size-bytes": quotaBytes,
       "quota-size": humanBytes(quotaBytes),
+      ...this.#prefixes.largestFields("bytes"),
       error: errors.noSpace.message,
     });
     // The alarm stays until space is freed, because the same request would otherwise be rejected again.
@@ -189,6 +208,7 @@ export class AlarmRaiser {
       keys: store.keysAlive,
       revisions: store.rows,
       leases: lessor.size,
+      ...this.#prefixes.largestFields("memoryBytes"),
       advice: "delete keys or revoke leases, and compact; or raise this member's memory limit",
     });
     this.#clearAtBytes = Number.POSITIVE_INFINITY;

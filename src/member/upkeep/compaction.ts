@@ -47,7 +47,7 @@ export class Compaction {
   begin(): void {
     if (this.#running) this.#kind = "lateCompaction";
     const { store, logger } = this.#replica;
-    const revision = store.scheduledCompaction;
+    const revision = store.compactedRevision;
     this.#hashedRevision = revision;
     logger.info("compact tree index", { revision });
     this.resume();

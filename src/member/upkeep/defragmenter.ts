@@ -36,7 +36,7 @@ export class Defragmenter {
     // Another member may have acknowledged the compaction.
     await this.#applyLog();
     await new Promise<void>((resolve) => this.#jobs.compaction.whenDone(resolve));
-    const revision = host.store.scheduledCompaction;
+    const revision = host.store.compactedRevision;
     const filesLeft = revision > 0 ? await this.#beginErasure(revision) : undefined;
     await this.#jobs.housekeeping.reclaimNow();
     if (filesLeft !== undefined) void this.#report(filesLeft, revision);

@@ -139,7 +139,7 @@ export class Cluster {
   async hashes(): Promise<number[]> {
     const stores = () => this.machines.map(({ member }) => member.replica.store);
     const newest = Math.max(...stores().map((store) => store.currentRevision));
-    const compacted = Math.max(...stores().map((store) => store.scheduledCompaction));
+    const compacted = Math.max(...stores().map((store) => store.compactedRevision));
     // As in etcd, the hash at a compacted revision changes when that compaction finishes.
     await this.until("all have applied and compacted all", () =>
       stores().every((store) => store.currentRevision === newest && store.finishedCompaction >= compacted),

@@ -1,0 +1,31 @@
+// Parses --prefix-quota-bytes.
+import { latin1FromBytes, utf8ToBytes } from "../base/bytes.ts";
+import { type Parsed, parsed, unparsed } from "../base/go/values.ts";
+import { PREFIX_BYTES_MAX } from "../base/key-prefix.ts";
+import type { PrefixQuota } from "../member/options.ts";
+
+/** Each write is compared with all of them. */
+const QUOTAS_MAX = 256;
+
+/** `text` is a list such as `/registry/events/=500MiB,/tenant-a/=1G`. */
+export function parsePrefixQuotas(text: string): Parsed<PrefixQuota[]> {
+  const quotas: PrefixQuota[] = [];
+  for (const item of text === "" ? [] : text.split(",")) {
+    const invalid = (why: string): Parsed<never> =>
+      unparsed(`invalid --prefix-quota-bytes ${JSON.stringify(item)}: ${why}`);
+    const [, name, count, unit = " ", isBinary] =
+      /^(.+)=(\d{1,15})(?:([kKMGT])(i)?)?B?$/.exec(item.trim()) ?? [];
+    if (name === undefined || Number(count) === 0)
+      return invalid("expected PREFIX=SIZE with a whole size above 0, such as /registry/events/=500MiB");
+    const prefix = latin1FromBytes(utf8ToBytes(name));
+    if (prefix.length > PREFIX_BYTES_MAX)
+      return invalid(`a prefix may have at most ${PREFIX_BYTES_MAX} bytes`);
+    if (quotas.some((quota) => quota.prefix === prefix)) return invalid("this prefix has a quota already");
+    if (quotas.length === QUOTAS_MAX) return invalid(`at most ${QUOTAS_MAX} prefixes can have a quota`);
+    quotas.push({
+      prefix,
+      quotaBytes: Number(count) * (isBinary ? 1024 : 1000) ** " KMGT".indexOf(unit.toUpperCase()),
+    });
+  }
+  return parsed(quotas);
+}

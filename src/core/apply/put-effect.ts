@@ -1,0 +1,70 @@
+// Tells what a put does to its key, so that a full quota can refuse growth and still allow a clean-up. It reads the new
+// value, but only the length of the stored one.
+import { equalBytes, latin1FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { startsWith } from "../../base/key-prefix.ts";
+import { DecodeError } from "../../wire/decode-error.ts";
+import { firstField } from "../../wire/first-field.ts";
+import type { PutRequest, RequestOp, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
+import { NO_SLOT } from "../mvcc/contract.ts";
+import type { Store } from "../mvcc/store.ts";
+import { allTxns } from "./txn-tree.ts";
+
+export type Write = PutRequest | TxnRequest;
+export type StoredValues = Pick<Store, "currentRevision" | "find" | "valueLengthOf">;
+
+/** An update may grow the value by this many bytes, because Kubernetes adds a timestamp to an object before deleting it. */
+const UPDATE_GROWTH_MAX = 4096;
+/** kube-apiserver updates this key before each compaction. Before the first compaction it has to create the key. */
+const COMPACTION_KEY = utf8ToBytes("compact_rev_key");
+/** The fields from runtime.Unknown to ObjectMeta.deletionTimestamp. */
+const DELETION_TIMESTAMP = [2, 1, 9];
+
+/** Includes both branches of a txn, because the outcome of the compares may change before it is applied. */
+export function putsOf(write: Write): PutRequest[] {
+  if (!("compare" in write)) return [write];
+  const puts: PutRequest[] = [];
+  const add = ({ request }: RequestOp): void => {
+    if (request?.case === "requestPut") puts.push(request.value);
+  };
+  for (const { success, failure } of allTxns(write)) {
+    success.forEach(add);
+    failure.forEach(add);
+  }
+  return puts;
+}
+
+/** False for a new key, and for a value that grows much. */
+export function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
+  const known = store.find(key, store.currentRevision);
+  if (known === NO_SLOT) return equalBytes(key, COMPACTION_KEY) && value.length <= UPDATE_GROWTH_MAX;
+  return ignoreValue || value.length <= store.valueLengthOf(known) + UPDATE_GROWTH_MAX;
+}
+
+/**
+ * Whether an update is a step towards the deletion of its object. One that shrinks may have removed a finalizer. Of an
+ * encrypted or compressed object, any change of the length may be such a step.
+ */
+export function cleansUp(
+  store: StoredValues,
+  { key, value, ignoreValue }: PutRequest,
+): "yes" | "maybe" | "no" {
+  const known = store.find(key, store.currentRevision);
+  if (known === NO_SLOT || ignoreValue) return "no";
+  const growth = value.length - store.valueLengthOf(known);
+  if (growth === 0) return "no";
+  if (isTerminating(value)) return "yes";
+  return growth < 0 || startsWith(value, "k8s:enc:") || startsWith(value, "\0k8s") ? "maybe" : "no";
+}
+
+function isTerminating(value: Uint8Array): boolean {
+  // JSON and CBOR spell out the field's name.
+  if (!startsWith(value, "k8s\0")) return latin1FromBytes(value).includes("deletionTimestamp");
+  try {
+    return (
+      DELETION_TIMESTAMP.reduce((bytes, field) => firstField(bytes, [field]), value.subarray(4)).length > 0
+    );
+  } catch (error) {
+    if (error instanceof DecodeError) return false;
+    throw error;
+  }
+}
