@@ -35,6 +35,7 @@ import { checkCompactions, checkKeyValues, checkMonotone } from "./check/key-val
 import { LeaderCheck } from "./check/leader.ts";
 import { checkLeases } from "./check/lease.ts";
 import { MembersCheck } from "./check/members.ts";
+import { wrongPrefixSizes } from "./check/prefix-sizes.ts";
 import { checkWatches } from "./check/watch.ts";
 import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
@@ -712,11 +713,14 @@ class Simulation {
   }
 
   /**
-   * Compares the hash of one revision on all members. In a cluster, every member must have reached that revision by
+   * Compares the sizes by prefix with a scan, and the hash of one revision on all members.
+   * In a cluster, every member must have reached that revision by
    * now.
    */
   async #compareHashes(client: SimClient, revision: number): Promise<void> {
     for (const machine of this.#sim.members) {
+      if (machine.up)
+        for (const text of wrongPrefixSizes(machine.member.replica.store)) this.#history.violation(text);
       if (!(await client.hashKv(revision, machine)) && this.#isCluster)
         this.#history.violation(`a member has no hash of revision ${revision}`);
     }

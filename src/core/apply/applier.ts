@@ -33,7 +33,7 @@ import type { ApplyContext, CurrentEntry } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
-import { isUpdate, putsOf } from "./put-effect.ts";
+import { announcesCompaction, isUpdate, putsOf } from "./put-effect.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
 import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
@@ -265,7 +265,7 @@ export class Applier {
   #quotaError(cost: number, write?: PutRequest | TxnRequest): EtcdError | undefined {
     const { context } = this;
     const { quotaBytes } = context;
-    if (!exceedsQuota(context, cost, quotaBytes)) return undefined;
+    if (!exceedsQuota(context, cost, quotaBytes) || announcesCompaction(write)) return undefined;
     if (!fitsReserve(context, cost, quotaBytes)) return errors.noSpace;
     const growing = write === undefined ? [] : putsOf(write).filter((put) => !isUpdate(context.store, put));
     this.hasOutgrownQuota ||= growing.length > 0;

@@ -33,6 +33,14 @@ export function putsOf(write: Write): PutRequest[] {
   return puts;
 }
 
+/** Whether this is the write without which kube-apiserver does not compact. Its value is a revision. */
+export function announcesCompaction(write: Write | undefined): boolean {
+  const [put, ...more] = write === undefined ? [] : putsOf(write);
+  return (
+    put !== undefined && more.length === 0 && equalBytes(put.key, COMPACTION_KEY) && put.value.length <= 20
+  );
+}
+
 /** False for a new key, and for a value that grows much. */
 export function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
   const known = store.find(key, store.currentRevision);

@@ -7,6 +7,7 @@ import { type LeaseId, NO_LEASE, type Revision } from "../../base/brand.ts";
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { errors, isEtcdError } from "../../base/errors.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { wrongPrefixSizes } from "../../sim/check/prefix-sizes.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { type FileNumber, NO_SLOT, type Slot, type SlotList, type ValueReader } from "./contract.ts";
 import { Importer } from "./importer.ts";
@@ -382,6 +383,9 @@ class History {
   step(step: number): void {
     const { random, model } = this;
     this.write();
+    // Compaction must meet the count at any position.
+    this.store.prefixes.catchUp(step % 4);
+    if (step % 25 === 24) assert.deepEqual(wrongPrefixSizes(this.store), []);
     if (step % 5 === 0) this.compareRange(this.readable());
     if (step % 50 === 49) this.compareSince(Math.max(1, model.compacted + 1));
     if (random.below(12) === 0) this.compact();
@@ -406,6 +410,7 @@ const runs = fuzzRuns({ short: 2, long: 12 });
 test("the store gives the same results as the simple model", () => {
   for (let seed = first; seed < first + runs; seed++) {
     const history = History.begin(seed);
+    history.store.prefixes.choose(["a", "/registry/pods/ns-1"]);
     try {
       for (let step = 0; step < 150; step++) history.step(step);
     } catch (error) {

@@ -6,6 +6,7 @@ import { errors } from "../../base/errors.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { mayLiftCorruptAlarm } from "../../core/apply/older-versions.ts";
+import { announcesCompaction } from "../../core/apply/put-effect.ts";
 import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
 import { type Alarm, AlarmType, alarmName, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -40,6 +41,8 @@ const FROM_BEFORE_TIMEOUTS = 3;
  * etcd, would otherwise keep admitting them.
  */
 const MEMORY_STOP_SHARE = 1.15;
+/** Between two compactions, kube-apiserver may announce one this often beyond the reserve. That takes 8 kB. */
+const ANNOUNCEMENTS_MAX = 100;
 
 /**
  * What the other voters have reported about their memory:
@@ -69,6 +72,7 @@ export class AlarmRaiser {
   /** The database size at which the rejected request would fit within the quota. */
   #clearAtBytes = Number.POSITIVE_INFINITY;
   readonly #started: number;
+  #announcements = { compactedRevision: 0, count: 0 };
   #whenRaised: (() => void)[] = [];
 
   #logged: readonly Alarm[];
@@ -115,9 +119,18 @@ export class AlarmRaiser {
     if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
     else if (memoryUsed >= 1) this.#memoryExceeded();
     else if (!this.#isUnderWay && !applyContext.alarms.stopsGrowth) return true;
-    if (memoryUsed >= 1 + RESERVE_SHARE) return false;
-    if (applyContext.alarms.stopsWrites || !fitsReserve(this.#replica, cost, quotaBytes)) return false;
+    if (applyContext.alarms.stopsWrites) return false;
+    if (memoryUsed >= 1 + RESERVE_SHARE || !fitsReserve(this.#replica, cost, quotaBytes))
+      return announcesCompaction(write) && this.#admitsAnnouncement();
     return write === undefined || this.#prefixes.admitsToReserve(write, cost);
+  }
+
+  /** The tombstones of a large deletion can use up the reserve, and only a compaction frees them. */
+  #admitsAnnouncement(): boolean {
+    const { compactedRevision } = this.#replica.store;
+    if (this.#announcements.compactedRevision !== compactedRevision)
+      this.#announcements = { compactedRevision, count: 0 };
+    return this.#announcements.count++ < ANNOUNCEMENTS_MAX;
   }
 
   /** Call it once per heartbeat. */

@@ -1,0 +1,300 @@
+// Goal: a prefix that fills the quota can only be cleaned up, while the others go on, and an operator's quota stops one
+// prefix without an alarm. Method: three real members in simulated time, with one test for each row of docs/space.md.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
+import { databaseBytes } from "../../core/apply/quota.ts";
+import type { MemberOptions } from "../../member/options.ts";
+import {
+  encodeCompactionRequest,
+  encodeDeleteRangeRequest,
+  encodePutRequest,
+  encodeTxnRequest,
+} from "../../wire/generated/etcdserverpb.ts";
+import { wrongPrefixSizes } from "../check/prefix-sizes.ts";
+import { deleteRequest, op, putRequest } from "../client.ts";
+import type { Machine } from "../machine.ts";
+import { SeededRandom } from "../random.ts";
+import { type Cluster, others, started } from "../testing/cluster.ts";
+
+const QUOTA_BYTES = 400_000;
+const [REPORTS, EVENTS, PODS, SECRETS] = [
+  "/registry/example.com/reports/",
+  "/registry/events/",
+  "/registry/pods/",
+  "/registry/secrets/",
+];
+const NODE_LEASE = "/registry/leases/kube-node-lease/node";
+const OBJECT = "x".repeat(1000);
+/** Objects with a deletion timestamp, in JSON and in protobuf. */
+const TERMINATING = [
+  '{"metadata":{"deletionTimestamp":"2027-01-02T00:00:00Z"}}',
+  "k8s\0\x12\x06\x0a\x04\x4a\x02\x08\x01",
+];
+
+/** Sends its requests to each member in turn. */
+class Client {
+  readonly cluster: Cluster;
+  #calls = 0;
+
+  constructor(cluster: Cluster) {
+    this.cluster = cluster;
+  }
+
+  /** Returns false if there is no space. */
+  async call(method: string, request: Uint8Array): Promise<boolean> {
+    const running = this.cluster.machines.filter(({ up }) => up);
+    const error = await this.cluster.errorOf(running[this.#calls++ % running.length]!, method, request);
+    if (error !== undefined) assert.equal(error.message, "etcdserver: mvcc: database space exceeded");
+    // Each member decides by what it has applied.
+    await this.cluster.pass(10);
+    return error === undefined;
+  }
+
+  put(key: string, value = OBJECT): Promise<boolean> {
+    return this.call("KV/Put", encodePutRequest(putRequest(key, value)));
+  }
+
+  txn(keys: readonly string[], value = ""): Promise<boolean> {
+    const success = keys.map((key) => op.put(putRequest(key, value)));
+    return this.call("KV/Txn", encodeTxnRequest({ compare: [], success, failure: [] }));
+  }
+
+  /** Writes until it is refused, and returns the number of writes. */
+  async fill(keyOf: (n: number) => string, value = OBJECT): Promise<number> {
+    let count = 0;
+    while (await this.put(keyOf(count), value)) assert.ok(++count < 5000, "it is never refused");
+    return count;
+  }
+
+  /** Asks every member. */
+  async expect(isAccepted: boolean, keyOf: (n: number) => string, value = "small"): Promise<void> {
+    for (let n = 0; n < 3; n++) assert.equal(await this.put(keyOf(n), value), isAccepted, keyOf(n));
+  }
+
+  async compact(): Promise<void> {
+    assert.ok(await this.put("compact_rev_key", "1"));
+    const revision = (await this.cluster.leader()).member.replica.store.currentRevision;
+    await this.call("KV/Compact", encodeCompactionRequest({ revision, physical: true }));
+    await this.cluster.pass(1000);
+  }
+
+  async remove(prefix: string): Promise<void> {
+    assert.ok(
+      await this.call("KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest(prefix, `${prefix}\x7f`))),
+    );
+    await this.compact();
+  }
+
+  get alarms(): number {
+    return this.cluster.machines[0]!.member.replica.applyContext.alarms.get(0).length;
+  }
+}
+
+const below = (prefix: string) => (n: number) => `${prefix}${n}`;
+
+/** At the end of each scenario, the node still renews its lease, and all members agree. */
+function scenario(
+  title: string,
+  body: (client: Client, cluster: Cluster) => Promise<void>,
+  options: Partial<MemberOptions> = {},
+  members = 3,
+): void {
+  test(title, async () => {
+    const cluster = await started(members, { quotaBytes: QUOTA_BYTES, ...options });
+    const client = new Client(cluster);
+    await client.put(NODE_LEASE, "small");
+    await body(client, cluster);
+    await client.expect(true, () => NODE_LEASE);
+    assert.equal(new Set(await cluster.hashes()).size, 1);
+    for (const {
+      member: { replica },
+    } of cluster.machines) {
+      assert.ok(databaseBytes(replica) <= 1.1 * replica.options.quotaBytes);
+      assert.deepEqual(wrongPrefixSizes(replica.store), []);
+    }
+  });
+}
+
+for (const members of [1, 5])
+  scenario(
+    `a pile of objects stops only itself, until it is deleted, twice on ${members} members`,
+    async (client) => {
+      for (const round of ["a", "b"]) {
+        await client.fill(below(REPORTS));
+        await client.expect(false, below(`${REPORTS}new`));
+        await client.expect(true, below(PODS + round));
+        await client.expect(true, below("/registry/example.com/others/"));
+        await client.remove(REPORTS);
+        assert.equal(client.alarms, 0);
+      }
+    },
+    {},
+    members,
+  );
+
+scenario("a history stops early in the reserve, and its objects can still be cleaned up", async (client) => {
+  await client.fill((n) => `${REPORTS}${n % 20}`);
+  await client.expect(false, below(REPORTS), `${OBJECT}x`);
+  await client.expect(true, below(PODS));
+  await client.expect(true, below(REPORTS), OBJECT.slice(20));
+  assert.ok(await client.put(`${REPORTS}5`, `k8s:enc:${OBJECT}`));
+  // Updates that only look like a clean-up come to an end too.
+  for (let length = 999; await client.put(`${REPORTS}6`, OBJECT.slice(0, length)); length--);
+  await client.expect(true, below(`${PODS}later`));
+  for (const value of TERMINATING) assert.ok(await client.put(`${REPORTS}8`, value));
+});
+
+scenario("tiny objects whose deletion uses up the reserve do not prevent the compaction", async (client) => {
+  for (let n = 0; await client.txn(Array.from({ length: 50 }, (_, at) => `${EVENTS}${n}.${at}`)); n++);
+  await client.expect(true, below(PODS));
+  await client.remove(EVENTS);
+  await client.expect(true, below(EVENTS));
+});
+
+scenario("two culprits are both stopped", async (client) => {
+  await client.fill((n) => `${n % 2 === 0 ? REPORTS : EVENTS}${n}`);
+  for (const prefix of [REPORTS, EVENTS]) await client.expect(false, below(`${prefix}new`));
+  await client.expect(true, below(PODS));
+});
+
+for (const prefix of [PODS, "/registry/leases/tenant/", "/registry/leases/kube-node-lease/"])
+  scenario(`if ${prefix} is the culprit, its objects keep their updates`, async (client) => {
+    await client.fill(below(prefix));
+    await client.expect(true, below("/registry/leases/kube-system/"));
+    assert.ok((await client.fill(below(prefix))) >= 17);
+  });
+
+for (const innocent of [200, 290])
+  scenario(
+    `a prefix at rest with ${innocent} objects keeps its updates beside a smaller one that grows`,
+    async (client) => {
+      for (let n = 0; n < innocent; n++) await client.put(`${SECRETS}${n}`, n === 0 ? "small" : OBJECT);
+      await client.fill(below(REPORTS));
+      await client.expect(true, below(PODS));
+      // This is 40 % of the reserve.
+      for (let n = 0; n < 240; n++) assert.ok(await client.put(`${SECRETS}0`, "small"));
+    },
+  );
+
+scenario("if no prefix stands out, no key is created", async (client) => {
+  await client.fill((n) => `tenant-${n % 5}/${n}`);
+  await client.expect(false, below(PODS));
+  assert.ok((await client.fill(() => "tenant-0/0")) >= 17);
+});
+
+scenario("a flood of prefixes beside a culprit leaves a part of the reserve for updates", async (client) => {
+  await client.fill(below(REPORTS));
+  assert.ok((await client.fill((n) => `flood-${n}/a`, "")) > 100);
+  for (let n = 0; n < 100; n++) assert.ok(await client.put(NODE_LEASE, "small"));
+});
+
+scenario("a transaction is refused as a whole if any of its puts is", async (client) => {
+  await client.fill(below(REPORTS));
+  assert.equal(await client.txn([`${PODS}a`, `${REPORTS}new`]), false);
+  assert.equal(await client.txn([`${PODS}a`, `${SECRETS}a`, `${REPORTS}0`]), true);
+});
+
+scenario(
+  "tiny objects that fill the memory quota stop only themselves",
+  async (client, { machines }) => {
+    // These have most of the bytes, but hardly any memory.
+    for (let n = 0; n < 30; n++) await client.put(`${PODS}large-${n}`, OBJECT.repeat(1000));
+    const batch = (n: number) => Array.from({ length: 128 }, (_, at) => `${EVENTS}${n}.${at}`.padEnd(100));
+    for (let n = 0; await client.txn(batch(n)); n++);
+    assert.ok(memoryQuotaUsed(machines[0]!.member.replica) >= 1);
+    await client.expect(false, below(`${EVENTS}new`));
+    await client.expect(true, below(PODS));
+  },
+  { quotaBytes: 2 ** 30, memory: { limitBytes: 2 ** 27, heapLimitBytes: 2 ** 30 } },
+  1,
+);
+
+scenario(
+  "a member knows the culprit after a restart, and after a snapshot",
+  async (client, cluster) => {
+    const leader = await cluster.leader();
+    const [stopped, behind] = others(cluster, leader) as [Machine, Machine];
+    behind.kill();
+    await client.fill(below(REPORTS));
+    await cluster.finish("a stop", stopped.stop());
+    await cluster.finish("a checkpoint", leader.member.housekeeping.reclaimNow());
+    await cluster.start();
+    await cluster.hashes();
+    assert.ok(cluster.lines.some((line) => /applied snapshot/.test(line)));
+    await client.expect(false, below(`${REPORTS}new`), OBJECT);
+    await client.expect(true, below(PODS), OBJECT);
+  },
+  { catchUpEntries: 5 },
+);
+
+const TENANTS = {
+  prefixQuotas: [
+    { prefix: "/a/", quotaBytes: 100_000 },
+    { prefix: "/a/events/", quotaBytes: 30_000 },
+  ],
+};
+
+scenario(
+  "an operator's quota stops its prefix without an alarm, also after a restart",
+  async (client, cluster) => {
+    assert.equal(await client.fill(below("/a/events/")), 28);
+    assert.equal(await client.fill(below("/a/secrets/")), 66);
+    for (const machine of cluster.machines) await cluster.finish("a stop", machine.stop());
+    await cluster.start();
+    await client.expect(false, below("/a/pods/"), OBJECT);
+    assert.equal(await client.txn(["/b/x", "/a/x"], OBJECT), false);
+    await client.expect(true, below("/b/events/"), OBJECT);
+    assert.ok((await client.fill(() => "/a/secrets/0")) <= 2);
+    assert.ok(await client.put("/a/secrets/1", TERMINATING[0] + OBJECT));
+    assert.equal(client.alarms, 0);
+    await client.remove("/a/events/");
+    await client.expect(true, below("/a/events/"), OBJECT);
+  },
+  TENANTS,
+);
+
+scenario(
+  "concurrent writes through one member do not overshoot an operator's quota",
+  async (_, cluster) => {
+    const leader = await cluster.leader();
+    const calls = Array.from(
+      { length: 100 },
+      (_, n) =>
+        leader.call(
+          "/etcdserverpb.KV/Put",
+          encodePutRequest(putRequest(`/a/events/${n}`, OBJECT)),
+          () => {},
+        )!,
+    );
+    await cluster.until("all responses", () => calls.every(({ done }) => done));
+    assert.equal(calls.filter(({ error }) => error === undefined).length, 28);
+  },
+  TENANTS,
+);
+
+scenario(
+  "concurrent writers stay within the reserve through compactions and crashes",
+  async (client, cluster) => {
+    const random = new SeededRandom(1);
+    let most = 0;
+    for (let round = 0; round < 400; round++) {
+      const calls = [...cluster.machines, ...cluster.machines].map((machine) => {
+        const key = random.pick([REPORTS, REPORTS, REPORTS, EVENTS, PODS, SECRETS]) + random.below(300);
+        return machine.call(
+          "/etcdserverpb.KV/Put",
+          encodePutRequest(putRequest(key, OBJECT.slice(random.below(900)))),
+          () => {},
+        )!;
+      });
+      await cluster.until("all responses", () => calls.every(({ done }) => done));
+      most = Math.max(most, ...cluster.machines.map(({ member }) => databaseBytes(member.replica)));
+      if (round % 200 === 199) await client.remove(EVENTS);
+      if (!random.once(50)) continue;
+      random.pick(cluster.machines).kill();
+      await cluster.start();
+      await cluster.hashes();
+    }
+    assert.ok(most > 1.05 * QUOTA_BYTES && most <= 1.1 * QUOTA_BYTES, `${most} bytes`);
+  },
+);
