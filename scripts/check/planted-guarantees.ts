@@ -72,8 +72,8 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
   {
     guarantee: "At full quota, deletes, leases",
     name: "the failure branch of a transaction may create keys at full quota",
-    file: "src/core/apply/quota.ts",
-    from: " && failure.every(onlyUpdate)",
+    file: "src/core/apply/put-effect.ts",
+    from: "failure.forEach(add);",
     to: "",
     test: "src/sim/scenarios/quota.slow.test.ts",
     words: "at full quota updates",
