@@ -345,6 +345,24 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", severity="warning"}', value: 1 }
 
+  - name: one prefix fills the database, and another its own quota
+    interval: 1m
+    input_series:
+      - series: cairn_prefix_fill_ratio{job="cairn", instance="a", prefix="/registry/events/"}
+        values: 0.49x9 0.51x50
+      - series: cairn_prefix_quota_used_bytes{job="cairn", instance="a", prefix="/tenant/"}
+        values: 79x9 81x50
+      - series: cairn_prefix_quota_bytes{job="cairn", instance="a", prefix="/tenant/"}
+        values: 100x60
+    alert_rule_test:
+      - { eval_time: 14m, alertname: CairnPrefixFillsQuota, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnPrefixFillsQuota", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", prefix="/registry/events/", severity="warning"}', value: 1 }
+          - { labels: '{job="cairn", prefix="/tenant/", severity="warning"}', value: 1 }
+
   - name: a member fills its memory quota
     interval: 1m
     input_series:

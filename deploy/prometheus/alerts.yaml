@@ -261,9 +261,26 @@ groups:
           summary: >-
             {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota.
           description: >-
-            At the quota, new keys are rejected. Find what fills the database, check that it is compacted, or raise
+            At the quota, new keys may be rejected. Find what fills the database, check that it is compacted, or raise
             --quota-backend-bytes. If cairn_memory_quota_used_ratio is what is high, raise the memory limit.
           runbook_url: docs/runbook.md#db-who
+
+      - alert: CairnPrefixFillsQuota
+        expr: |
+          max by (cluster, namespace, job, prefix) (
+            cairn_prefix_quota_used_bytes{job=~".*(cairn|etcd).*"} / cairn_prefix_quota_bytes{job=~".*(cairn|etcd).*"}
+          ) > 0.8
+          or max by (cluster, namespace, job, prefix) (cairn_prefix_fill_ratio{job=~".*(cairn|etcd).*"}) > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The prefix {{ $labels.prefix }} takes {{ $value | humanizePercentage }} of a quota of {{ $labels.job }}.
+          description: >-
+            It has over half of the database's quota, or is near its own in --prefix-quota-bytes. At the quota, its new keys
+            are rejected. Stop the client that fills it, delete keys and compact, or raise the quota.
+          runbook_url: docs/space.md#find-what-fills-the-database
 
       - alert: CairnOutOfMemory
         expr: cairn_memory_needed_bytes{job=~".*(cairn|etcd).*"} > 0

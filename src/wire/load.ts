@@ -10,7 +10,10 @@ export type LoadRow = { name: string; reads: number; lists: number; writes: numb
  * Rows are sorted by load, highest first. The name of a prefix row is the key prefix in latin1, or "" for keys without
  * a prefix.
  */
-export type LoadReport = { prefixes: LoadRow[]; callers: LoadRow[] };
+export type LoadReport = { prefixes: LoadRow[]; callers: LoadRow[]; sizes?: SizeRow[] | undefined };
+
+/** The largest prefixes, with their history. They are absent until the member has counted them after a start. */
+export type SizeRow = { prefix: string; bytes: number; keys: number; revisions: number };
 
 export const requestsOf = ({ reads, lists, writes }: LoadRow): number => reads + lists + writes;
 

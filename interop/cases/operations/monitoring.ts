@@ -180,7 +180,7 @@ export const monitoringCases: readonly Case[] = [
     limitMs: 600_000,
     cannotRun: async () => (await needsPrometheus()) ?? (await needsPostgres()),
     async run() {
-      const cairn = { label: "cairn", argv: [ownProgram("etcd")] };
+      const cairn = { label: "cairn", argv: [ownProgram("etcd"), "--prefix-quota-bytes=key=1GiB"] };
       const address = `127.0.0.1:${await freePort()}`;
       const dir = makeRunDir("monitoring-tls");
       for (const line of ["create-ca", "issue server --hosts=127.0.0.1"])

@@ -32,6 +32,7 @@ import { HealthService } from "../../service/health.ts";
 import { registerCertificates } from "../metrics/certificates.ts";
 import { JournalMetrics } from "../metrics/journal.ts";
 import { registerMember, registerTransport } from "../metrics/member.ts";
+import { registerPrefixes } from "../metrics/prefixes.ts";
 import { registerVolumes } from "../metrics/volumes.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { type AuditLog, auditExpiries, openAuditLog, registerAudit } from "./audit.ts";
@@ -130,6 +131,7 @@ async function startParts(
   removal.watch(member);
   warnOfLowMemory(member.replica);
   registerMember(metrics, member, world.clientMemory);
+  registerPrefixes(metrics, member.replica, config.listenMetricsUrls.length > 0);
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);
   const { engine } = member.replica;

@@ -1,6 +1,7 @@
 // Estimates which prefixes and callers cause a member's requests. The sampling rate drops as the load grows, so neither
 // CPU time nor memory grows with the load (decision 203). Only root may see the names of keys and users.
 import { utf8ToBytes } from "../../base/bytes.ts";
+import type { Replica } from "../../member/replica.ts";
 import type { Callers } from "../../member/requests/callers.ts";
 import { clientOf, type ServerCall } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -16,6 +17,8 @@ const REPORT_MILLIS = 60_000;
 const SAMPLES_PER_RATE = 128;
 /** More rows than the dashboard shows, because the dashboard merges the reports of several members. */
 const ROWS_MAX = 50;
+/** Counting this many rows of the store takes less than a millisecond. */
+const UNCOUNTED_ROWS_MAX = 2048;
 const CALLER_LENGTH_MAX = 200;
 
 /** The estimated number and size of the requests of one caller in one flow. */
@@ -50,14 +53,17 @@ export class LoadCounter implements Stage {
     };
   }
 
-  method(callers: Pick<Callers, "mayAdminister">): Handler {
+  method(callers: Pick<Callers, "mayAdminister">, replica: Pick<Replica, "store">): Handler {
     const handle = ({ call }: Request): void => {
       const forbidden = callers.mayAdminister(call);
       if (forbidden !== undefined) {
         call.fail(forbidden);
         return;
       }
-      call.send(utf8ToBytes(JSON.stringify(this.report())));
+      const { prefixes } = replica.store;
+      const sizes =
+        prefixes.catchUp(UNCOUNTED_ROWS_MAX) || prefixes.isKnown ? prefixes.largest(ROWS_MAX) : undefined;
+      call.send(utf8ToBytes(JSON.stringify({ ...this.report(), sizes })));
       call.end();
     };
     return { kind: "unary", handle };

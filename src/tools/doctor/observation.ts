@@ -698,8 +698,8 @@ export type EksView = {
 
 /** Number of keys and writes by prefix, and the names of the most written keys. Never contains values. */
 export type KeysView = {
-  /** Writes are counted since this revision, that of the last compaction. */
-  readonly sinceRevision: number;
+  /** Writes are counted since this revision, that of the last compaction. If absent, they are all stored revisions. */
+  readonly sinceRevision?: number;
   /** Most written first. `writes` is extrapolated from a sample of the keys. */
   readonly prefixes: readonly {
     readonly prefix: string;
@@ -713,8 +713,8 @@ export type KeysView = {
     /** The Kubernetes field manager that wrote the largest object last. */
     readonly manager?: string;
   }[];
-  /** Most written first. */
-  readonly busiest: readonly { readonly key: string; readonly writes: number }[];
+  /** Most written first. Only a scan finds them. */
+  readonly busiest?: readonly { readonly key: string; readonly writes: number }[];
 };
 
 /** The key prefixes and the clients with the largest shares of the load. */

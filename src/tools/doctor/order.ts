@@ -116,7 +116,7 @@ export const ORDER: readonly Row[] = [
   { stage: "data", ids: "data.emptied", link: empty },
   { stage: "data", ids: "data.corrupt-alarm data.hash-differs data.damaged", link: says(/corrupt/) },
   { stage: "data", ids: "data.revision-fell", link: says(/future revision|Too large resource version/) },
-  { stage: "data", ids: "db.nospace db.alarm-stale eks.db-read-only", link: full },
+  { stage: "data", ids: "db.nospace db.alarm-stale db.prefix-quota eks.db-read-only", link: full },
   // Membership
   { stage: "membership", ids: "member.removed-runs member.unstarted", link: any(stopsEtcd, says(/not enough started|unhealthy cluster/)) },
   { stage: "membership", ids: "quorum.lost quorum.not-serving", link: any(stopsEtcd, says(/no leader/)) },

@@ -135,6 +135,8 @@ export type LoadRow = { name: string } & Record<"share" | "written" | "reads" | 
 export type Load = {
   prefixes: LoadRow[];
   callers: LoadRow[];
+  /** The largest prefixes with their history, as one member has counted them. */
+  sizes: { name: string; bytes: number; keys: number }[];
   /** The members whose requests are not in the rows. */
   missing: { name: string; reason: "uncounted" | "denied" | "silent" }[];
 };

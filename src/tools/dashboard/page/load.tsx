@@ -1,5 +1,7 @@
-// The sources of load: the busiest prefixes, callers and methods. It shows which members are not counted, and why.
+// The sources of load: the busiest prefixes, callers and methods, and the largest prefixes. It shows which members are
+// not counted, and why.
 import type { Load, LoadRow, Overview } from "./api.ts";
+import { counted, size } from "./format.ts";
 import { Bar, Card } from "./parts.tsx";
 
 const REASONS: Record<Load["missing"][number]["reason"], string> = {
@@ -21,12 +23,17 @@ function entryOf({ name, share, written, reads, lists }: LoadRow): Entry {
   return { name: name || "Top-level keys", share, detail };
 }
 
-export function LoadView({ load, methods, spanSeconds }: Overview) {
+export function LoadView({ load, methods, spanSeconds, totals }: Overview) {
   const notes = Object.entries(REASONS).flatMap(([reason, text]) => {
     const names = load.missing.filter((each) => each.reason === reason).map(({ name }) => name);
     return names.length === 0 ? [] : `Excludes ${names.join(", ")}: ${text}`;
   });
   const empty = notes.length > 0 ? "No data." : "No requests.";
+  const sizes = load.sizes.map(({ name, bytes, keys }) => ({
+    name: name || "Top-level keys",
+    share: bytes / Math.max(1, bytes, totals.bytes ?? 0),
+    detail: `${size(bytes)} · ${counted(keys, "key")}`,
+  }));
   const minute = "% of requests, last minute";
   return (
     <>
@@ -39,6 +46,7 @@ export function LoadView({ load, methods, spanSeconds }: Overview) {
           entries={methods}
           empty={spanSeconds > 0 ? "No requests." : "Measuring…"}
         />
+        <Busiest title="Largest prefixes" note="% of the database" entries={sizes} empty="No data." />
       </div>
       {notes.map((note) => (
         <p key={note} class="quiet">

@@ -245,11 +245,12 @@ test("the load of all members is summed, and only root sees its sources", async 
     await own.close();
   }
   await client.kv.get(Buffer.from("\xff/a", "latin1"));
-  const { prefixes, callers, missing } = (await answered(() => call("overview"))).load;
+  const { prefixes, callers, sizes, missing } = (await answered(() => call("overview"))).load;
   assert.deepEqual(
     [prefixes.map(({ name }) => name), callers.map(({ name }) => name), missing],
     [["/registry/events", "\\xff"], ["127.0.0.1"], []],
   );
+  assert.equal(sizes[0]?.name, "/registry/events/");
   assert.deepEqual(
     (await answered(() => call("overview"))).members.map(({ program }) => program),
     ["Cairn", "Cairn", "Cairn"],
@@ -263,6 +264,7 @@ test("the load of all members is summed, and only root sees its sources", async 
   );
   const refused = (await answered(() => call("overview", ada))).load;
   assert.deepEqual([refused.prefixes, refused.callers, refused.missing.length], [[], [], 3]);
+  assert.deepEqual(refused.sizes, []);
   assert.ok(refused.missing.some(({ reason }) => reason === "denied"));
   await assert.rejects(call("overview"), { kind: "login" });
 });

@@ -28,11 +28,14 @@ export async function loadOf(
     .flatMap((report) => report.prefixes)
     .map((row) => ({ ...row, name: keyText(Buffer.from(row.name, "latin1")) }));
   const callers = reports.flatMap((report) => report.callers);
+  const sizes = (reports.find((report) => report.sizes)?.sizes ?? [])
+    .slice(0, LOAD_ROWS)
+    .map(({ prefix, bytes, keys }) => ({ name: keyText(Buffer.from(prefix, "latin1")), bytes, keys }));
   const missing = results.flatMap((reason, at) =>
     typeof reason === "string" ? [{ name: members[at]!.name, reason }] : [],
   );
   return {
-    load: { prefixes: sharesOf(prefixes), callers: sharesOf(callers), missing },
+    load: { prefixes: sharesOf(prefixes), callers: sharesOf(callers), sizes, missing },
     busiest: loadViewOf(prefixes, callers),
   };
 }

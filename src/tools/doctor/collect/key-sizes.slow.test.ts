@@ -8,9 +8,11 @@ import { startTestServer } from "../../../server/embed/testing/test-server.ts";
 import { compressed } from "../../host/testing/compressed.ts";
 import { contentOf } from "../facts/content-facts.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
-import { healthy } from "../testing/observe.ts";
+import { findingOf } from "../testing/finding-cases.ts";
+import { healthy, withMember, withStatus } from "../testing/observe.ts";
+import type { Connection } from "./connection.ts";
 import { Deadline } from "./deadline.ts";
-import { countKeys } from "./key-sizes.ts";
+import { countKeys, withKeys } from "./key-sizes.ts";
 
 test("keys are grouped by resource, folder or first letters", () => {
   const groups = {
@@ -56,6 +58,21 @@ test("the prefix with the most bytes is named, with its large objects and their 
   );
   assert.match(many!.evidence.value, /600 keys, 600 writes/);
   assert.doesNotMatch(JSON.stringify(keys), /small/);
+
+  const full = withStatus(withMember(healthy("cairn"), "all", { endpoint: server.endpoint }), "all", {
+    dbSize: 8 * KIB ** 3,
+  });
+  const reported = await withKeys(full, [findingOf("db.quota")], {} as Connection, new Deadline(600_000));
+  assert.equal(reported.keys!.busiest, undefined, "Cairn is not scanned");
+  assert.deepEqual(
+    contentOf(reported)
+      .slice(0, 2)
+      .map(({ text }) => text),
+    [
+      "/registry/configmaps/ takes about 2.0 MiB",
+      "/registry/a.io/things/ takes about 201 KiB, mostly in old revisions",
+    ],
+  );
 
   await client.kv.put("/registry/pods/default/p", compressed(inProtobuf.padEnd(KIB)));
   const { prefixes } = await countKeys(client.kv, new Deadline(600_000), 0);

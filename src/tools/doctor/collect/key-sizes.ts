@@ -9,6 +9,7 @@ import { decompressed } from "../../host/compressed-object.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { historyOf } from "../facts/space-facts.ts";
 import type { Finding } from "../finding.ts";
+import { isCairn } from "../judge.ts";
 import type { KeysView, MemberView, Observation } from "../observation.ts";
 import type { Connection } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
@@ -30,7 +31,7 @@ const CALL_MILLIS = 2000;
 /** For the keys, and again for the values. */
 const PHASE_MILLIS = 3000;
 
-/** Counts the keys if the database has a problem, or if `always` is true. */
+/** Counts the keys if the database has a problem, or if `always` is true. Only `always` prefers a scan on Cairn. */
 export async function withKeys(
   observation: Observation,
   findings: readonly Finding[],
@@ -51,10 +52,9 @@ export async function withKeys(
     ...auth,
   });
   try {
-    return {
-      ...observation,
-      keys: await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0),
-    };
+    const reported = always || !isCairn(member) ? undefined : await reportedKeys(client, deadline);
+    const keys = reported ?? (await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0));
+    return { ...observation, keys };
   } catch (error) {
     return {
       ...observation,
@@ -63,6 +63,18 @@ export async function withKeys(
   } finally {
     client.close();
   }
+}
+
+/** Cairn's own figures. Undefined if they are refused, or if keys in no directory lead, which only a scan tells apart. */
+async function reportedKeys(client: ServiceClient, deadline: Deadline): Promise<KeysView | undefined> {
+  const timeoutMillis = deadline.left(CALL_MILLIS);
+  const sizes = (await client.maintenance.load({ timeoutMillis }).catch(() => undefined))?.sizes;
+  if (!sizes?.[0]?.prefix) return undefined;
+  const prefixes = sizes.map(({ prefix: name, keys, revisions: writes, bytes }) => {
+    const prefix = text(Buffer.from(name, "latin1")) || "(none)";
+    return { prefix, keys, writes, bytes, liveBytes: Math.round((bytes * keys) / Math.max(1, writes)) };
+  });
+  return { prefixes: prefixes.sort((a, b) => b.writes - a.writes) };
 }
 
 /** A follower, to keep load off the leader. */
@@ -92,11 +104,12 @@ export async function countKeys(
   const get = (key: Uint8Array, options: Parameters<typeof kv.get>[1] = {}) =>
     kv.get(key, { ...options, serializable: true, timeoutMillis: deadline.left(CALL_MILLIS) });
 
-  const readGroup = async (prefix: Uint8Array): Promise<Group> => {
+  const readGroup = async (first: Uint8Array): Promise<Group> => {
+    const prefix = first.slice(0, prefixLength(first));
     const range = { rangeEnd: prefixEnd(prefix), limit: PAGE_KEYS, keysOnly: true };
     const keys: Key[] = [];
     let count = 0;
-    for (let from = prefix, page = 0; page < PAGES_MAX; page++) {
+    for (let from = first, page = 0; page < PAGES_MAX; page++) {
       const now = await get(from, range);
       // If a compaction has removed the revision in the meantime, all writes of a key count.
       const before =
@@ -118,7 +131,7 @@ export async function countKeys(
   for (let from = ZERO_BYTE; !isComplete && groups.length < PREFIXES_MAX && hasTime(); ) {
     const [first] = (await get(from, { rangeEnd: ZERO_BYTE, limit: 1, keysOnly: true })).kvs;
     if (first !== undefined) {
-      groups.push(await readGroup(first.key.slice(0, prefixLength(first.key))));
+      groups.push(await readGroup(first.key.slice()));
       from = prefixEnd(groups.at(-1)!.prefix);
     }
     // No key follows the prefix 0xff.

@@ -90,7 +90,7 @@ export const ETCDCTL_ERRORS: readonly ErrorRow[] = [
 export const ETCD_ERRORS: readonly ErrorRow[] = [
   errorRow(["etcd", "etcd has reached its quota or filled its disk, and refuses writes"],
     anyOf("noSpace"),
-    { ...ALARMS, text: "see which member has raised an alarm. With its --endpoints, the doctor prints the steps that free space." }),
+    { ...ALARMS, text: "see which member has raised an alarm; if none has, a prefix may have reached Cairn's --prefix-quota-bytes. With the member's --endpoints, the doctor prints the steps that free space." }),
   errorRow(["etcd", "etcd has found damaged data, or members whose data differ"],
     anyOf("corrupt"),
     ALARMS),

@@ -69,9 +69,13 @@ function prefixContent(
       name,
       bytes > 0 ? `about ${bytesText(bytes)}, ${counts}` : counts,
       undefined,
-      `since revision ${sinceRevision}`,
+      writesSpan(sinceRevision),
     ),
   };
+}
+
+export function writesSpan(sinceRevision: number | undefined): string {
+  return sinceRevision === undefined ? "in the stored revisions" : `since revision ${sinceRevision}`;
 }
 
 export function contentEvidence(observation: Observation, count: number): Evidence[] {

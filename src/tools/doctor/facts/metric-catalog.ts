@@ -86,6 +86,8 @@ const CATALOG = {
   cairn_memory_limit_bytes: { only: "cairn" },
   cairn_memory_needed_bytes: { only: "cairn" },
   cairn_memory_quota_used_ratio: { only: "cairn" },
+  cairn_prefix_quota_bytes: { labels: ["prefix"], only: "cairn", after: "--prefix-quota-bytes" },
+  cairn_prefix_quota_used_bytes: { labels: ["prefix"], only: "cairn", after: "--prefix-quota-bytes" },
   cairn_compaction_held_seconds: { only: "cairn" },
   cairn_repairs_total: { labels: ["kind"], only: "cairn" },
   cairn_last_repair_timestamp_seconds: { only: "cairn" },

@@ -5,21 +5,21 @@ import type { Lesson } from "../lesson.ts";
 export const nospace: Lesson = {
   name: "nospace",
   title: "The database has reached its quota",
-  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work, every create and update fails.",
+  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work. On etcd every create and update fails; Cairn still accepts those of other prefixes from a reserve.",
   diagnose: [
-    "cairn doctor",
+    "cairn doctor   # names the prefix that fills the database",
     "etcdctl alarm list",
     "etcdctl endpoint status --cluster -w table   # DB SIZE, QUOTA",
   ],
   fix: [
     "Compact the history: etcdctl compact REVISION (endpoint status -w json shows the newest)",
-    "Release the space, one member at a time: etcdctl defrag --endpoints=…",
-    "Allow writes again: etcdctl alarm disarm",
-    "Then find the client that fills the database, or the alarm will return.",
+    "On etcd, release the space, one member at a time: etcdctl defrag --endpoints=…",
+    "On etcd, allow writes again: etcdctl alarm disarm",
+    "Then stop the client that fills the prefix, or the alarm will return.",
   ],
   verify: "etcdctl alarm list   # prints nothing; etcdctl put x y works",
   takeaway:
-    "The alarm stays until it is disarmed, even when there is space again. Monitor the database size against the quota.",
+    "etcd keeps the alarm until it is disarmed, while Cairn clears it when there is space again. Monitor the sizes by prefix, and limit a known culprit with --prefix-quota-bytes.",
   expected: ["db.nospace"],
   flags: { "quota-backend-bytes": "16777216" },
   inject: async (lab) => {

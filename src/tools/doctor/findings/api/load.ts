@@ -15,6 +15,7 @@ import {
   showApiMetric,
   sum,
 } from "../../facts/api-view.ts";
+import { writesSpan } from "../../facts/content-facts.ts";
 import { fullest } from "../../facts/space-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import { judged } from "../../judge.ts";
@@ -132,7 +133,7 @@ function eventsFlood(observation: Observation): Occurrence | string | undefined 
   if (all < EVENTS.writesMin || events <= EVENTS.share * all) return undefined;
   // Counted by key, they include all writes since the last compaction, which only matter if space is short.
   const isHarmful = kubernetes !== undefined || (fullest(observation)?.share ?? 1) > EVENTS.share;
-  const span = keys === undefined ? apiSpan(replicas) : `since revision ${keys.sinceRevision}`;
+  const span = keys === undefined ? apiSpan(replicas) : writesSpan(keys.sinceRevision);
   const columns = "custom-columns=REASON:.reason,KIND:.involvedObject.kind,NAME:.involvedObject.name";
   return {
     severity: isHarmful ? "warning" : "info",

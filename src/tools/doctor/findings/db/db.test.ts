@@ -79,6 +79,16 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
     { ...etcd, keys: { ...KEYS, busiest: [{ key: "/x", writes: 5000 }] } },
     "- warning",
   ],
+  [
+    findingOf("db.prefix-quota"),
+    withMetrics(healthy("cairn"), "all", {
+      'cairn_prefix_quota_bytes{prefix="/registry/events/"}': GIB,
+      'cairn_prefix_quota_used_bytes{prefix="/registry/events/"}': GIB,
+      'cairn_prefix_quota_bytes{prefix="/registry/"}': 4 * GIB,
+      'cairn_prefix_quota_used_bytes{prefix="/registry/"}': 2 * GIB,
+    }),
+    "- critical",
+  ],
   [findingOf("db.quota-default"), small(0.1), "- info"],
   [findingOf("db.quota-default"), small(0.6), "- warning"],
   [findingOf("config.differs"), withStatus(etcd, "c", { dbSizeQuota: 2 * GIB }), "- warning"],

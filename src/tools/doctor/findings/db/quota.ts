@@ -5,7 +5,7 @@ import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { contentEvidence, contentOf, fillerText, reduceStep } from "../../facts/content-facts.ts";
-import { gauge, gaugeBefore, historySeries } from "../../facts/metrics-view.ts";
+import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../facts/metrics-view.ts";
 import {
   COMPACTION_HELD,
   compactSteps,
@@ -26,6 +26,7 @@ import type { MemberView, Observation } from "../../observation.ts";
 import { threshold } from "../../thresholds.ts";
 
 const SIZE = "etcd_mvcc_db_total_size_in_bytes";
+const PREFIX_USED = "cairn_prefix_quota_used_bytes";
 const MEMORY_LIMIT = "cairn_memory_limit_bytes";
 /** From this size on, a database shows how much memory its kind of data needs. */
 const REPRESENTATIVE_BYTES = 16 * 1024 ** 2;
@@ -42,7 +43,7 @@ export const quotaFindings: readonly Finding[] = [
     id: "db.nospace",
     title: "The database is full",
     symptom:
-      "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false.",
+      "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false. Cairn still accepts small updates and, while its reserve lasts, new keys outside a prefix that has filled it.",
     cause:
       "The database has reached its quota (--quota-backend-bytes), so a member raised the NOSPACE alarm.",
     check: judged((observation) => {
@@ -126,6 +127,23 @@ export const quotaFindings: readonly Finding[] = [
       `the database of ${nameOf(member)} has ${bytesText(used)} of at most ${bytesText(quota)}${filler}`,
     fix: (_, observation) => freeingSteps(observation),
     verify: (_, observation) => etcdctl(observation, STATUS),
+  }),
+  threshold({
+    id: "db.prefix-quota",
+    title: "A prefix is at or near its own quota",
+    symptom: "`mvcc: database space exceeded` for some keys, without an alarm.",
+    cause: "The keys of a prefix and their history fill its quota in --prefix-quota-bytes.",
+    what: "used of the prefix's quota",
+    measure: fullestPrefixes,
+    limits: { warning: 0.8, critical: 0.99 },
+    unit: percentText,
+    summary: ({ prefix }, shown) => `${prefix} uses ${shown} of its own quota, beyond which its writes fail`,
+    fix: ({ prefix }, observation) => [
+      { text: `stop the client that fills ${prefix}, delete what nobody needs, and run the doctor again.` },
+      ...compactSteps(observation),
+      { text: `or raise --prefix-quota-bytes ${RESTART}` },
+    ],
+    verify: ({ member }, observation) => showMetric(observation, member, PREFIX_USED),
   }),
   {
     id: "db.full-soon",
@@ -224,7 +242,7 @@ export const quotaFindings: readonly Finding[] = [
     cause: "A controller writes the same object in a loop, or two controllers undo each other's changes.",
     what: "writes of the busiest key",
     measure: ({ keys }) => {
-      if (keys === undefined) return [NO_KEYS];
+      if (keys?.busiest === undefined) return [keys ? "writes by key (--count-keys)" : NO_KEYS];
       const span = `since revision ${keys.sinceRevision}`;
       const others = keys.busiest
         .slice(1, 3)
@@ -262,6 +280,18 @@ function nospaceMembers({ members }: Observation): string[] | undefined {
     if (member === undefined) return [id];
     return gauge(member.metrics, "cairn_device_full") === 1 || isOutOfMemory(member) ? [] : [nameOf(member)];
   });
+}
+
+/** Each prefix with a quota, on the member where it is fullest. */
+function fullestPrefixes({ members }: Observation) {
+  if (members.every(({ metrics }) => metrics === undefined)) return [NO_SIZE];
+  const all = members.flatMap((member) =>
+    valuesOfLabel(member.metrics, PREFIX_USED, "prefix").map((prefix) => {
+      const quota = gauge(member.metrics, "cairn_prefix_quota_bytes", { prefix }) ?? Infinity;
+      return { member, prefix, value: (gauge(member.metrics, PREFIX_USED, { prefix }) ?? 0) / quota };
+    }),
+  );
+  return [...new Map(all.sort((a, b) => a.value - b.value).map((one) => [one.prefix, one])).values()];
 }
 
 function judgeShortage(observation: Observation, member: MemberView): Judgement {

@@ -1,0 +1,46 @@
+// The sizes of the largest prefixes, and of those in --prefix-quota-bytes. /metrics needs no user, so a label must never
+// show a name from the keys to somebody who may not read them (docs/monitoring.md).
+import { escapeKey } from "../../base/key-escape.ts";
+import { memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
+import type { PrefixSize } from "../../core/mvcc/prefix-sizes.ts";
+import type { Replica } from "../../member/replica.ts";
+import { labelList } from "../../node/metrics/format.ts";
+import type { MetricsRegistry } from "../../node/metrics/registry.ts";
+
+const LARGEST = 10;
+/** Prometheus keeps every series that it has seen. Half of the names are kept for prefixes with a tenth of a quota. */
+const NAMES_MAX = 128;
+const RESOURCE_TYPE = /\/registry\/(?:[a-z\d.-]+\/){1,2}$/;
+
+type Parts = Pick<Replica, "store" | "options" | "applyContext">;
+type Read = (size: PrefixSize, at: number) => number;
+
+/** With `hasOwnPort`, a client that reaches the metrics may be unable to reach the keys. */
+export function registerPrefixes(metrics: MetricsRegistry, parts: Parts, hasOwnPort: boolean): void {
+  const { quotaBytes, memory, prefixQuotas = [] } = parts.options;
+  const names = new Set<string>();
+  const shareOf = ({ bytes, memoryBytes }: PrefixSize): number =>
+    Math.max(bytes / quotaBytes, memory ? memoryBytes / memoryQuotaBytes(memory.limitBytes) : 0);
+  const nameOf = (size: PrefixSize): string => {
+    const name = hasOwnPort ? RESOURCE_TYPE.exec(size.prefix)?.[0] : size.prefix || "(none)";
+    if (name === undefined || parts.applyContext.access.enabled) return "(hidden)";
+    if (names.size < (shareOf(size) < 0.1 ? NAMES_MAX / 2 : NAMES_MAX)) names.add(name);
+    return names.has(name) ? name : "(hidden)";
+  };
+  const gauge = (name: string, help: string, read: Read, isChosen = false): void =>
+    metrics.rendered({ name, type: "gauge", help }, () => {
+      const { prefixes } = parts.store;
+      const lines = new Map<string, string>();
+      for (const [at, size] of (isChosen ? prefixes.chosen : prefixes.largest(LARGEST)).entries()) {
+        const labels = labelList({ prefix: escapeKey(isChosen ? size.prefix : nameOf(size)) });
+        if (!lines.has(labels)) lines.set(labels, `${name}{${labels}} ${read(size, at)}\n`);
+      }
+      return prefixes.isKnown ? [...lines.values()].join("") : "";
+    });
+  gauge("cairn_prefix_bytes", "The size of a large prefix, with its history.", (size) => size.bytes);
+  gauge("cairn_prefix_keys", "The number of keys of a large prefix.", (size) => size.keys);
+  gauge("cairn_prefix_fill_ratio", "A large prefix's share of the quota or of the memory quota.", shareOf);
+  const quotaOf: Read = (_, at) => prefixQuotas[at]!.quotaBytes;
+  gauge("cairn_prefix_quota_bytes", "A quota in --prefix-quota-bytes.", quotaOf, true);
+  gauge("cairn_prefix_quota_used_bytes", "The size of a prefix with a quota.", (size) => size.bytes, true);
+}
