@@ -34,7 +34,14 @@ import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
 import { announcesCompaction, isUpdate, putsOf } from "./put-effect.ts";
-import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
+import {
+  COST_OF_LEASE,
+  CREATED_SHARE_MAX,
+  costOfPut,
+  costOfTxn,
+  exceedsQuota,
+  fitsReserve,
+} from "./quota.ts";
 import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
 
@@ -266,7 +273,8 @@ export class Applier {
     const { context } = this;
     const { quotaBytes } = context;
     if (!exceedsQuota(context, cost, quotaBytes) || announcesCompaction(write)) return undefined;
-    if (!fitsReserve(context, cost, quotaBytes)) return errors.noSpace;
+    if (!fitsReserve(context, cost, quotaBytes, context.alarms.stopsGrowth ? CREATED_SHARE_MAX : 0))
+      return errors.noSpace;
     const growing = write === undefined ? [] : putsOf(write).filter((put) => !isUpdate(context.store, put));
     this.hasOutgrownQuota ||= growing.length > 0;
     // Whether a prefix may use the reserve was decided before the write was proposed.

@@ -41,6 +41,14 @@ export function announcesCompaction(write: Write | undefined): boolean {
   );
 }
 
+/** The bytes of the stored values that puts with `ignoreValue` repeat. etcd's cost of a request leaves them out. */
+export function repeatedBytes(store: StoredValues, puts: readonly PutRequest[]): number {
+  return puts.reduce((sum, { key, ignoreValue }) => {
+    const known = ignoreValue ? store.find(key, store.currentRevision) : NO_SLOT;
+    return known === NO_SLOT ? sum : sum + store.valueLengthOf(known);
+  }, 0);
+}
+
 /** False for a new key, and for a value that grows much. */
 export function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
   const known = store.find(key, store.currentRevision);

@@ -21,6 +21,8 @@ const LEASE_OVERHEAD_BYTES = 64;
 
 /** Updates and leases may exceed the quota by this fraction, because they are needed to free space. */
 export const RESERVE_SHARE = 0.1;
+/** The share of the reserve that new keys may take. */
+export const CREATED_SHARE_MAX = 0.6;
 /**
  * A write above the quota is accepted only if the reserve could hold this many writes of its size. Otherwise large
  * updates could exhaust the reserve, which small writes need: kube-apiserver writes a 20-byte key before it compacts.
@@ -47,9 +49,16 @@ export function exceedsQuota(database: Database, cost: number, quotaBytes: numbe
   return cost > 0 && databaseBytes(database) + cost >= quotaBytes;
 }
 
-/** Whether the reserve above the quota has space for a request (docs/decisions/105). */
-export function fitsReserve(database: Database, cost: number, quotaBytes: number): boolean {
-  return !exceedsQuota(database, RESERVE_WRITES_MIN * cost, (1 + RESERVE_SHARE) * quotaBytes);
+/**
+ * Whether the reserve above the quota has space for a request (docs/decisions/105). If new keys have taken a share of
+ * it for good, the rest must still admit an update of the same size, or large objects could never be cleaned up.
+ */
+export function fitsReserve(database: Database, cost: number, quotaBytes: number, createdShare = 0): boolean {
+  return !exceedsQuota(
+    database,
+    (1 - createdShare) * RESERVE_WRITES_MIN * cost,
+    (1 + RESERVE_SHARE) * quotaBytes,
+  );
 }
 
 export function costOfPut(keyBytes: number, valueBytes: number): number {

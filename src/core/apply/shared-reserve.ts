@@ -4,14 +4,14 @@ import { isLeasePrefix, prefixOf } from "../../base/key-prefix.ts";
 import type { PutRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { PrefixSize, PrefixSizes } from "../mvcc/prefix-sizes.ts";
 import { cleansUp, isUpdate, type StoredValues } from "./put-effect.ts";
-import { RESERVE_SHARE } from "./quota.ts";
+import { CREATED_SHARE_MAX, RESERVE_SHARE } from "./quota.ts";
 
 /** A prefix is outsized if it has this share of what fills the quota. */
 export const OUTSIZED_SHARE = 0.3;
 /** The shares of the reserve that a full prefix may take with updates, by whether they clean up. */
 export const UPDATE_SHARES = { no: 0.1, maybe: 0.4, yes: 1 } as const;
 /** The shares of the reserve up to which keys are created. The rest stays for updates, leases and compaction. */
-const CREATE_SHARES = { ofOnePrefix: 0.4, withoutLeases: 0.6, bytes: 0.9, memoryBytes: 0.5 };
+const CREATE_SHARES = { ofOnePrefix: 0.4, bytes: 0.9, memoryBytes: 0.5 };
 
 /** One of a member's two quotas. `used` and `quota` are in bytes. */
 export type Fill = {
@@ -40,11 +40,15 @@ export class SharedReserve {
   readonly #leases: readonly string[];
 
   /** `start` is from the time of the alarm, and `earlier` from a time when there was still space. */
-  constructor(start: Sample, earlier: Sample | undefined) {
+  constructor(start: Sample, earlier: Sample | undefined, prefixes: PrefixSizes) {
     const { sizes, used, measure } = start;
     const before = earlier?.measure === measure ? earlier : undefined;
+    // A member that has started with a full database can recognize only a long history.
     const hasGrown = (prefix: string): boolean =>
-      sizes.get(prefix)! - (before?.sizes.get(prefix) ?? 0) >= OUTSIZED_SHARE * (used - (before?.used ?? 0));
+      earlier === undefined
+        ? prefixes.of(prefix)!.revisions > 2 * prefixes.of(prefix)!.keys
+        : sizes.get(prefix)! - (before?.sizes.get(prefix) ?? 0) >=
+          OUTSIZED_SHARE * (used - (before?.used ?? 0));
     this.#start = start;
     this.outsized = [...sizes.keys()].filter((prefix) => sizes.get(prefix)! >= OUTSIZED_SHARE * used);
     this.#growing = this.outsized.filter((prefix) => prefix !== "" && !isVital(prefix) && hasGrown(prefix));
@@ -53,6 +57,17 @@ export class SharedReserve {
 
   get measure(): Fill["measure"] {
     return this.#start.measure;
+  }
+
+  /** The share of the reserve that the other prefixes have taken, apart from leases. */
+  createdShare(prefixes: PrefixSizes, { used, quota }: Fill): number {
+    const bytes = used - quota - this.#growthOf(prefixes, [...this.outsized, ...this.#leases]);
+    return Math.max(0, Math.min(CREATED_SHARE_MAX, bytes / (RESERVE_SHARE * quota)));
+  }
+
+  #growthOf(prefixes: PrefixSizes, names: readonly string[]): number {
+    const { measure, sizes } = this.#start;
+    return names.reduce((sum, name) => sum + (prefixes.of(name)?.[measure] ?? 0) - (sizes.get(name) ?? 0), 0);
   }
 
   /** `cost` is that of the whole request, and `pending` that of the proposals before it, both in the fill's measure. */
@@ -64,16 +79,14 @@ export class SharedReserve {
     pending: number,
   ): boolean {
     const reserve = RESERVE_SHARE * quota;
-    const growthOf = (prefix: string): number =>
-      (store.prefixes.of(prefix)?.[measure] ?? 0) - (this.#start.sizes.get(prefix) ?? 0);
     // The alarm may be that of a member with a smaller quota, whose reserve began where this member was then.
     const taken = used + pending + cost - Math.min(quota, this.#start.used);
-    const ofLeases = this.#leases.reduce((sum, prefix) => sum + Math.max(0, growthOf(prefix)), 0);
+    const ofLeases = Math.max(0, this.#growthOf(store.prefixes, this.#leases));
     const hasSpace =
-      taken <= CREATE_SHARES[measure] * reserve && taken - ofLeases <= CREATE_SHARES.withoutLeases * reserve;
+      taken <= CREATE_SHARES[measure] * reserve && taken - ofLeases <= CREATED_SHARE_MAX * reserve;
     return puts.every((put) => {
       const prefix = prefixOf(put.key);
-      const share = (growthOf(prefix) + pending) / reserve;
+      const share = (this.#growthOf(store.prefixes, [prefix]) + pending) / reserve;
       if (isUpdate(store, put))
         return (
           used + cost < quota ||

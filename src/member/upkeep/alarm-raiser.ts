@@ -114,15 +114,19 @@ export class AlarmRaiser {
       this.raise(AlarmType.NoSpace);
       return false;
     }
-    if (write !== undefined && !this.#prefixes.admits(write)) return false;
+    if (write !== undefined && !this.#prefixes.admits(write, cost)) return false;
     const memoryUsed = this.#memoryUsed;
     if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
     else if (memoryUsed >= 1) this.#memoryExceeded();
     else if (!this.#isUnderWay && !applyContext.alarms.stopsGrowth) return true;
     if (applyContext.alarms.stopsWrites) return false;
-    if (memoryUsed >= 1 + RESERVE_SHARE || !fitsReserve(this.#replica, cost, quotaBytes))
-      return announcesCompaction(write) && this.#admitsAnnouncement();
-    return write === undefined || this.#prefixes.admitsToReserve(write, cost);
+    const fits =
+      write === undefined
+        ? fitsReserve(this.#replica, cost, quotaBytes)
+        : this.#prefixes.admitsToReserve(write, cost);
+    return (
+      (fits && memoryUsed < 1 + RESERVE_SHARE) || (announcesCompaction(write) && this.#admitsAnnouncement())
+    );
   }
 
   /** The tombstones of a large deletion can use up the reserve, and only a compaction frees them. */

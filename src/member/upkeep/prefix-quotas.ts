@@ -4,8 +4,8 @@ import { latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { prefixOf, startsWith } from "../../base/key-prefix.ts";
 import { memoryQuotaBytes, memoryUseOf } from "../../core/apply/memory-quota.ts";
-import { cleansUp, isUpdate, putsOf, type Write } from "../../core/apply/put-effect.ts";
-import { databaseBytes, RESERVE_SHARE } from "../../core/apply/quota.ts";
+import { cleansUp, isUpdate, putsOf, repeatedBytes, type Write } from "../../core/apply/put-effect.ts";
+import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
 import {
   type Fill,
   isVital,
@@ -71,13 +71,9 @@ export class PrefixQuotas {
     if (isFull) return void this.#sharedReserve();
     this.#reserve = undefined;
     const fill = this.#fullest();
-    const share = fill.used / fill.quota;
-    if (share < OUTSIZED_SHARE) this.#earlier = undefined;
-    else if (
-      share <= EARLIER_SHARE &&
-      !this.#isCounting &&
-      Math.abs(fill.used - (this.#earlier?.used ?? 0)) > fill.quota / 100
-    )
+    const hasChanged =
+      this.#earlier === undefined || Math.abs(fill.used - this.#earlier.used) > fill.quota / 100;
+    if (hasChanged && !this.#isCounting && fill.used <= EARLIER_SHARE * fill.quota)
       this.#earlier = sampleOf(this.#sizes.all(), fill);
   }
 
@@ -87,16 +83,16 @@ export class PrefixQuotas {
   }
 
   /** Whether the write fits the quotas that the operator has set for its prefixes. */
-  admits(write: Write): boolean {
+  admits(write: Write, cost: number): boolean {
     if (this.#accounts.length === 0) return true;
     const puts = putsOf(write);
     return this.#accounts.every((account, at) => {
       const isInside = ({ key }: PutRequest): boolean => startsWith(key, account.prefix);
-      return !puts.some(isInside) || this.#charge(account, at, puts.filter(isInside));
+      return !puts.some(isInside) || this.#charge(account, at, puts.filter(isInside), cost);
     });
   }
 
-  #charge(account: Account, at: number, puts: readonly PutRequest[]): boolean {
+  #charge(account: Account, at: number, puts: readonly PutRequest[], requestCost: number): boolean {
     const { store, proposals, clock, logger } = this.#parts;
     const { prefix, quotaBytes } = account;
     this.#sizes.catchUp(SLICE_ROWS);
@@ -105,12 +101,16 @@ export class PrefixQuotas {
     const unseen = Math.max(0, account.pendingBytes - Math.max(0, bytes - account.seenBytes));
     account.pendingBytes = Math.min(unseen, proposals.bytes + proposals.size * ROW_BYTES);
     account.seenBytes = bytes;
-    const cost = puts.reduce((sum, { key, value }) => sum + ROW_BYTES + key.length + value.length, 0);
+    // The request's cost counts only the larger branch of a txn, but also the puts of other prefixes.
+    const ownBytes = puts.reduce((sum, { key, value }) => sum + ROW_BYTES + key.length + value.length, 0);
+    const cost = Math.min(ownBytes, requestCost) + repeatedBytes(store, puts);
     const excess = bytes + account.pendingBytes - quotaBytes;
-    const mayUpdate = (put: PutRequest): boolean =>
-      isUpdate(store, put) &&
-      excess <
-        RESERVE_SHARE * quotaBytes * (isVital(prefixOf(put.key)) ? 1 : UPDATE_SHARES[cleansUp(store, put)]);
+    const mayUpdate = (put: PutRequest): boolean => {
+      const effect = isVital(prefixOf(put.key)) ? "yes" : cleansUp(store, put);
+      // One object must be deletable, however large it is.
+      const counted = effect !== "no" && puts.length === 1 ? 0 : cost;
+      return isUpdate(store, put) && excess + counted < UPDATE_SHARES[effect] * RESERVE_SHARE * quotaBytes;
+    };
     if (excess + cost <= 0 || puts.every(mayUpdate)) {
       account.pendingBytes += cost;
       return true;
@@ -127,12 +127,17 @@ export class PrefixQuotas {
   }
 
   /** Whether a write may use the reserve of a full quota. If no prefix stands out, only updates may. */
-  admitsToReserve(write: Write, cost: number): boolean {
-    const { store, proposals } = this.#parts;
+  admitsToReserve(write: Write, requestCost: number): boolean {
+    const { store, proposals, options } = this.#parts;
     const puts = putsOf(write);
+    const cost = requestCost + repeatedBytes(store, puts);
     const reserve = this.#sharedReserve();
+    const fill = this.#fillOf(reserve?.measure ?? "bytes");
+    // Below the quota, a request has only etcd's cost.
+    const counted = exceedsQuota(this.#parts, cost, options.quotaBytes) ? cost : requestCost;
+    if (!fitsReserve(this.#parts, counted, options.quotaBytes, reserve?.createdShare(store.prefixes, fill)))
+      return false;
     if (reserve === undefined) return puts.every((put) => isUpdate(store, put));
-    const fill = this.#fillOf(reserve.measure);
     if (fill.measure === "bytes") return reserve.admits(store, puts, fill, cost, proposals.bytes);
     const memory = puts.reduce((sum, { key }) => sum + KEY_MEMORY_BYTES + key.length, 0);
     return reserve.admits(store, puts, fill, memory, proposals.size * KEY_MEMORY_BYTES);
@@ -149,7 +154,7 @@ export class PrefixQuotas {
       fill.used >= NEARLY_FULL * fill.quota &&
       this.#largest(fill).share >= OUTSIZED_SHARE
     )
-      this.#reserve = new SharedReserve(sampleOf(sizes.all(), fill), this.#earlier);
+      this.#reserve = new SharedReserve(sampleOf(sizes.all(), fill), this.#earlier, sizes);
     return this.#reserve;
   }
 

@@ -152,6 +152,20 @@ scenario("tiny objects whose deletion uses up the reserve do not prevent the com
   await client.expect(true, below(EVENTS));
 });
 
+scenario("new keys in the reserve do not lower the size of the largest update", async (client) => {
+  const large = OBJECT.repeat(2);
+  await client.fill(below(REPORTS), large);
+  for (const prefix of [EVENTS, PODS]) await client.fill(below(prefix));
+  assert.ok(await client.put(`${REPORTS}0`, TERMINATING[0] + large));
+});
+
+scenario("a prefix at rest keeps its updates after a restart at the quota", async (client, cluster) => {
+  await client.fill((n) => `${n < 200 ? SECRETS : REPORTS}${n}`);
+  for (const machine of cluster.machines) await cluster.finish("a stop", machine.stop());
+  await cluster.start();
+  assert.ok((await client.fill(below(SECRETS))) >= 17);
+});
+
 scenario("two culprits are both stopped", async (client) => {
   await client.fill((n) => `${n % 2 === 0 ? REPORTS : EVENTS}${n}`);
   for (const prefix of [REPORTS, EVENTS]) await client.expect(false, below(`${prefix}new`));
@@ -297,4 +311,21 @@ scenario(
     }
     assert.ok(most > 1.05 * QUOTA_BYTES && most <= 1.1 * QUOTA_BYTES, `${most} bytes`);
   },
+);
+
+scenario(
+  "a write costs one branch, and the value that it repeats",
+  async (client) => {
+    const repeat = (key: string) =>
+      client.call("KV/Put", encodePutRequest({ ...putRequest(key, ""), ignoreValue: true }));
+    const branch = [op.put(putRequest("/a/large", OBJECT.repeat(60)))];
+    assert.ok(
+      await client.call("KV/Txn", encodeTxnRequest({ compare: [], success: branch, failure: branch })),
+    );
+    assert.equal(await repeat("/a/large"), false);
+    await client.put("/b/large", OBJECT.repeat(60));
+    await client.fill(below(REPORTS));
+    assert.equal(await repeat("/b/large"), false);
+  },
+  TENANTS,
 );
