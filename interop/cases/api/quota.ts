@@ -135,10 +135,11 @@ async function throughKubernetes({ subject }: Settings): Promise<void> {
         `        created again ${((Date.now() - deleted) / 1000).toFixed(1)} s after the deletions; ` +
           `kube-apiserver compacts every ${COMPACTION_SECONDS} s, up to the revision of the previous interval`,
       );
-      await cluster.equalHashes();
     } finally {
       await kubernetes.stop();
     }
+    // A running API server could compact the revision that is compared.
+    await cluster.equalHashes();
   };
   try {
     await withCluster(times(3, subject), body, { extra: ["--quota-backend-bytes", `${QUOTA_BYTES}`] });
