@@ -17,6 +17,7 @@ import { memoryCases } from "./cases/api/memory.ts";
 import { memoryQuotaCases } from "./cases/api/memory-quota.ts";
 import { metricsCases } from "./cases/api/metrics.ts";
 import { overloadCases } from "./cases/api/overload.ts";
+import { prefixQuotaCases } from "./cases/api/prefix-quota.ts";
 import { proxyCases } from "./cases/api/proxies.ts";
 import { quotaCases } from "./cases/api/quota.ts";
 import { backupCases } from "./cases/backup/backup.ts";
@@ -65,6 +66,7 @@ import { nodeCases } from "./cases/kubernetes/nodes.ts";
 import { rigCases } from "./cases/kubernetes/nodes-rig.ts";
 import { requestPathCases } from "./cases/kubernetes/request-path.ts";
 import { roundTripCases } from "./cases/kubernetes/round-trip.ts";
+import { runawayCases } from "./cases/kubernetes/runaway.ts";
 import { runbookCases } from "./cases/kubernetes/runbook.ts";
 import { systemdRunbookCases } from "./cases/kubernetes/runbook-systemd.ts";
 import { sandboxedSwitchCases } from "./cases/kubernetes/sandboxed-switch.ts";
@@ -211,6 +213,8 @@ const all: readonly Case[] = [
   ...smallMemberCases,
   ...conditionCases,
   ...quotaCases,
+  ...prefixQuotaCases,
+  ...runawayCases,
   ...overloadCases,
   ...labCases,
   ...journalToolCases,

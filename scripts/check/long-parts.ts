@@ -78,6 +78,7 @@ export const PARTS: readonly Part[] = [
   weekly("doctor", cases("doctor:"), cases("dashboard:|monitoring:")),
   weekly("lab", cases("lab:"), "bin/cairn lab run --all"),
   weekly("kubernetes", cases("kube-apiserver:|chart:"), cases("node ramp:")),
+  weekly("runaway", cases("runaway controller:", "--jobs 1")),
   weekly("postgres", cases("journal|from kine")),
   weekly("postgres-faults", cases("database faults:"), cases("patroni:")),
   weekly("release", cases("package:|platforms:|site:"), cases("release:|shipped:|executable:|install:")),

@@ -1,10 +1,9 @@
 // A whole Kubernetes control plane on a cluster: API server, controller manager and scheduler of one release, and kwok
 // in place of the kubelets. Leader election keeps its defaults, and no component is ever restarted.
-import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import type { ChildProcess } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { killOnExit } from "../../lib/process/children.ts";
+import { Kubernetes, spawnLogged } from "../../lib/peers/kubernetes.ts";
 import { buildClient, type ClientProgram } from "../../lib/process/client-program.ts";
 import { tail } from "../../lib/process/command.ts";
 import { goModuleDir } from "../../lib/process/go-module.ts";
@@ -74,13 +73,8 @@ export class ControlPlane {
   }
 
   #spawn(name: string, program: string, flags: readonly string[]): void {
-    const log = openSync(join(this.#dir, `${name}.log`), "a");
-    const child = spawn(program, [`--kubeconfig=${this.#dir}/kubeconfig`, ...flags], {
-      stdio: ["ignore", log, log],
-    });
-    closeSync(log);
-    killOnExit(child);
-    this.#programs.set(name, child);
+    const argv = [program, `--kubeconfig=${this.#dir}/kubeconfig`, ...flags];
+    this.#programs.set(name, spawnLogged(argv, join(this.#dir, `${name}.log`)));
   }
 
   #log(name: string): string {

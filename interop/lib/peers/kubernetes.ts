@@ -17,8 +17,17 @@ import { until } from "../until.ts";
 const readyTimeoutMs = 90_000;
 const token = "interop-token";
 
+/** Starts a component of Kubernetes, and appends its output to the file. */
+export function spawnLogged(argv: readonly string[], logFile: string): ChildProcess {
+  const log = openSync(logFile, "a");
+  const child = spawn(argv[0]!, argv.slice(1), { stdio: ["ignore", log, log] });
+  closeSync(log);
+  killOnExit(child);
+  return child;
+}
+
 export class Kubernetes {
-  readonly #child: ChildProcess;
+  #child: ChildProcess;
   readonly #port: number;
   readonly #logFile: string;
   readonly #kubectl: readonly string[];
@@ -84,10 +93,7 @@ export class Kubernetes {
       ...extra,
     );
     const logFile = join(dir, "apiserver.log");
-    const log = openSync(logFile, "a");
-    const child = spawn(argv[0]!, argv.slice(1), { stdio: ["ignore", log, log] });
-    closeSync(log);
-    killOnExit(child);
+    const child = spawnLogged(argv, logFile);
     const kubectlArgv = [
       await kubectl(),
       `--server=https://127.0.0.1:${port}`,
@@ -119,6 +125,13 @@ export class Kubernetes {
     const ended = new Promise<void>((resolve) => this.#child.once("exit", () => resolve()));
     this.#child.kill("SIGKILL");
     await ended;
+  }
+
+  /** Kills the API server, and starts it on the same port. `extra` overrides earlier flags. */
+  async restart(extra: readonly string[]): Promise<void> {
+    await this.stop();
+    this.#child = spawnLogged([...this.#child.spawnargs, ...extra], this.#logFile);
+    await this.waitReady();
   }
 
   /** A kubeconfig for this API server, as JSON, which is valid YAML. */
