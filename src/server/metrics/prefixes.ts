@@ -32,7 +32,8 @@ export function registerPrefixes(metrics: MetricsRegistry, parts: Parts, hasOwnP
       const { prefixes } = parts.store;
       const lines = new Map<string, string>();
       for (const [at, size] of (isChosen ? prefixes.chosen : prefixes.largest(LARGEST)).entries()) {
-        const labels = labelList({ prefix: escapeKey(isChosen ? size.prefix : nameOf(size)) });
+        const chosen = parts.applyContext.access.enabled ? `(quota ${at + 1})` : size.prefix;
+        const labels = labelList({ prefix: escapeKey(isChosen ? chosen : nameOf(size)) });
         if (!lines.has(labels)) lines.set(labels, `${name}{${labels}} ${read(size, at)}\n`);
       }
       return prefixes.isKnown ? [...lines.values()].join("") : "";
