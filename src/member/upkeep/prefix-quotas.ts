@@ -29,6 +29,7 @@ const NEARLY_FULL = 0.8;
 const EARLIER_SHARE = 0.9;
 /** The memory of a new key, for a proposal whose key is not at hand. */
 const KEY_MEMORY_BYTES = 256;
+const START_POLLS = 20;
 const LOG_MILLIS = 60_000;
 
 type Parts = Pick<
@@ -43,6 +44,7 @@ const shown = (prefix: string): string => utf8FromBytes(latin1ToBytes(prefix));
 export class PrefixQuotas {
   readonly #parts: Parts;
   readonly #accounts: readonly Account[];
+  #polls = 0;
   #isCounting = false;
   #earlier: Sample | undefined;
   #reserve: SharedReserve | undefined;
@@ -67,6 +69,9 @@ export class PrefixQuotas {
 
   /** Call it once per heartbeat. `isFull` says whether a quota alarm is raised or proposed. */
   poll(isFull: boolean): void {
+    // Counting a large store would delay the end of a start, so it waits unless a quota needs it.
+    const isStarting = this.#polls++ < START_POLLS && this.#parts.store.rows > SLICE_ROWS;
+    if (isStarting && !isFull && this.#accounts.length === 0) return;
     if (!this.#isCounting) this.#count();
     if (isFull) return void this.#sharedReserve();
     this.#reserve = undefined;
