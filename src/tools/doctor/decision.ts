@@ -16,6 +16,8 @@ import type { Symptom } from "./symptoms/symptom.ts";
 export type Status = "healthy" | "warning" | "critical" | "unknown";
 export type Conclusion = { readonly status: Status; readonly verdict: string };
 
+const INCOMPLETE = "This report is incomplete: the doctor ran out of time.";
+
 /** `problems` are in the order of the report, followed by the advisories that count. */
 export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
   const { observation, symptoms, complaint } = scene;
@@ -25,7 +27,8 @@ export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
       ? withoutFault(observation)
       : withFault(faults, scene);
   const { attempt } = observation;
-  return attempt === undefined || complaint !== undefined ? conclusion : withAttempt(conclusion, attempt);
+  const { status, verdict } = attempt && !complaint ? withAttempt(conclusion, attempt) : conclusion;
+  return { status, verdict: observation.isCutShort ? `${INCOMPLETE} ${verdict}` : verdict };
 }
 
 function withFault(faults: readonly Problem[], { observation, symptoms, complaint }: Scene): Conclusion {
@@ -37,7 +40,7 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
     (isUnexplained && symptom.kind !== "slow");
   const status = isCritical ? "critical" : "warning";
   if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
-  const { finding, occurrence, isCause, delay } = first!;
+  const { finding, occurrence, isCause, isSign, delay } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
   // A step that needs a warning must not be read without it.
   const next = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
@@ -46,7 +49,7 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
     ? undefined
     : (asked ?? (isCause ? delay?.symptom : undefined));
   if (felt === undefined || summary.startsWith(felt.summary)) return { status, verdict: say(summary) + next };
-  const claim = isCause ? "The cause" : "Repair this first";
+  const claim = isSign || observation.isCutShort ? "Also seen" : isCause ? "The cause" : "Repair this first";
   return { status, verdict: `${say(felt.summary)} ${claim}: ${summary}.${next}` };
 }
 
@@ -92,7 +95,7 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
 function withoutFault(observation: Observation): Conclusion {
   const { members } = observation;
   const unknown = (verdict: string): Conclusion => ({ status: "unknown", verdict });
-  if (observation.isCutShort) return unknown("No fault was found, but the doctor ran out of time.");
+  if (observation.isCutShort) return unknown("No fault was found so far.");
   // One member is enough: member.down reports every other one of its list that does not answer.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict: "No problem was found." };

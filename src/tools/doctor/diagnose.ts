@@ -16,7 +16,6 @@ import { nodeOf, nodesOf } from "./facts/node-facts.ts";
 import { type Finding, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
 import { releaseOf } from "./judge.ts";
 import { checkWithLogs } from "./logs/log-verdict.ts";
-import { SIGNATURES } from "./logs/signatures.ts";
 import type { Gap, Observation } from "./observation.ts";
 import { type Found, inOrder, type Problem } from "./order.ts";
 import type { Symptom } from "./symptoms/symptom.ts";
@@ -77,8 +76,12 @@ export function diagnose(
     symptoms: scene.symptoms,
     problems: problems.map((one, at) => (at === 0 ? withCommonError(observation, one) : one)),
     standsOut: (observation.seen ?? [])
-      .filter(({ at }) => !problems[0]?.occurrence.evidence.some(({ what }) => what === at))
-      .flatMap(({ at, lines }) => (lines.length === 0 ? [] : `${at}: ${lines.join("; ")}`)),
+      .filter(
+        ({ at }) => !problems[0]?.occurrence.evidence.some(({ what }) => what === seenHere(observation, at)),
+      )
+      .flatMap(({ at, lines }) =>
+        lines.length === 0 ? [] : `${seenHere(observation, at)}: ${lines.join("; ")}`,
+      ),
     names: namesIn(observation),
     changes: changesIn(observation),
     ...releasesIn(observation),
@@ -118,9 +121,7 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
   const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
   if (log?.commonError === undefined || occurrence.severity === "info") return problem;
   const { text, count } = log.commonError;
-  const shows = Object.values(SIGNATURES).find(({ texts }) => texts?.test(text))?.report?.shows;
-  const what = `most repeated error of ${memberName}${shows ? `, which shows ${shows}` : ""}`;
-  const quote = evidence(what, text, undefined, `${count} times`);
+  const quote = evidence(`most repeated error of ${memberName}`, text, undefined, `${count} times`);
   return { ...problem, occurrence: { ...occurrence, evidence: [...occurrence.evidence, quote] } };
 }
 
@@ -131,8 +132,13 @@ function withProvenSteps({ isCutShort }: Observation, occurrence: Occurrence): O
   return { ...occurrence, fix: [{ text }] };
 }
 
+function seenHere({ hostname = "this machine" }: Observation, what: string): string {
+  return `on ${hostname}, ${what}`;
+}
+
 /** Replaces each step that the doctor has taken itself with what it has seen. */
-function withLooks({ seen = [], node }: Observation, occurrence: Occurrence): Occurrence {
+function withLooks(observation: Observation, occurrence: Occurrence): Occurrence {
+  const { seen = [], node } = observation;
   const seenBy = ({ look, on = node?.memberName }: Step) =>
     seen.find(({ at, of }) => on === node?.memberName && at === look?.at && of === (look.of ?? ""));
   const results = [...new Set(occurrence.fix.flatMap((step) => seenBy(step) ?? []))];
@@ -140,7 +146,7 @@ function withLooks({ seen = [], node }: Observation, occurrence: Occurrence): Oc
     ...occurrence,
     evidence: [
       ...occurrence.evidence,
-      ...results.map(({ at, lines }) => evidence(at, lines.join("; ") || "none")),
+      ...results.map(({ at, lines }) => evidence(seenHere(observation, at), lines.join("; ") || "none")),
     ],
     fix: occurrence.fix.filter((step) => seenBy(step) === undefined),
   };
@@ -194,17 +200,22 @@ function judge(finding: Finding, observation: Observation): Verdict {
   };
 }
 
+const NEED_A_SURVEY = /^(quorum\.|learner\.|member\.(down|advertise)$)/;
+
 /** Members can return unexpected data. An error in one finding must not hide the results of the others. */
 function checked(finding: Finding, observation: Observation): Verdict {
   // The peers of k0s cannot be counted from here, but a linearizable read proves a quorum.
   const isK0sWell =
     observation.node?.distribution === "k0s" &&
     observation.members.some(({ readMillis }) => readMillis !== undefined);
-  if (isK0sWell && /^(quorum\.|member\.(down|advertise)$)/.test(finding.id))
+  if (isK0sWell && NEED_A_SURVEY.test(finding.id))
     return {
       occurrences: [],
       missing: ["members of k0s serve only their own machine: run the doctor on each"],
     };
+  // A member that the doctor had no time for is not down.
+  if (observation.isCutShort && observation.survey?.length === 0 && NEED_A_SURVEY.test(finding.id))
+    return { occurrences: [], missing: ["not all members were asked"] };
   try {
     const verdict = checkWithLogs(finding, observation);
     const occurrences = verdict.occurrences.map((one) =>

@@ -12,6 +12,7 @@ import { listenOnLoopback } from "../../node/testing/listen.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { startTestServer } from "../../server/embed/testing/test-server.ts";
 import { writeArchive } from "./archive.ts";
+import { Cutoff } from "./collect/deadline.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
 import { look } from "./look.ts";
@@ -104,3 +105,18 @@ for (const [what, handle] of Object.entries(STRANGE))
     for (const socket of sockets) socket.destroy();
     server.close();
   });
+
+test("a full quota is found if the time ends just after the first response", async (t) => {
+  const server = await startTestServer(temporaryDirectory(), "--quota-backend-bytes=100000");
+  const client = new ServiceClient({ endpoints: [server.endpoint] });
+  t.after(() => server.close());
+  await assert.rejects(client.kv.put("a", "x".repeat(100_000)).finally(() => client.close()));
+  const cutoff = new Cutoff(0);
+  cutoff.run = (_, what, work) =>
+    new Promise((keep) => (what === "the members" ? work(keep) : keep(undefined)));
+  const seen = await look(target(server.endpoint), { ...OPTIONS, cutoff });
+  assert.match(
+    diagnose({ ...seen, isCutShort: true }, allFindings()).verdict,
+    /^This report is incomplete.*database is full/,
+  );
+});

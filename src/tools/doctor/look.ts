@@ -19,8 +19,9 @@ import { withKubeadmObjects } from "./collect/kubeadm-objects.ts";
 import { withAuditLog } from "./collect/kubernetes/audit-log.ts";
 import type { KubeSource, KubeTls } from "./collect/kubernetes/kubeconfig.ts";
 import { ownKubeconfig } from "./collect/kubernetes/own-kubeconfig.ts";
+import type { CollectedRoute } from "./collect/kubernetes/route.ts";
 import { withLoad } from "./collect/load-sample.ts";
-import { type CollectedMembers, collectMembers } from "./collect/members.ts";
+import { type CollectedMembers, collectMembers, type Leads } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
 import { peerTlsOf, withPaths } from "./collect/paths.ts";
 import { peerConnectionsSince, readSockets } from "./collect/peer-connections.ts";
@@ -77,19 +78,21 @@ async function observe(found: Found, scope: Scope, options: LookOptions, cutoff:
   const sockets = scope.etcd ? readSockets() : Promise.resolve(undefined);
   const unusable: Gap[] = [];
   const connection = scope.etcd ? connectionOrGap(found, unusable) : undefined;
-  const ask = async (own: readonly Stored[], hints: readonly Listed[]): Promise<CollectedMembers> =>
+  const ask = async (own: readonly Stored[], hints: readonly Listed[], keep?: Leads["keep"]) =>
     connection === undefined
       ? NO_MEMBERS
       : await collectMembers(connection, deadline, {
           locals: own.map((member) => localEntry(member, connection.endpoints)),
           hints,
+          keep,
           peerTls: own[0] && peerTlsOf(own[0].flags, options.node.root),
         });
   const here = await machine.at(scope.etcd ? found.target.endpoints : []);
   let deadline = new Deadline(options.timeoutMillis, options.extension);
   const [first = NO_MEMBERS, api, past = { gaps: [] }] = await Promise.all([
-    cutoff.run("servers", "the members", () => ask(here, [])),
-    cutoff.run("servers", "the API server", () => followRoute?.(deadline)),
+    cutoff.run<CollectedMembers>("servers", "the members", (keep) => ask(here, [], keep)),
+    followRoute &&
+      cutoff.run<CollectedRoute>("servers", "the API server", (keep) => followRoute(deadline, keep)),
     cutoff.run("servers", "Prometheus", () => (prometheus ? readHistory(prometheus, deadline) : undefined)),
   ]);
   const locals = await machine.own(scope.etcd ? found.target.endpoints : [], first.members, cutoff);
@@ -178,7 +181,8 @@ async function routeOf({ kubernetes, isAdmin }: Scope, root: string, timeoutMill
   // The user of a container is not the machine's.
   const own = isAdmin && root === "" ? ownKubeconfig(kubernetes.paths[0]!) : {};
   const [first, prepared] = await prepare([kubernetes, ...(own.source ? [own.source] : [])], timeoutMillis);
-  return (deadline: Deadline) => followRoute(first!, { isAdmin: isAdmin === true, own, prepared }, deadline);
+  return (deadline: Deadline, keep: (part: CollectedRoute) => void) =>
+    followRoute(first!, { isAdmin: isAdmin === true, own, prepared, keep }, deadline);
 }
 
 async function withDirectRequests(

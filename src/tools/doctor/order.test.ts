@@ -225,7 +225,7 @@ test("any fault shows what stands out, and the member's most repeated error", ()
   const seen = [{ at: "firewall rules that drop packets", of: "", lines: ["tcp dport 2380 drop"] }] as const;
   const text = printed({ ...logging("warn", "no luck", "with 10.0.0.101"), seen });
   assert.match(text, /most repeated error of a: no luck: with 10\.0\.0\.101 \(3 times\)/);
-  assert.match(text, /What stands out\n.*tcp dport 2380 drop/);
+  assert.match(text, /What stands out\n {2}On .*, firewall.*tcp dport 2380 drop/);
 });
 
 test("no finding takes an error of the machine for damaged data", () => {

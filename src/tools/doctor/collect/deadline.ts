@@ -69,16 +69,22 @@ export class Cutoff {
     this.#end = performance.now() + millis;
   }
 
-  /** Resolves to undefined if the phase ends before `work` does. */
-  async run<T>(phase: keyof typeof RESERVES, what: string, work: () => T): Promise<Awaited<T> | undefined> {
+  /** If the phase ends before `work` does, resolves to what that has last passed to `keep`, if anything. */
+  async run<T>(
+    phase: keyof typeof RESERVES,
+    what: string,
+    work: (keep: (part: T) => void) => T | Promise<T>,
+  ): Promise<T | undefined> {
     const left = Math.min(this.#end - RESERVES[phase] - performance.now(), 2 ** 31 - 1);
     const advice = "run it again with --timeout 5m";
     const giveUp = () => void this.gaps.push({ what, why: "the doctor ran out of time", advice });
     if (left <= 0) return giveUp();
+    const kept: T[] = [];
     let timer: NodeJS.Timeout | undefined;
     const expired = new Promise((resolve) => {
       timer = setTimeout(resolve, left);
     });
-    return await Promise.race([work(), expired.then(giveUp)]).finally(() => clearTimeout(timer));
+    const ends = [work((part) => kept.push(part)), expired.then(giveUp).then(() => kept.at(-1))];
+    return await Promise.race(ends).finally(() => clearTimeout(timer));
   }
 }

@@ -53,6 +53,8 @@ export type Leads = {
   /** Members that may no longer exist, or never have. */
   readonly hints?: readonly Listed[];
   readonly peerTls?: TlsOptions | undefined;
+  /** Receives what is known so far. A member that has neither responded nor failed is left out. */
+  readonly keep?: ((part: CollectedMembers) => void) | undefined;
 };
 
 /** The observation of one endpoint. */
@@ -67,12 +69,16 @@ type Visit = {
 export async function collectMembers(
   connection: Connection,
   deadline: Deadline,
-  { locals = [], hints = [], peerTls }: Leads = {},
+  { locals = [], hints = [], peerTls, keep }: Leads = {},
 ): Promise<CollectedMembers> {
   const { endpoints } = connection;
   const visits = new Map<string, Visit>();
+  const soFar = new Map<string, MemberView>();
+  const note = (view: MemberView): void =>
+    keep?.({ members: [...soFar.set(view.id || view.endpoint, view).values()], survey: [], gaps: [] });
   const visit = (url: string): Visit => {
-    if (!visits.has(withoutScheme(url))) visits.set(withoutScheme(url), begin(url, connection, deadline));
+    if (!visits.has(withoutScheme(url)))
+      visits.set(withoutScheme(url), begin(url, connection, deadline, note));
     return visits.get(withoutScheme(url))!;
   };
   for (const endpoint of endpoints) visit(endpoint);
@@ -102,6 +108,7 @@ export async function collectMembers(
     viewsOf(survey, views).map((view) => withPeerReport(view, survey, access)),
   );
   const gaps = members.flatMap(({ endpoint }) => visit(endpoint).gaps);
+  keep?.({ members, survey, gaps });
   const hashed = await withHashes(members, connection, deadline, gaps);
   return { members: hashed, survey, gaps: [...gaps, ...unreachableGaps(hashed)] };
 }
@@ -183,7 +190,12 @@ function unreachableGaps(members: readonly MemberView[]): Gap[] {
     .map(({ endpoint, error = "" }) => ({ what: endpoint, why: error, advice: adviceFor(failureOf(error)) }));
 }
 
-function begin(endpoint: string, connection: Connection, deadline: Deadline): Visit {
+function begin(
+  endpoint: string,
+  connection: Connection,
+  deadline: Deadline,
+  note: (view: MemberView) => void,
+): Visit {
   const gaps: Gap[] = [];
   const probe = new NetworkProbe(baseOf(endpoint, connection.tls !== undefined), connection.tls);
   const network = endpoint.startsWith("unix") ? undefined : probe.measure(deadline.left() / 2);
@@ -223,6 +235,11 @@ function begin(endpoint: string, connection: Connection, deadline: Deadline): Vi
         probeAccess(withoutScheme(endpoint), millis),
       );
     const { seen: known, answer } = await identity;
+    note({ endpoint, ...known });
+    pages?.then(
+      (page) => note({ endpoint, ...known, ...page }),
+      () => {},
+    );
     probe.noteVersion(known.status?.version);
     const read = known.reachable ? await timedRequests(endpoint, connection, deadline, pages) : {};
     const alarms = known.status && (await calls.alarms());

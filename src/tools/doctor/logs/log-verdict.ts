@@ -85,6 +85,8 @@ function fromSignatures(finding: string, observation: Observation): Occurrence[]
     );
   };
   if (node?.isLogOnly && node.log) add(node.log, node.memberName, true);
+  else if (node?.log && observation.isCutShort && members.length === 0)
+    add(recentPart(node.log, takenAt), node.memberName, true);
   // A healthy API server logs errors too, so its log only serves to explain failures that were not attributed.
   const isUnexplained = ({ aspects }: Symptom): boolean =>
     aspects.includes("api-outage") || aspects.includes("etcd");

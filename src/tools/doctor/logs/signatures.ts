@@ -237,10 +237,10 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "peer-refused": {
-    texts: /(peer|prober|stream |rafthttp).{0,1000}connection refused/,
+    texts: /(peer|prober|stream |rafthttp).{0,1000}(?<!read: )connection refused/,
     detail: PEER,
     isStartNoise: true,
-    report: warning("member.down", "that a peer refuses connections: it is not running", PEER_PORT, {
+    report: warning("member.down", "that a peer refuses connections", PEER_PORT, {
       countMin: 2,
     }),
   },

@@ -43,7 +43,11 @@ export function checkReports(incidents: readonly Observation[]): Examples["repor
       ({ id, check }) => id.startsWith("request.") || check(incident).occurrences.length > 0,
     );
     const unfinished = diagnose({ ...incident, isCutShort: true }, findings);
-    if (unfinished.status === "healthy") broken.add("an unfinished observation proves no health");
+    if (
+      unfinished.status === "healthy" ||
+      !/^This report is incomplete(?!.*The cause:)/.test(unfinished.verdict)
+    )
+      broken.add("an unfinished observation says so, and proves neither health nor a cause");
     for (const { finding, occurrence } of unfinished.problems)
       if (occurrence.fix.some(({ losesData }) => losesData))
         broken.add(`an unfinished observation is no reason to lose data: ${finding.id}`);

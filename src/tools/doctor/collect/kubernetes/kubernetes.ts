@@ -22,10 +22,12 @@ const PLUGIN_MILLIS = 6000;
 /** `pluginMillis` is how long the credential plugin has waited. */
 export type Login = (ApiLogin & { readonly pluginMillis?: number }) | { readonly problem: Gap };
 export type CollectedKubernetes = { readonly kubernetes?: KubernetesView; readonly gaps: readonly Gap[] };
+/** Receives what is known so far. */
+export type Keep = ((part: CollectedKubernetes) => void) | undefined;
 
 /** Pass `source.login` if it is already known, so that the credential plugin does not run twice. */
 export async function collectKubernetes(
-  source: KubeSource & Pick<ApiLogin, "resolved"> & { readonly login?: Promise<Login> },
+  source: KubeSource & Pick<ApiLogin, "resolved"> & { readonly login?: Promise<Login>; readonly keep?: Keep },
   deadline: Deadline,
   readingsApartMillis = READINGS_APART_MILLIS,
 ): Promise<CollectedKubernetes> {
@@ -53,6 +55,7 @@ export async function collectKubernetes(
     timed,
     sampleRequestsInFlight(login, deadline, readingsApartMillis),
   ]);
+  source.keep?.({ kubernetes: { server, context, kubectl, replicas, ...resources, requests }, gaps });
   // An API server without etcd would only let this list time out.
   const canList = requests.some(({ verb, failed }) => verb === "LIST" && failed === undefined);
   const clients = [

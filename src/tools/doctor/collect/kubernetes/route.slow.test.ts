@@ -42,7 +42,7 @@ test("the user's kubeconfig is compared with the administrator's", async (t) => 
     const own = ownKubeconfig(admin.paths[0]!, { KUBECONFIG: path });
     const [first, prepared] = await prepare([admin, own.source!], 60_000);
     const { route } = await followRoute(first!, { isAdmin: true, own, prepared }, new Deadline(60_000));
-    return [route.used?.failedAt, route.own?.failedAt, route.own?.isOtherCluster];
+    return [route!.used?.failedAt, route!.own?.failedAt, route!.own?.isOtherCluster];
   };
   assert.deepEqual(await routeOf("good", write("own", "old")), [undefined, "auth", undefined]);
   assert.deepEqual(await routeOf("good", write("own", "good")), [undefined, undefined, undefined]);

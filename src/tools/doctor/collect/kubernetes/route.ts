@@ -19,7 +19,7 @@ import { ownClock } from "../own-delay.ts";
 import { type ApiAnswer, ApiConnection } from "./api-connection.ts";
 import { asFields, asList, fieldsIn } from "./fields.ts";
 import { isOtherCluster, type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
-import { type CollectedKubernetes, collectKubernetes, type Login, logIn } from "./kubernetes.ts";
+import { type CollectedKubernetes, collectKubernetes, type Keep, type Login, logIn } from "./kubernetes.ts";
 import type { OwnKubeconfig } from "./own-kubeconfig.ts";
 import { messageOf } from "./refusal.ts";
 
@@ -33,7 +33,7 @@ const NAMESPACES = "/api/v1/namespaces?limit=1&resourceVersion=0";
 const WHO_AM_I = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 
 export type CollectedRoute = CollectedKubernetes & {
-  readonly route: RouteView;
+  readonly route?: RouteView;
   readonly access?: KubeAccess;
 };
 
@@ -77,6 +77,7 @@ async function lookUp(name: string, timeoutMillis: number): Promise<LookupView> 
 }
 
 type Comparison = {
+  readonly keep?: Keep;
   readonly isAdmin: boolean;
   readonly own: OwnKubeconfig;
   readonly prepared: Prepared | undefined;
@@ -88,10 +89,10 @@ export async function followRoute(
   comparison: Comparison,
   deadline: Deadline,
 ): Promise<CollectedRoute> {
-  const { isAdmin, own, prepared } = comparison;
+  const { isAdmin, own, prepared, keep } = comparison;
   const login = first.access && logIn(first.access, deadline);
   const [collected, tried, ownTried] = await Promise.all([
-    examine(first, login, deadline),
+    examine(first, login, deadline, keep),
     tryKubeconfig(first, login, isAdmin),
     prepared && tryOwn(prepared, first.access, own),
   ]);
@@ -117,9 +118,11 @@ async function examine(
   { source, resolved }: Prepared,
   login: Promise<Login> | undefined,
   deadline: Deadline,
+  keep?: Keep,
 ): Promise<CollectedKubernetes> {
-  const asked = { ...source, resolved, ...(login && { login }) };
+  const asked = { ...source, resolved, keep, ...(login && { login }) };
   const first = await collectKubernetes(asked, deadline);
+  keep?.(first);
   const { server, replicas = [] } = first.kubernetes ?? {};
   const isLate = replicas.every(
     ({ failedAt, error = "" }) =>
