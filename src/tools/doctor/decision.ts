@@ -43,7 +43,8 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
   const { finding, occurrence, isCause, isSign, delay } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
   // A step that needs a warning must not be read without it.
-  const next = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
+  const now = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
+  const next = isSign && /^(load|read)\./.test(finding.id) ? ` The doctor cannot tell why.${now}` : now;
   const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
   const felt = finding.id.startsWith("request.")
     ? undefined

@@ -67,21 +67,18 @@ export async function timedRequests(
       linearizable: linearizable!,
       large: large!,
     },
-    readMillis: fastest(linearizable!),
-    localReadMillis: fastest(serializable!),
+    readMillis: timer.fastest.get(linearizable!),
+    localReadMillis: timer.fastest.get(serializable!),
     readError: linearizable!.failure?.text,
-    wantsUser: fastest(linearizable!) === undefined ? undefined : timer.wantsUser,
+    wantsUser: timer.fastest.get(linearizable!) === undefined ? undefined : timer.wantsUser,
   });
-}
-
-/** The fastest attempt shows the distance, because a busy CPU delays only some. */
-function fastest({ millis, failed = 0 }: Timed): number | undefined {
-  return millis.length > failed ? Math.round(Math.min(...millis)) : undefined;
 }
 
 class RequestTimer {
   /** A request was refused for lack of a user. */
   wantsUser = false;
+  /** The fastest attempt shows the distance, because a busy CPU delays only some. */
+  readonly fastest = new Map<Timed, number>();
   readonly #deadline: Deadline;
   #isOver: boolean;
 
@@ -95,13 +92,14 @@ class RequestTimer {
 
   async repeat(request: Request, attemptsMax: number): Promise<Timed> {
     const millis: number[] = [];
+    const realMillis: number[] = [];
     const failures: RequestFailure[] = [];
     while (millis.length < attemptsMax && failures.length < FAILURES_MAX) {
       if (this.#isOver && (millis.length >= ATTEMPTS.min || failures.length > 0)) break;
       if (millis.length > 0) await ownClock.pause(Math.random() * PAUSE_MILLIS_MAX);
       const timeoutMillis = this.#deadline.left(CALL_MILLIS);
       if (timeoutMillis < TIMEOUT_MILLIS_MIN && millis.length > 0) break;
-      const elapsed = ownClock.stopwatch();
+      const [elapsed, began] = [ownClock.stopwatch(), performance.now()];
       let pending = (): number => 0;
       // HTTP/2 has written the request by the end of the next turn.
       void nextTurn()
@@ -124,8 +122,13 @@ class RequestTimer {
             });
         });
       millis.push(tenths(Math.max(elapsed(), pending())));
+      realMillis.push(performance.now() - began);
     }
-    return known<Timed>({ millis, failed: failures.length || undefined, failure: failures.at(-1) });
+    const timed = known<Timed>({ millis, failed: failures.length || undefined, failure: failures.at(-1) });
+    // The least of `millis` would be the attempt from which the longest stall was subtracted.
+    const median = millis.toSorted((a, b) => a - b)[(millis.length - 1) >> 1]!;
+    if (millis.length > failures.length) this.fastest.set(timed, Math.round(Math.min(median, ...realMillis)));
+    return timed;
   }
 }
 

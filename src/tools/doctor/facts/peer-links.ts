@@ -169,7 +169,11 @@ export function roundTrip(observation: Observation, link: Pair): RoundTrip | und
     source: "the kernel",
   });
   if (bound !== undefined && bound >= SLOW_SECONDS) return ofKernel(bound);
-  if (seen !== undefined && seen.roundTripMillis < SLOW_SECONDS * 1000) return ofKernel(bound ?? 0);
+  // If most peer traffic comes from another address, these connections end at a proxy.
+  const [busiest] = observation.peerConnections?.toSorted((x, y) => y.segments - x.segments) ?? [];
+  const isDirect = observation.members.some((one) => connectionsWith(observation, one) === busiest);
+  if (isDirect && seen !== undefined && seen.roundTripMillis < SLOW_SECONDS * 1000)
+    return ofKernel(bound ?? 0);
   // The members' figures and the reads include the waits for retransmissions.
   const isLossy = observation.members.some((one) => one.network?.largeLost || lossTo(observation, one) > 0);
   if (isLossy) return ofKernel(bound ?? 0);
@@ -180,7 +184,8 @@ export function roundTrip(observation: Observation, link: Pair): RoundTrip | und
 /** Measured by the members, or estimated from the doctor's reads. */
 function ofMembers(observation: Observation, link: Pair): RoundTrip | undefined {
   const trip = probed(link);
-  if (trip === undefined) return estimated(observation, link);
+  // The members smooth their figure, so it shows a new delay only after minutes.
+  if (trip === undefined || trip.fastestSeconds < SLOW_SECONDS) return estimated(observation, link) ?? trip;
   // A read through a follower includes a round trip to the leader. If it was faster, the members measured how long
   // they waited for a CPU.
   const { leader } = cluster(observation);

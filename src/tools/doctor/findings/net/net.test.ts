@@ -48,6 +48,10 @@ const SLOW_READS = withMember(
   "b",
   { readMillis: 102, localReadMillis: 2 },
 );
+const LAGGING = withMember(withTimes(WELL, "all", TRIPS, 0.013), "all", {
+  readMillis: 105,
+  localReadMillis: 2,
+});
 const clocks = (a: number, b: number, c: number): Observation => {
   const at = (observation: Observation, name: Name, aheadMillis: number): Observation =>
     withMember(observation, name, { clock: { aheadMillis, withinMillis: 10 } });
@@ -142,6 +146,7 @@ const WAYS: readonly FindingCase[] = [
     subject: "a and c",
   },
   { finding: "net.rtt", when: "when only reads show it", observation: SLOW_READS, says: "warning" },
+  { finding: "net.rtt", when: "when the members' figure lags", observation: LAGGING, says: "warning" },
   {
     finding: "net.rtt",
     when: "when followers read as fast as the leader, like Cairn's",

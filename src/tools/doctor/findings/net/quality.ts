@@ -224,7 +224,6 @@ function measuredLinks(observation: Observation): Measured[] {
   });
 }
 
-/** In milliseconds. They are the defaults if the member's flags were not seen. */
 /**
  * The rule of docs/tuning.md: a heartbeat interval of one round trip, and an election timeout of ten. Undefined if
  * the timers meet it. The values are minimums, because members whose flags were not seen may have higher ones.
