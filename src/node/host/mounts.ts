@@ -6,6 +6,8 @@ export type Mount = {
   /** ext4, xfs, tmpfs, nfs4, overlay, … */
   readonly type: string;
   readonly readOnly: boolean;
+  /** Absent unless a whole block device is mounted, so that it can be mounted again by this name. */
+  readonly device?: string;
 };
 
 export function mountOf(path: string): Mount | undefined {
@@ -31,9 +33,16 @@ export function mountIn(table: string, path: string): Mount | undefined {
     if (right === undefined || mountPoint === undefined) continue;
     const holds = path === mountPoint || path.startsWith(mountPoint === "/" ? "/" : `${mountPoint}/`);
     if (!holds || (found !== undefined && mountPoint.length < found.mountPoint.length)) continue;
-    const [type, , options = ""] = right.split(" ");
-    const isReadOnly = [left!.split(" ")[5]!, options].some((words) => words.split(",").includes("ro"));
-    found = { mountPoint, type: type!, readOnly: isReadOnly };
+    const [type, device = "", options = ""] = right.split(" ");
+    const [, , , root, , mountOptions] = left!.split(" ");
+    // After an error, ext4 of Linux 6.15 and later says "emergency_ro" beside "rw".
+    const readOnly = /,(emergency_)?ro,/.test(`,${mountOptions},${options},`);
+    found = {
+      mountPoint,
+      type: type!,
+      readOnly,
+      ...(root === "/" && device.startsWith("/dev/") && { device }),
+    };
   }
   return found;
 }

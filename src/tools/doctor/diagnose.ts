@@ -148,7 +148,9 @@ function withLooks(observation: Observation, occurrence: Occurrence): Occurrence
       ...occurrence.evidence,
       ...results.map(({ at, lines }) => evidence(seenHere(observation, at), lines.join("; ") || "none")),
     ],
-    fix: occurrence.fix.filter((step) => seenBy(step) === undefined),
+    fix: occurrence.fix.filter(
+      (step) => !seenBy(step) || (step.actsOnLook && seenBy(step)!.lines.length > 0),
+    ),
   };
 }
 

@@ -79,6 +79,8 @@ export type Step = {
   readonly losesData?: boolean;
   /** What the command would show. The doctor finds that out itself if it runs on that machine, and drops the step. */
   readonly look?: Look;
+  /** The step acts on what `look` shows, so it is dropped only if that is nothing. */
+  readonly actsOnLook?: boolean;
   /** Marks a bypass, which switches a protection off instead of repairing the fault. A sentence that says what is lost. */
   readonly caution?: string;
 };

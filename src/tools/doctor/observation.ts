@@ -2,6 +2,7 @@
 // it, `collect` stores it and `--from` loads it. It must never contain a key's value, a token, a password or
 // a private key.
 
+import type { Mount } from "../../node/host/mounts.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { Condition, Owner, Use } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
@@ -123,7 +124,7 @@ export type Target = {
 /** How members are run. */
 export type Supervisor = {
   readonly kind: "systemd" | "static-pod" | "lab" | "unknown";
-  /** The command that shows a member's log. `{name}` is replaced by the member's name. */
+  /** The command that shows a member's log. `{name}` is replaced by the member's name. "" if there is none. */
   readonly logs: string;
   /** The commands of a distribution that manages etcd itself, on which `cairn member` does not work. */
   readonly own?: Readonly<Record<"start" | "stop" | "restart", string>>;
@@ -393,6 +394,8 @@ export type NodeView = Usage & {
   /** The image that kubeadm-config names for joins and upgrades. Only asked of Cairn. */
   readonly kubeadmImage?: string;
   readonly filesystem?: FilesystemView;
+  /** The size of the files below `member` in the data directory. */
+  readonly memberBytes?: number;
   /** `wal` and `snap` below the data directory. */
   readonly files?: { readonly walFiles: number; readonly walBytes: number; readonly snapBytes: number };
   /** Share of the last 10 s in which some task had to wait, 0 to 100 (/proc/pressure). */
@@ -523,15 +526,11 @@ export type StartFault = {
   readonly command?: string;
 };
 
-export type FilesystemView = {
-  readonly mountPoint: string;
-  /** ext4, xfs, tmpfs, nfs, overlay, … */
-  readonly type: string;
+export type FilesystemView = Mount & {
   readonly bytes: number;
   readonly bytesFree: number;
   readonly inodes: number;
   readonly inodesFree: number;
-  readonly readOnly: boolean;
 };
 
 /**

@@ -9,6 +9,7 @@ import { nodeOf } from "../facts/node-facts.ts";
 import type { Step } from "../finding.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 
+export const RESCUE_DIRECTORY = "/var/backups";
 export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;
 
 /** The command that starts, stops or restarts a member, or shows its log. */
@@ -83,7 +84,12 @@ export function logStep(
   name: string,
   text = `read what ${name} says in its log.`,
 ): Step {
-  return { text, command: supervise(observation, "logs", name), on: name };
+  const command = supervise(observation, "logs", name);
+  return command ? { text, command, on: name } : { text: `${text} It logs to its standard error.`, on: name };
+}
+
+export function doctorStep(on: string): Step {
+  return { text: `run the doctor on ${on}, and follow its steps there.`, command: sh`cairn doctor`, on };
 }
 
 /** Names the client that writes most. `otherwise` says how to find that client if it is unknown. */
@@ -108,11 +114,21 @@ export function stopStep(observation: Observation, name: string, text = `stop ${
   return { text, command: supervise(observation, "stop", name), on: name, destructive: true };
 }
 
+/** Later runs search this directory, and prefer the file to older backups. The time keeps it from replacing another. */
+export function rescueFile({ takenAt }: Observation): string {
+  return `${RESCUE_DIRECTORY}/rescued-${takenAt.replace(/\D/g, "")}.db`;
+}
+
+/** `save` writes a snapshot to the file that is appended to it. */
+export function saveStep(observation: Observation, on: string, text: string, save: Shell): Step {
+  return { text, command: sh`mkdir -p ${RESCUE_DIRECTORY} && ${[save]} ${rescueFile(observation)}`, on };
+}
+
 /** Saves the data of a member that cannot flush. Its newest writes are lost when it stops, unless another member has them. */
 export function rescueSteps(observation: Observation, member: MemberView | undefined): Step[] {
   if (member === undefined || !mayBeAheadOfDisk(impairmentsOf(member))) return [];
-  const text = `save a snapshot of ${nameOf(member)} to another disk before it stops: its newest writes may exist only in its memory.`;
-  return [{ text, command: etcdctl(observation, sh`snapshot save rescued.db`, member) }];
+  const text = `save a snapshot of ${nameOf(member)} before it stops: its newest writes may exist only in its memory. If ${RESCUE_DIRECTORY} is on the failing disk, run this on another member's machine.`;
+  return [saveStep(observation, nameOf(member), text, etcdctl(observation, sh`snapshot save`, member))];
 }
 
 /** For a member that does not serve. */

@@ -23,11 +23,18 @@ export function reachStep(observation: Observation, from: MemberView, to: Member
   };
 }
 
-export const FIREWALL_STEP: Step = {
-  text: "see the firewall rules of this machine, with nft or iptables-save.",
-  command: sh`nft list ruleset; iptables-save`,
-  look: { at: "firewall rules that drop packets" },
-};
+const NFT_DELETIONS = sh`awk '$1 == "table" {t = $2 " " $3} $1 == "chain" {c = $2} /policy drop/ {print "#", t, c, $0} /(drop|reject).* handle/ {print "nft delete rule", t, c, "handle", $NF, "#" $0}'`;
+
+/** `on` is the doctor's machine unless it is given. The command only prints, because most such rules must stay. */
+export function firewallStep(traffic: string, on?: string): Step {
+  return {
+    text: `delete the firewall rule on ${on ?? "this machine"} that blocks ${traffic}, or allow that traffic. This prints the nft or iptables command for each rule that drops packets.`,
+    command: sh`nft -a list ruleset | ${[NFT_DELETIONS]}; iptables -S | sed -nE '/DROP|REJECT/{s/^-A/iptables -D/;p}'`,
+    look: { at: "firewall rules that drop packets" },
+    actsOnLook: true,
+    ...(on && { on }),
+  };
+}
 
 /** Prints a dot for each connection, and an X for one that has lost a packet, which the kernel resends after 1 s. */
 export function lossCommand(url: string): Shell {

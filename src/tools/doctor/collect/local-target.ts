@@ -1,7 +1,7 @@
 // How a member of this machine is run, from its settings.
 import { sh } from "../../../base/shell.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
-import type { MemberSettings } from "../../host/settings/member-settings.ts";
+import type { LogSource, MemberSettings } from "../../host/settings/member-settings.ts";
 import { POD_LOG } from "../advice/member-commands.ts";
 import type { Supervisor } from "../observation.ts";
 
@@ -11,7 +11,7 @@ export function supervisorOf({ pod, unit, distribution }: Partial<MemberSettings
   if (lab !== undefined) return { kind: "lab", logs: `${lab} member logs {name}` };
   if (pod !== undefined && distribution !== "rke2") return { kind: "static-pod", logs: POD_LOG };
   const name = unit?.replace(/\.service$/, "") ?? "etcd";
-  const logs = sh`journalctl -u ${name} -n 50 --no-pager`;
+  const logs = logCommand({ kind: "unit", name });
   if (ownProcedure(distribution, "other") === undefined)
     return { kind: unit === undefined ? "unknown" : "systemd", logs };
   const start = sh`systemctl start ${name}`;
@@ -21,4 +21,9 @@ export function supervisorOf({ pod, unit, distribution }: Partial<MemberSettings
       ? { start, stop: "rke2-killall.sh", restart: `rke2-killall.sh && ${start}` }
       : { start, stop: sh`systemctl stop ${name}`, restart: sh`systemctl restart ${name}` };
   return { kind: "systemd", logs, own };
+}
+
+export function logCommand(log: LogSource | undefined): string {
+  if (log?.kind === "file") return sh`tail -n 50 ${log.path}`;
+  return log?.kind === "unit" ? sh`journalctl -u ${log.name} -n 50 --no-pager` : log ? POD_LOG : "";
 }

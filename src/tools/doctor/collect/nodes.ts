@@ -27,7 +27,7 @@ import { directoryView, waitingIn } from "./directory.ts";
 import type { Stored } from "./hints.ts";
 import { known } from "./known.ts";
 import { type LocalMember, localMembers, usesDirectory, viewOf } from "./local-members.ts";
-import { supervisorOf } from "./local-target.ts";
+import { logCommand, supervisorOf } from "./local-target.ts";
 import { ownClock } from "./own-delay.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./process-logs.ts";
 import { findSnapshots } from "./snapshots.ts";
@@ -121,7 +121,7 @@ export class Nodes {
       const isSpared =
         viewOf(flags, members)?.reachable === true ||
         pid === process.pid ||
-        (pid !== undefined && urls.length > 0 && isLarge(place.dataDirectory));
+        (pid !== undefined && urls.length > 0 && (bytesBelow(place.dataDirectory) ?? 0) > RUNNING_BYTES_MAX);
       const read = () => cutoff.run("details", shown.dataDirectory, () => directoryView(place, shown));
       const directory = isSpared && waitingIn(place) === undefined ? undefined : await read();
       const stored = directory?.members?.find(({ id }) => id === directory.memberId);
@@ -227,7 +227,7 @@ export class Nodes {
       distribution: member.distribution,
       image: member.image,
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
-      supervisor,
+      supervisor: supervisor.kind === "unknown" ? { ...supervisor, logs: logCommand(source) } : supervisor,
       neighbours: neighbours.length === 0 ? undefined : neighbours,
       directory: member.directory,
       obstacles: attempt("settings", () =>
@@ -238,6 +238,7 @@ export class Nodes {
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory)),
       files: attempt("data directory", () => filesView(directory, place.walDirectory)),
+      memberBytes: bytesBelow(join(directory, "member")),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),
       // The kernel counts the waits of a throttled doctor as pressure on the whole machine.
@@ -287,9 +288,8 @@ function lastChanges(
     .map(({ what, millis }) => ({ what, at: new Date(millis).toISOString() }));
 }
 
-function isLarge(directory: string): boolean {
-  const size = () => [...filesBelow(directory).values()].reduce((sum, { size }) => sum + size, 0);
-  return (unlessRefused(size) ?? 0) > RUNNING_BYTES_MAX;
+function bytesBelow(directory: string): number | undefined {
+  return unlessRefused(() => [...filesBelow(directory).values()].reduce((sum, { size }) => sum + size, 0));
 }
 
 function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
@@ -310,15 +310,12 @@ function hasData(directory: string): boolean | undefined {
 
 export function filesystemView(directory: string): FilesystemView {
   const { bsize, blocks, bavail, files, ffree } = statfsSync(directory);
-  const mount = mountOf(directory);
   return {
-    mountPoint: mount?.mountPoint ?? directory,
-    type: mount?.type ?? "unknown",
+    ...(mountOf(directory) ?? { mountPoint: directory, type: "unknown", readOnly: false }),
     bytes: blocks * bsize,
     bytesFree: bavail * bsize,
     inodes: files,
     inodesFree: ffree,
-    readOnly: mount?.readOnly ?? false,
   };
 }
 

@@ -6,6 +6,7 @@ import * as guarded from "../../../node/guarded/files.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
+import { RESCUE_DIRECTORY } from "../advice/member-commands.ts";
 import type { NodeView } from "../observation.ts";
 
 export const USUAL_PLACES: readonly string[] = [
@@ -14,7 +15,7 @@ export const USUAL_PLACES: readonly string[] = [
   "/etcd-backup",
   "/opt/etcd-backup",
   "/opt/backup",
-  "/var/backups",
+  RESCUE_DIRECTORY,
   "/var/backups/etcd",
   "/var/lib/etcd-backup",
   "/var/lib/rancher/k3s/server/db/snapshots",

@@ -1,10 +1,12 @@
 // What fills the database, and which client wrote it: from the sample of the keys or, without one, from the API
 // server's estimates.
+import { sh } from "../../../base/shell.ts";
 import { bytesText, evidence, percentText } from "../evidence.ts";
 import type { Evidence, Step } from "../finding.ts";
 import type { KeysView, LoadView, Observation } from "../observation.ts";
 import { storedResources } from "./api-load.ts";
-import { fullest } from "./space-facts.ts";
+import { etcdctl } from "./cluster-facts.ts";
+import { fullest, isAllCairn } from "./space-facts.ts";
 
 /** Why a kind of object becomes numerous, and how to reduce it. */
 const ADVICE: readonly (readonly [resource: RegExp, text: string])[] = [
@@ -13,7 +15,10 @@ const ADVICE: readonly (readonly [resource: RegExp, text: string])[] = [
     "Find the object that produces the events (`kubectl get events -A`), and lower the API server's --event-ttl.",
   ],
   [/\bleases?\b/, "Something creates leases and never deletes them, or renews them too often."],
-  [/report/, "Keep fewer reports of the scanner or policy engine, or store them elsewhere."],
+  [
+    /(policy|vulnerability|audit|admission|scan|sbom)reports/,
+    "Keep fewer reports of the scanner or policy engine, or store them elsewhere.",
+  ],
   [/\bsecrets\b/, "Helm keeps a Secret for each release; set its --history-max."],
   [/\b(jobs|pods)\b/, "Set ttlSecondsAfterFinished on Jobs, and the history limits of CronJobs."],
   [/\b(minions|nodes|ciliumnodes)\b/, "Something updates the status of nodes too often."],
@@ -96,13 +101,20 @@ export function fillerText(observation: Observation): string {
   return filler === undefined ? "" : `; ${filler.text}`;
 }
 
-export function reduceStep(observation: Observation): Step {
-  const name = contentOf(observation)[0]?.name;
-  const quota = "Or raise --quota-backend-bytes on all members (8 GiB at most).";
+/** The deletion is not ready to paste, because only the operator knows which keys may go. */
+export function reduceStep(observation: Observation, prefix?: string): Step {
+  const name = prefix ?? contentOf(observation)[0]?.name;
   if (name === undefined)
-    return {
-      text: `find what fills the database with \`cairn doctor --count-keys --all\` (db.who), and delete what nobody needs. ${quota}`,
-    };
-  const advice = ADVICE.find(([resource]) => resource.test(name))?.[1] ?? quota;
-  return { text: `stop the client that fills ${name}, and delete there what nobody needs. ${advice}` };
+    return { text: "find what fills the database with `cairn doctor --count-keys --all` (db.who)." };
+  const isPrefix = prefix !== undefined || observation.keys !== undefined;
+  const isKubernetes = !isPrefix || name.startsWith("/registry/");
+  const deletion = isKubernetes ? "kubectl delete" : etcdctl(observation, sh`del --prefix PREFIX`);
+  const sentences = [
+    `stop the client that fills ${name}, and delete there what nobody needs, with \`${deletion}\`.`,
+    isKubernetes && ADVICE.find(([resource]) => resource.test(name))?.[1],
+    !prefix && isAllCairn(observation) && "--prefix-quota-bytes keeps one prefix from filling the database.",
+  ];
+  const text = sentences.filter(Boolean).join(" ");
+  const command = etcdctl(observation, sh`get --prefix --keys-only --limit=50 -- ${name}`);
+  return isPrefix ? { text: `${text} This lists its first keys.`, command } : { text };
 }

@@ -1,4 +1,5 @@
 // Findings that only a log can show.
+import { sh } from "../../../base/shell.ts";
 import { logStep, supervise } from "../advice/member-commands.ts";
 import { evidence } from "../evidence.ts";
 import type { Finding, Occurrence, Verdict } from "../finding.ts";
@@ -75,6 +76,13 @@ function quoting(
     `last ${log!.lines} lines`,
   );
   return {
-    occurrences: [{ ...texts, subject, evidence: [proof], verify: supervise(observation, "logs", subject) }],
+    occurrences: [
+      {
+        ...texts,
+        subject,
+        evidence: [proof],
+        verify: supervise(observation, "logs", subject) || sh`cairn doctor`,
+      },
+    ],
   };
 }

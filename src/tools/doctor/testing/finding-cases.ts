@@ -2,6 +2,7 @@
 // and their commands ready to paste.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { diagnose } from "../diagnose.ts";
 import type { Finding, Severity } from "../finding.ts";
 import { allFindings } from "../findings/all.ts";
 import type { Observation } from "../observation.ts";
@@ -46,4 +47,10 @@ export function testFindings(cases: readonly FindingCase[]): void {
 
 export function findingOf(id: string): Finding {
   return allFindings().find((finding) => finding.id === id) ?? assert.fail(`no finding has the id ${id}`);
+}
+
+/** The steps as a report has them, one in each line: the machine, and the command or else the text. */
+export function repairOf(id: string, observation: Observation): string {
+  const { fix } = diagnose(observation, [findingOf(id)]).problems[0]!.occurrence;
+  return fix.map(({ on = "-", text, command = text }) => `${on}: ${command}`).join("\n");
 }

@@ -9,7 +9,7 @@ import {
   renewalSteps,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
-import { FIREWALL_STEP } from "../../advice/network-steps.ts";
+import { firewallStep } from "../../advice/network-steps.ts";
 import { deniedUser, lostBinding } from "../../errors/denials.ts";
 import { evidence, secondsText } from "../../evidence.ts";
 import { apiMetrics, kubectl } from "../../facts/api-view.ts";
@@ -286,7 +286,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
           text: `check that this machine has the address ${hostname}, and that no firewall rule blocks the port.`,
           command: sh`ip -br address`,
         },
-        FIREWALL_STEP,
+        firewallStep("the API server's port"),
       ],
     );
   const broken = brokenBalancers(observation);

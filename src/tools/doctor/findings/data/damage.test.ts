@@ -5,7 +5,15 @@ import { test } from "node:test";
 import { logView } from "../../logs/log-view.ts";
 import type { Observation } from "../../observation.ts";
 import { findingOf, testFindings } from "../../testing/finding-cases.ts";
-import { healthy, TAKEN_AT, withDown, withMember, withMetrics, withNode } from "../../testing/observe.ts";
+import {
+  healthy,
+  TAKEN_AT,
+  withDown,
+  withMember,
+  withMetrics,
+  withNode,
+  withStatus,
+} from "../../testing/observe.ts";
 
 const WELL = healthy("cairn");
 const FILES = 'cairn_repairs_total{kind="file"}';
@@ -24,14 +32,10 @@ testFindings([
   {
     finding: "data.directory-lost",
     when: "if the status says so",
-    observation: withMember(WELL, "b", {
-      status: {
-        ...WELL.members[1]!.status!,
-        errors: ["files of this member were deleted, moved or replaced"],
-      },
-    }),
+    observation: withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
     says: "critical",
-    subject: "b",
+    subject: "a",
+    text: "touch /var/lib/etcd/REWRITE",
   },
   {
     finding: "data.repaired",

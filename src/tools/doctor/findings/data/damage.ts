@@ -5,14 +5,22 @@
 import { countOf } from "../../../../base/count-of.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
 import { REWRITE_REQUEST } from "../../../../member/directory/layout.ts";
-import { logStep, showMetric } from "../../advice/member-commands.ts";
+import {
+  cairnCommand,
+  doctorStep,
+  logStep,
+  rescueFile,
+  saveStep,
+  showMetric,
+} from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
+import { nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
 import { eachMember, type Judgement } from "../../judge.ts";
 import { HARDWARE } from "../../logs/signatures.ts";
-import type { MemberView, Observation } from "../../observation.ts";
+import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { lostValueStep } from "../../planner/recovery-steps.ts";
 
 const REPAIRS = "cairn_repairs_total";
@@ -67,10 +75,8 @@ function withMetrics(judge: (observation: Observation, member: MemberView) => Ju
 /** The lines may be hours old. */
 function damageLogStep(observation: Observation, name: string, text: string): Step {
   const step = logStep(observation, name, text);
-  return {
-    ...step,
-    command: sh`${[replaceWords(step.command!, / (-n|--tail) 50/g, () => sh``)]} 2>&1 | grep damaged | tail`,
-  };
+  const longer = step.command && replaceWords(step.command, /(?<= -n | --tail )50/g, () => sh`100000`);
+  return longer ? { ...step, command: sh`${[longer]} 2>&1 | grep damaged | tail` } : step;
 }
 
 function repaired(observation: Observation, member: MemberView): Judgement {
@@ -140,26 +146,33 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
   if (member.status === undefined) return `no status of ${name}`;
   const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
   if (error === undefined) return undefined;
-  const wayBack =
-    observation.members.length > 1
-      ? "join it again with cairn member join"
-      : "restore rescue.db with cairn restore";
+  const node = nodeOf(observation, name);
+  const wayBack = observation.members.length > 1 ? sh`member join` : sh`restore ${rescueFile(observation)}`;
   return {
     severity: "critical",
     subject: name,
     summary: `${name} has lost its data directory and acknowledges no writes: do not restart it yet`,
     evidence: [evidence("its status", error, "no error")],
     fix: [
-      {
-        text: "save the data before any restart.",
-        command: etcdctl(observation, sh`snapshot save rescue.db`, member),
-      },
-      logStep(observation, name, "see what has happened to the directory."),
-      {
-        text: `if the directory was moved, move it back. If it was emptied by accident, create the file ${REWRITE_REQUEST} in it, with the command from the log. ${name} then continues without loss. Otherwise ${wayBack}.`,
-        on: name,
-      },
+      saveStep(
+        observation,
+        name,
+        "save the data before any restart.",
+        etcdctl(observation, sh`snapshot save`, member),
+      ),
+      node === undefined ? doctorStep(name) : rewriteStep(node),
+      { text: `only if writes still fail, run \`${cairnCommand(observation, name, wayBack)}\`.`, on: name },
     ],
     verify: etcdctl(observation, sh`endpoint health`, member),
+  };
+}
+
+function rewriteStep({ memberName: on, dataDirectory: path, settings }: NodeView): Step {
+  const where = path.startsWith("/") ? "" : " in its working directory";
+  const chown = settings?.user ? sh` && chown ${settings.user}: ${path}` : sh``;
+  return {
+    text: `if the directory was moved, move it back. Otherwise touch this file${where}, as the member's user: ${on} then writes its files again. Neither loses anything.`,
+    command: sh`mkdir -p ${path}${[chown]} && touch ${path}/${REWRITE_REQUEST}`,
+    on,
   };
 }

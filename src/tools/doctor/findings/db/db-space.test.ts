@@ -134,6 +134,7 @@ test("a full database names what fills it, and has objects deleted first if a co
   };
   assert.match(full(7 * GIB, 7 * GIB).summary, /; \/blobs\/ takes about 7.0 GiB, written by 10.0.0.7$/);
   assert.match(full(7 * GIB, 7 * GIB).fix[0]!.text, /fills \/blobs\/, and delete/);
+  assert.match(full(7 * GIB, 7 * GIB).fix[0]!.command!, /--keys-only .* \/blobs\/$/);
   assert.match(full(7 * GIB, GIB).fix[0]!.command!, /compact/);
   assert.doesNotMatch(full(1e7, 1e7).summary, /blobs/);
 });

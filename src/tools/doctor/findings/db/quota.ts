@@ -37,6 +37,7 @@ const NO_SIZE = "no member reported its database's size and quota";
 const NO_KEYS = "keys by prefix: they are counted when the database has a problem, or with --count-keys";
 const STATUS = sh`endpoint status --cluster -w table`;
 const RESTART = "on each member, and run `cairn member restart --apply` there.";
+const AFTER_DELETION = { text: "after a deletion, run `cairn doctor` again for the next compaction." };
 
 export const quotaFindings: readonly Finding[] = [
   {
@@ -139,9 +140,10 @@ export const quotaFindings: readonly Finding[] = [
     unit: percentText,
     summary: ({ prefix }, shown) => `${prefix} uses ${shown} of its own quota, beyond which its writes fail`,
     fix: ({ prefix }, observation) => [
-      { text: `stop the client that fills ${prefix}, delete what nobody needs, and run the doctor again.` },
       ...compactSteps(observation),
-      { text: `or raise --prefix-quota-bytes ${RESTART}` },
+      { text: `if it stays full, raise --prefix-quota-bytes ${RESTART} Or take the next steps.` },
+      reduceStep(observation, prefix),
+      AFTER_DELETION,
     ],
     verify: ({ member }, observation) => showMetric(observation, member, PREFIX_USED),
   }),
@@ -361,15 +363,19 @@ function disarmStep(observation: Observation): Step {
   return { text: "allow writes again.", command: etcdctl(observation, sh`alarm disarm`) };
 }
 
-/** A compaction frees only old revisions. If the present objects fill the database, some must be deleted first. */
+/** A compaction frees only old revisions. If the present objects fill the database, it must grow, or some must go. */
 function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const steps = [...compactSteps(observation), ...defragSteps(observation), ...last];
   const liveBytes = observation.keys?.prefixes.reduce((sum, one) => sum + (one.liveBytes ?? 0), 0) ?? 0;
-  const isLive = liveBytes > 0.75 * (fullest(observation)?.quota ?? Infinity);
-  const again = {
-    text: "if you have deleted keys, run `cairn doctor` again: a compaction needs the new revision.",
-  };
-  return isLive ? [reduceStep(observation), again, ...steps] : [...steps, reduceStep(observation)];
+  const { quota = Infinity, isMemoryBound } = fullest(observation) ?? {};
+  const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
+  const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}` };
+  const room = [
+    ...(quota < 8 * GIB && !isMemoryBound ? [raise] : []),
+    reduceStep(observation),
+    AFTER_DELETION,
+  ];
+  return liveBytes > 0.75 * quota ? [...room, ...steps] : [...steps, ...room];
 }
 
 /** The steepest growth of at least an hour in Prometheus, or else that between the two readings. */

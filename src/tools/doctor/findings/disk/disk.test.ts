@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Finding } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { findingOf } from "../../testing/finding-cases.ts";
+import { findingOf, repairOf } from "../../testing/finding-cases.ts";
 import {
   healthy,
   withDown,
@@ -115,19 +115,31 @@ test("an idle member's slow past is a note", () => {
 });
 
 test("a member that ended without room is started after room was made", () => {
-  const [found] = findingOf("disk.full").check(isolated).occurrences;
-  assert.ok(found!.fix.some(({ command }) => command === "cairn member start --apply"));
-  const runs = findingOf("disk.full").check(onVolume({ bytesFree: 0 })).occurrences[0]!;
-  assert.ok(runs.fix.every(({ command }) => command !== "cairn member start --apply"));
+  assert.match(repairOf("disk.full", isolated), /member start --apply$/);
+  assert.doesNotMatch(repairOf("disk.full", onVolume({ bytesFree: 0 })), /member start|compact/);
+});
+
+test("a volume that the member's own history fills is compacted, and nothing is deleted", () => {
+  const full = withMetrics(withStatus(healthy("cairn"), "a", { dbSize: 13e7 }), "a", {
+    cairn_device_full: 1,
+  });
+  const seen = withNode(full, { filesystem: { ...volume, bytes: 2e8, bytesFree: 6e7 }, memberBytes: 14e7 });
+  assert.match(repairOf("disk.full", seen), /^.* compact 500000\n.*enlarge.*$/);
+});
+
+test("the only copy on a read-only volume is saved, and serves again after fsck", () => {
+  const seen = withDown(onVolume({ readOnly: true, device: "/dev/sdb" }), "a");
+  assert.match(
+    repairOf("disk.read-only", { ...seen, members: seen.members.slice(0, 1) }),
+    /member stop.*\n.*cairn export .* \/var\/backups\/\S+\.db\n.*fsck -y \/dev\/sdb.*\n.*member start/,
+  );
+  assert.doesNotMatch(repairOf("disk.read-only", seen), /export/);
 });
 
 test("a fragmented database is shrunk where that is why commits are slow, on etcd only", () => {
   const commands = (kind: "etcd" | "cairn"): string => {
     const slow = withTimes(withStatus(healthy(kind), "c", { dbSizeInUse: 1000 }), "c", COMMIT, 0.2);
-    return findingOf("disk.commit-slow")
-      .check(slow)
-      .occurrences[0]!.fix.map(({ command = "" }) => command)
-      .join();
+    return repairOf("disk.commit-slow", slow);
   };
   assert.match(commands("etcd"), /10\.0\.0\.3:2379 .*defrag/);
   assert.doesNotMatch(commands("cairn"), /defrag/);

@@ -1,20 +1,22 @@
 // Findings about the volume of a member's data: its free space, its kind, its other users and its speed.
 import { sh } from "../../../../base/shell.ts";
-import { restartStep, showMetric, startStep } from "../../advice/member-commands.ts";
+import { doctorStep, restartStep, showMetric, startStep } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../facts/node-facts.ts";
 import { slowLimits, slowTimes } from "../../facts/slow-times.ts";
-import { defragSteps } from "../../facts/space-facts.ts";
+import { compactSteps, defragSteps } from "../../facts/space-facts.ts";
 import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
-import { grade, isCairn, judged, memberHere, verdictOf } from "../../judge.ts";
+import { grade, isCairn, judged, logHit, memberHere, verdictOf } from "../../judge.ts";
 import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
 const COLD = "cairn_cold_read_wait_seconds";
 const INODES_CRITICAL = 0.01;
+/** Less of a volume is not worth freeing, and may be only the blocks that are reserved for root. */
+const NOTABLE_SHARE = 0.1;
 const NO_VOLUME = "the volumes of the members: run the doctor on their machines";
 
 const UNSUITABLE: readonly (readonly [type: RegExp, severity: Severity, why: string])[] = [
@@ -83,8 +85,7 @@ export const volumeFindings: readonly Finding[] = [
     id: "disk.full",
     title: "The disk is full",
     symptom: "A member exits with `no space left on device` and does not start again.",
-    cause:
-      "Logs, images, old snapshots or pods' temporary files fill the volume on which etcd keeps its data.",
+    cause: "Logs, images, old snapshots or the database's own history fill the member's volume.",
     check: (observation) => {
       const remote = observation.members.filter(
         (one) => nodeOf(observation, nameOf(one)) === undefined && isFullDevice(one),
@@ -247,35 +248,19 @@ function isFullDevice({ metrics, status }: MemberView): boolean {
   );
 }
 
-function usageStep(directory: string, on: string): Step {
-  const command = sh`du -xh --max-depth=3 ${directory} | sort -h | tail -20`;
-  return {
-    text: "see what fills the volume, largest last.",
-    command,
-    on,
-    look: { at: "largest directories", of: directory },
-  };
-}
-
 function fullElsewhere(name: string): Occurrence {
   return {
     severity: "critical",
     subject: name,
     summary: `the disk of ${name} is full`,
     evidence: [evidence("free space, as reported by the member", "none", "> 20 %")],
-    fix: [
-      usageStep("/", name),
-      { text: "if it has free space, see whether its inodes have run out.", command: sh`df -i`, on: name },
-      { text: "delete or move what is not etcd's; the member resumes by itself as soon as there is space." },
-    ],
+    fix: [doctorStep(name), { text: "or enlarge its volume: the member resumes by itself.", on: name }],
     verify: sh`df -h`,
   };
 }
 
-function fullHere(
-  observation: Observation,
-  { filesystem, log, memberName: name, dataDirectory }: NodeView,
-): Occurrence | undefined {
+function fullHere(observation: Observation, node: NodeView): Occurrence | undefined {
+  const { filesystem, log, memberName: name, dataDirectory, memberBytes } = node;
   const refused = log?.counts["disk-full"] ?? 0;
   const member = memberHere(observation);
   const isDown = member?.reachable === false;
@@ -289,44 +274,51 @@ function fullHere(
   )
     return undefined;
   const severity = (member && isFullDevice(member)) || (refused > 0 && isDown) ? "critical" : bySpace;
-  return (
-    severity && {
-      severity,
-      subject: name,
-      summary:
-        free === undefined
-          ? `${name} had no space on its disk`
-          : `the volume of ${dataDirectory} has ${percentText(free)} left`,
-      evidence: [
-        ...(free === undefined
-          ? []
-          : [
-              evidence(
-                `free on ${filesystem!.mountPoint}`,
-                `${percentText(free)} (${bytesText(filesystem!.bytesFree)})`,
-                "> 20 %",
-              ),
-            ]),
-        ...(refused === 0
-          ? []
-          : [
-              evidence("`no space left on device` in the log", `${refused} times`, "0", `since ${log!.from}`),
-            ]),
-      ],
-      fix: [
-        usageStep(filesystem?.mountPoint ?? dataDirectory, name),
-        { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.` },
-        {
-          text: "see which deleted files are still open.",
-          command: sh`find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20`,
-          look: { at: "deleted files that are still open", of: filesystem?.mountPoint ?? dataDirectory },
-          on: name,
-        },
-        { text: "if a process holds a deleted file open, restart it: only that frees the space." },
-        ...(isDown ? [startStep(observation, name, `start ${name} again.`)] : []),
-        { text: "give etcd a dedicated volume, so that others cannot fill it." },
-      ],
-      verify: sh`df -h ${dataDirectory}`,
-    }
-  );
+  if (severity === undefined) return undefined;
+  const proof = memberBytes ? [evidence(`files of ${name}`, bytesText(memberBytes))] : [];
+  if (free !== undefined) {
+    const left = `${percentText(free)} (${bytesText(filesystem!.bytesFree)})`;
+    proof.unshift(evidence(`free on ${filesystem!.mountPoint}`, left, bySpace && "> 20 %"));
+  }
+  if (refused > 0) proof.push(logHit(observation, "disk-full")!.evidence);
+  return {
+    severity,
+    subject: name,
+    summary: bySpace
+      ? `the volume of ${dataDirectory} has ${percentText(free!)} left`
+      : `${name} had no space on its disk for its next file`,
+    evidence: proof,
+    fix: [...roomSteps(observation, node), ...(isDown ? [startStep(observation, name)] : [])],
+    verify: sh`df -h ${dataDirectory}`,
+  };
+}
+
+function roomSteps(observation: Observation, node: NodeView): Step[] {
+  const { memberName: on, dataDirectory, filesystem, memberBytes = 0 } = node;
+  const { mountPoint: of = dataDirectory, bytes = Infinity, bytesFree = 0 } = filesystem ?? {};
+  const member = memberHere(observation);
+  const shrink =
+    (member?.status?.dbSize ?? 0) > NOTABLE_SHARE * bytes
+      ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member)]
+      : [];
+  const enlarge = `enlarge the volume of ${of}: the data of ${on} fills it.`;
+  if (memberBytes > 0 && bytes - bytesFree - memberBytes < Math.min(memberBytes, NOTABLE_SHARE * bytes))
+    return [...shrink, { text: shrink.length > 0 ? `if it stays full, ${enlarge}` : enlarge, on }];
+  return [
+    {
+      text: "see what fills the volume, largest last.",
+      command: sh`du -xh --max-depth=3 ${of} | sort -h | tail -20`,
+      look: { at: "largest directories", of },
+      on,
+    },
+    { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.`, on },
+    {
+      text: "restart each process that holds a large deleted file open: only that frees the space. This lists them.",
+      command: sh`find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20`,
+      look: { at: "deleted files that are still open", of },
+      actsOnLook: true,
+      on,
+    },
+    ...shrink,
+  ];
 }

@@ -2,7 +2,17 @@
 import { sh } from "../../../../base/shell.ts";
 
 import { describeCondition } from "../../../host/cluster/health.ts";
-import { logStep, rescueSteps, showMetric, startStep, supervise } from "../../advice/member-commands.ts";
+import {
+  doctorStep,
+  isBareNode,
+  logStep,
+  RESCUE_DIRECTORY,
+  rescueSteps,
+  saveStep,
+  showMetric,
+  startStep,
+  stopStep,
+} from "../../advice/member-commands.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
 import { cluster, etcdctl, impairmentsOf, nameOf } from "../../facts/cluster-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
@@ -34,9 +44,7 @@ const DMESG: Step = {
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
 const SETTLED_SECONDS = 45;
-const REPLACE_DISK = {
-  text: "copy what can be read to another machine. If the kernel reports no error of this device, check the file system and mount it writable again; otherwise mount a new disk. Then run the doctor again: it plans how the member gets its data back.",
-};
+const REBOOT = "If that fails, reboot with the kernel parameter fsck.mode=force.";
 const TORN_PAGES = {
   text: "if they only say `csum failed` after a power cut, Btrfs rejects pages that were not written, and the disk can stay. Otherwise move the data to a new disk before you go on.",
 };
@@ -122,7 +130,7 @@ export const machineFindings: readonly Finding[] = [
     title: "The member cannot open its data",
     symptom: "The member does not start. Its log says that a file is locked, or `permission denied`.",
     cause: "A second etcd process uses the same directory, or the directory belongs to another user.",
-    check: onNode((observation, { log, memberName: on, dataDirectory: directory }) => {
+    check: onNode((observation, { log, memberName: on, dataDirectory: directory, settings }) => {
       if (log === undefined) return NO_LOG;
       const isLocked = Boolean(log.counts["database-locked"]);
       const hit = logHit(observation, isLocked ? "database-locked" : "directory-denied")!;
@@ -140,7 +148,9 @@ export const machineFindings: readonly Finding[] = [
           ]
         : [
             { text: "see who owns the files.", command: sh`ls -lan ${directory} ${directory}/member`, on },
-            { text: `give them to the user that etcd runs as: ${sh`chown -R USER ${directory}`}.` },
+            {
+              text: `give them to the user that etcd runs as: ${sh`chown -R ${settings?.user ?? "USER"} ${directory}`}.`,
+            },
           ];
       return {
         severity: "critical",
@@ -148,7 +158,7 @@ export const machineFindings: readonly Finding[] = [
         summary: isLocked ? `another process uses ${directory}` : `${on} may not read or write ${directory}`,
         evidence: [hit.evidence],
         fix: [...fix, startStep(observation, on, "start the member.")],
-        verify: supervise(observation, "logs", on),
+        verify: etcdctl(observation, sh`endpoint health`),
       };
     }),
   },
@@ -182,7 +192,7 @@ export const machineFindings: readonly Finding[] = [
           { ...DMESG, on: name },
           ...(mayBeTorn
             ? [TORN_PAGES, ...recoverySteps(observation, { kind: "unusable", member: name })]
-            : [REPLACE_DISK]),
+            : volumeSteps(observation, observation.node!)),
         ],
         verify: sh`findmnt -T ${dataDirectory} -o TARGET,OPTIONS`,
       };
@@ -215,6 +225,42 @@ export const machineFindings: readonly Finding[] = [
     },
   },
 ];
+
+/** fsck may discard files, so data that no serving member has is saved first. */
+function volumeSteps(observation: Observation, node: NodeView): Step[] {
+  const { memberName: on, dataDirectory, filesystem, directory } = node;
+  const { mountPoint = dataDirectory, device, readOnly } = filesystem ?? {};
+  const isSystem = mountPoint === "/" || RESCUE_DIRECTORY.startsWith(`${mountPoint}/`);
+  const isElsewhere = observation.members.some((one) => nameOf(one) !== on && one.readMillis !== undefined);
+  const wal = directory?.walDirectory ? [sh`--wal-dir=${directory.walDirectory}`] : [];
+  const exported = sh`cairn export ${[sh`--data-dir=${dataDirectory}`, ...wal]}`;
+  const canExport = !isSystem && (directory?.condition ?? "whole") === "whole";
+  const save = canExport
+    ? saveStep(observation, on, "save its data where the doctor finds it again.", exported)
+    : { text: `copy ${dataDirectory} to another disk with \`cp -a\`, as far as it can be read.`, on };
+  const check = sh`umount ${mountPoint} && { fsck -y ${device} || [ $? = 1 ]; }`;
+  const repair: Step =
+    device === undefined || isSystem
+      ? { text: `mount the volume writable. ${REBOOT}`, command: sh`mount -o remount,rw ${mountPoint}`, on }
+      : {
+          text: `repair the file system with umount and fsck, and mount it again. ${REBOOT}`,
+          command: sh`${[check]} && { mount -w ${mountPoint} 2>/dev/null || mount ${device} ${mountPoint}; }`,
+          on,
+        };
+  const putBack = isElsewhere || canExport ? "" : ` put the copy back at ${dataDirectory},`;
+  const replace = `only if the disk still fails: keep ${on} stopped, mount a new disk at ${mountPoint},${putBack} and run the doctor again. It continues from the ${isElsewhere ? "other members" : "saved data"}.`;
+  const rescue = isElsewhere ? [] : rescueSteps(observation, memberHere(observation));
+  // A supervisor must not start the member on the empty mount point. The system's volume stays mounted.
+  const mustStop = !isSystem && (node.isRunning || !isBareNode(node));
+  return [
+    ...rescue,
+    ...(mustStop ? [stopStep(observation, on)] : []),
+    ...(isElsewhere || rescue.length > 0 ? [] : [save]),
+    ...(readOnly || (device && !isSystem) ? [repair] : []),
+    startStep(observation, on),
+    { text: replace, on },
+  ];
+}
 
 /** A counter of kills or restarts never falls, so it is not a fault of a member that has served since. */
 function hasSettled(observation: Observation): boolean {
@@ -266,7 +312,7 @@ function degradation(observation: Observation, member: MemberView): Judgement {
     evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
       { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },
-      { text: "find what slows it down.", command: sh`cairn doctor`, on: name },
+      doctorStep(name),
     ],
     verify: showMetric(observation, member, DEGRADED),
   };

@@ -402,7 +402,7 @@ function memberDown(
         },
         ...stopAndStartSteps(observation, name, `otherwise stop ${name}, which may be hanging.`),
       ];
-  const ifGone = `if it does not stay up, read why. If its machine is gone for good, run the doctor with \`--gone ${name}\`.`;
+  const ifGone = `if it does not stay up, read why${nodeOf(observation, name) ? "" : ", and run `cairn doctor` there"}. If its machine is gone for good, run the doctor with \`--gone ${name}\`.`;
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
@@ -438,7 +438,7 @@ function commitStall(observation: Observation): Judgement {
     evidence: [evidence(`condition of ${nameOf(reporter)}`, "commitStalled", "none")],
     fix: [
       {
-        text: `repair ${names || "the members' disks"}, and stop no other member. Writes then resume by themselves.`,
+        text: `repair ${names || "each member"} with the steps that \`cairn doctor\` prints there, and stop no other member. Writes then resume by themselves.`,
       },
     ],
     verify: etcdctl(observation, HEALTH),

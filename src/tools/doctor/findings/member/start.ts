@@ -4,7 +4,7 @@ import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
 import { KEEP_STEP } from "../../../../storage/log/errors.ts";
 import { wayToCairn } from "../../../host/procedure/preconditions.ts";
 import { switchSteps } from "../../advice/checked-steps.ts";
-import { startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
+import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
@@ -221,6 +221,9 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   // `cairn member set-address` and `cairn member switch` start the member themselves.
   if (reason === "address" || reason === "cairn-directory") return [first];
   if (reason === "repairs") return [first, ...stopAndStartSteps(observation, on)];
+  // A running member would keep its files below the mount point.
+  if (reason === "mount" && node.isRunning)
+    return [stopStep(observation, on), first, startStep(observation, on)];
   // A member that starts without its data may create a new, separate cluster.
   if (directory?.condition !== "whole" || reason === "unknown" || reason === "manifest-missing")
     return [first, { text: "run the doctor again.", on }];

@@ -1,12 +1,12 @@
 // Findings about connections that are down between members that run.
 import { type Shell, sh } from "../../../../base/shell.ts";
-import { FIREWALL_STEP, reachStep } from "../../advice/network-steps.ts";
+import { firewallStep, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { lossSuspects, mtuSuspects } from "../../facts/network-facts.ts";
 import { peerEvidence } from "../../facts/path-facts.ts";
 import { groups, isBroken, type Link, links, pairName } from "../../facts/peer-links.ts";
-import type { Finding, Occurrence, Verdict } from "../../finding.ts";
+import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 
 export const linkFindings: readonly Finding[] = [
@@ -39,12 +39,7 @@ export const linkFindings: readonly Finding[] = [
           ),
           ...peerEvidence(observation, [a, b]),
         ],
-        fix: [
-          FIREWALL_STEP,
-          reachStep(observation, a, b),
-          reachStep(observation, b, a),
-          { text: `open the peer port between ${pairName({ a, b })} in both directions.` },
-        ],
+        fix: reconnectSteps(observation, a, b),
         verify: retest(observation, a, b),
       })),
     ),
@@ -78,6 +73,17 @@ function judgeLinks(
   };
 }
 
+/** The rule can be at either end, and is likelier at `to`. */
+function reconnectSteps(observation: Observation, from: MemberView, to: MemberView): Step[] {
+  const test = reachStep(observation, from, to);
+  const otherwise =
+    "If it is still blocked, restore the route (`ip route`), or open the peer port in the firewalls between them.";
+  return [
+    ...[to, from].map((end) => firewallStep("the peer port or another member's address", nameOf(end))),
+    { ...test, text: `${test.text} ${otherwise}` },
+  ];
+}
+
 /** etcd's gauge of active peers is no test, because it stays at 1 while packets are dropped. */
 function retest(observation: Observation, from: MemberView, to: MemberView): Shell {
   const { command } = reachStep(observation, from, to);
@@ -95,11 +101,7 @@ function oneWay(observation: Observation, from: MemberView, to: MemberView): Occ
       evidence(`connection from ${callee} to ${caller}`, "up", undefined, overReadings(to)),
       ...peerEvidence(observation, [from, to]),
     ],
-    fix: [
-      FIREWALL_STEP,
-      reachStep(observation, from, to),
-      { text: `open the peer port of ${callee} for ${caller}.`, on: callee },
-    ],
+    fix: reconnectSteps(observation, from, to),
     verify: retest(observation, from, to),
   };
 }
@@ -125,10 +127,7 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
       ...peerEvidence(observation, parts.flat()),
     ],
     fix: [
-      FIREWALL_STEP,
-      reachStep(observation, cut[0]!, main[0]!),
-      reachStep(observation, main[0]!, cut[0]!),
-      { text: `fix the network between ${names(cut)} and ${names(main)}; the members rejoin by themselves.` },
+      ...cut.flatMap((member) => reconnectSteps(observation, main[0]!, member)),
       ...(isServing ? [{ text: `until then, clients should use ${names(main)}.` }] : []),
     ],
     verify: etcdctl(observation, sh`endpoint health --cluster`),

@@ -1,7 +1,9 @@
 // Goal: findings about the network between members report their faults, and nothing else. Method: a table of
 // small observations.
+import assert from "node:assert/strict";
+import { test } from "node:test";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, repairOf, testFindings } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -270,3 +272,14 @@ testFindings([
     { finding, when: "without a log", observation: WELL, says: "missing" },
   ]),
 ]);
+
+test("a partition is repaired on the machine that is cut off, and here only if a rule was seen", () => {
+  const split = withNode(cutBoth(cutBoth(WELL, "a", "c"), "b", "c"));
+  const repair = (...lines: string[]) =>
+    repairOf("net.partition", {
+      ...split,
+      seen: [{ at: "firewall rules that drop packets", of: "", lines }],
+    });
+  assert.match(repair(), /^c: nft .*\na: timeout/);
+  assert.match(repair("tcp dport 2380 drop"), /^c: nft .*\na: nft/);
+});

@@ -1,7 +1,7 @@
 // Findings about connections that fail from the doctor's machine: those of its member, its API server and its clients.
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { hostOf, portOf } from "../../addresses.ts";
-import { FIREWALL_STEP } from "../../advice/network-steps.ts";
+import { firewallStep } from "../../advice/network-steps.ts";
 import { evidence } from "../../evidence.ts";
 import { daysLeft, daysText } from "../../facts/certificate-facts.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -102,11 +102,17 @@ function blockedPeers(
     evidence: blocked.map(pathEvidence),
     fix: [
       ...[...new Set([first, ...blocked].map(pathAdvice))].map((text) => ({ text })),
-      ...(isCertificateFault(first) ? [] : [FIREWALL_STEP]),
+      ...firewallSteps(first),
     ],
     verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
   return { occurrences: [occurrence] };
+}
+
+function firewallSteps({ failure, to, url }: FailedPath): Step[] {
+  if (!["route", "port"].includes(failure.layer)) return [];
+  const port = `port ${portOf(url)}`;
+  return [firewallStep(port), ...(endsHere(failure) ? [] : [firewallStep(port, to)])];
 }
 
 function blockedClients(observation: Observation): Verdict {
@@ -123,7 +129,10 @@ function blockedClients(observation: Observation): Verdict {
     const peer = peers.find(({ to, failure }) => to === path.to && failure === undefined);
     if (peer === undefined) return [];
     const summary = `${path.to} runs, but clients cannot reach it: ${pathReason(path)}`;
-    const [evidence, fix] = [[path, peer].map(pathEvidence), [{ text: pathAdvice(path) }, FIREWALL_STEP]];
+    const [evidence, fix] = [
+      [path, peer].map(pathEvidence),
+      [{ text: pathAdvice(path) }, ...firewallSteps(path)],
+    ];
     return [{ severity: "warning", subject: path.to, summary, evidence, fix, verify }];
   });
   return { occurrences };
@@ -138,9 +147,9 @@ function isolation(observation: Observation, verify: Shell): Occurrence {
     summary: `${name}, where the doctor runs, reaches no other member's client port, although the cluster has a quorum`,
     evidence: silent.map((member) => evidence(member.endpoint, member.error ?? "no response")),
     fix: [
-      { text: `check the firewall and the routes of ${name}. Do not restart any member.`, on: name },
-      FIREWALL_STEP,
-      { text: `if they are right, open the client port of ${silent.map(nameOf).join(" and ")} for ${name}.` },
+      firewallStep("the other members' client ports", name),
+      { text: `check the routes of ${name}. Do not restart any member.`, on: name },
+      ...silent.map((member) => firewallStep(`its client port for ${name}`, nameOf(member))),
     ],
     verify,
   };
