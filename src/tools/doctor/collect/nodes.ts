@@ -302,7 +302,7 @@ function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
 
 function hasData(directory: string): boolean | undefined {
   try {
-    return readdirSync(directory).length > 0;
+    return readdirSync(directory).some((name) => name !== "lost+found");
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === "ENOENT" ? false : undefined;
   }

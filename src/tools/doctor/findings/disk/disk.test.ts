@@ -136,6 +136,17 @@ test("the only copy on a read-only volume is saved, and serves again after fsck"
   assert.doesNotMatch(repairOf("disk.read-only", seen), /export/);
 });
 
+test("on a new disk, the saved data is preferred to an older backup", () => {
+  const old = healthyNode().snapshots![0]!;
+  const snapshots = [old, { ...old, path: "/var/backups/rescued.db", modified: healthy().takenAt }];
+  const empty = {
+    ...here({ hasData: false, isRunning: false, snapshots, distribution: "systemd" }),
+    members: [],
+  };
+  assert.match(repairOf("quorum.not-serving", empty), /restore \S+rescued/);
+  assert.match(repairOf("disk.read-only", withLog(empty, { "disk-error": 1 })), /restore \S+rescued/);
+});
+
 test("a fragmented database is shrunk where that is why commits are slow, on etcd only", () => {
   const commands = (kind: "etcd" | "cairn"): string => {
     const slow = withTimes(withStatus(healthy(kind), "c", { dbSizeInUse: 1000 }), "c", COMMIT, 0.2);

@@ -3,10 +3,12 @@ import { sh } from "../../../../base/shell.ts";
 
 import { describeCondition } from "../../../host/cluster/health.ts";
 import {
+  cairnCommand,
   doctorStep,
   isBareNode,
   logStep,
   RESCUE_DIRECTORY,
+  rescueFile,
   rescueSteps,
   saveStep,
   showMetric,
@@ -17,6 +19,7 @@ import { bytesText, evidence, overReadings, percentText, secondsText } from "../
 import { cluster, etcdctl, impairmentsOf, nameOf } from "../../facts/cluster-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
+import { hasLostData } from "../../facts/node-facts.ts";
 import { isOutOfMemory } from "../../facts/space-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
 import {
@@ -230,6 +233,8 @@ export const machineFindings: readonly Finding[] = [
 function volumeSteps(observation: Observation, node: NodeView): Step[] {
   const { memberName: on, dataDirectory, filesystem, directory } = node;
   const { mountPoint = dataDirectory, device, readOnly } = filesystem ?? {};
+  // The disk has been replaced since the log's errors.
+  if (!readOnly && hasLostData(observation, on)) return recoverySteps(observation, { kind: "quorum" });
   const isSystem = mountPoint === "/" || RESCUE_DIRECTORY.startsWith(`${mountPoint}/`);
   const isElsewhere = observation.members.some((one) => nameOf(one) !== on && one.readMillis !== undefined);
   const wal = directory?.walDirectory ? [sh`--wal-dir=${directory.walDirectory}`] : [];
@@ -247,8 +252,9 @@ function volumeSteps(observation: Observation, node: NodeView): Step[] {
           command: sh`${[check]} && { mount -w ${mountPoint} 2>/dev/null || mount ${device} ${mountPoint}; }`,
           on,
         };
-  const putBack = isElsewhere || canExport ? "" : ` put the copy back at ${dataDirectory},`;
-  const replace = `only if the disk still fails: keep ${on} stopped, mount a new disk at ${mountPoint},${putBack} and run the doctor again. It continues from the ${isElsewhere ? "other members" : "saved data"}.`;
+  const restore = cairnCommand(observation, on, sh`restore ${rescueFile(observation)}`);
+  const putBack = canExport ? `run \`${restore}\`` : `put the copy back at ${dataDirectory}`;
+  const replace = `only if the disk still fails: keep ${on} stopped, mount a new disk at ${mountPoint}, ${isElsewhere ? "" : `${putBack}, `}and run the doctor again.`;
   const rescue = isElsewhere ? [] : rescueSteps(observation, memberHere(observation));
   // A supervisor must not start the member on the empty mount point. The system's volume stays mounted.
   const mustStop = !isSystem && (node.isRunning || !isBareNode(node));

@@ -217,7 +217,9 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
-  if (reason === "waiting") return [first, ...recoverySteps(observation, { kind: "quorum" })];
+  const isRescued = node.hasData === false && node.snapshots?.some(({ path }) => path.includes("/rescued"));
+  if (reason === "waiting" || (kind === "symptom" && isRescued))
+    return [first, ...recoverySteps(observation, { kind: "quorum" })];
   // `cairn member set-address` and `cairn member switch` start the member themselves.
   if (reason === "address" || reason === "cairn-directory") return [first];
   if (reason === "repairs") return [first, ...stopAndStartSteps(observation, on)];
