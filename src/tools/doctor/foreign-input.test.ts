@@ -16,6 +16,7 @@ import { editFile } from "../member/configuration.ts";
 import { runExecPlugin } from "./collect/kubernetes/exec-plugin.ts";
 import { readKubeconfig } from "./collect/kubernetes/kubeconfig.ts";
 import { type Asked, findOnMachine } from "./target.ts";
+import { asking } from "./testing/defaults.ts";
 
 const test = testWith(linuxOnly("finding the member of a host"));
 const testAsRoot = testWith(rootOnly("acting as another user"));
@@ -23,14 +24,7 @@ const testAsRoot = testWith(rootOnly("acting as another user"));
 const [SERVICE, STRANGER] = [61001, 61002];
 const UNIT = "/etc/systemd/system/etcd.service";
 const SAME = ["--name=foreign-input", "--initial-advertise-peer-urls=http://127.0.0.1:1"];
-const LOGIN: Asked = {
-  endpoints: [],
-  foundBy: "",
-  files: { cacert: "", cert: "", key: "" },
-  insecureSkipVerify: false,
-  auth: { username: "root", password: "secret" },
-  metricsUrls: [],
-};
+const LOGIN: Asked = asking([], { username: "root", password: "secret" });
 
 function machine(): string {
   return temporaryDirectory({

@@ -10,6 +10,7 @@ import { listenOnLoopback } from "../../node/testing/listen.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { eksTarget, type Scope, scopeOf } from "./kubernetes-target.ts";
 import { type Found, findTarget } from "./target.ts";
+import { asking } from "./testing/defaults.ts";
 
 const CLOSED = "127.0.0.1:1";
 const NOT_NAMED = { kubeconfig: "", context: "" };
@@ -38,9 +39,7 @@ function environment(changes: object = {}): Readonly<Record<string, string>> {
 }
 
 function found(by: Found["by"], endpoint = CLOSED): Found {
-  const files = { cacert: "", cert: "", key: "" };
-  const asked = { endpoints: [endpoint], foundBy: "test", files, insecureSkipVerify: false };
-  return { ...findTarget({ ...asked, auth: {}, metricsUrls: [] }), by };
+  return { ...findTarget(asking([endpoint])), by };
 }
 
 const isEks = (scope: Scope): boolean => scope.eks !== undefined;

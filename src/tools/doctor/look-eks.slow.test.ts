@@ -15,6 +15,7 @@ import { allFindings } from "./findings/all.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { findTarget } from "./target.ts";
+import { asking, lookOptions } from "./testing/defaults.ts";
 import { healthyAnswers, series } from "./testing/observe-eks.ts";
 
 const test = testWith(posixOnly("/bin/sh"));
@@ -70,22 +71,8 @@ function writeKubeconfig(plugin: string): string {
 
 async function lookFromLaptop(plugin: string): Promise<Observation> {
   const kubeconfig = writeKubeconfig(plugin);
-  const files = { cacert: "", cert: "", key: "" };
-  const found = findTarget({
-    ...{ endpoints: ["127.0.0.1:1"], foundBy: "test", files, insecureSkipVerify: false },
-    ...{ auth: {}, metricsUrls: [] },
-  });
-  return await look(
-    { ...found, by: "guess" },
-    {
-      timeoutMillis: LIMIT_MILLIS,
-      node: { dataDirectory: "", logFile: "", backupDirectories: [] },
-      prometheus: "",
-      keys: false,
-      kubernetes: { kubeconfig, context: "" },
-      aws: { region: "", profile: "", logs: false },
-    },
-  );
+  const found = findTarget(asking(["127.0.0.1:1"]));
+  return await look({ ...found, by: "guess" }, lookOptions(LIMIT_MILLIS, "", kubeconfig));
 }
 
 test("AWS and the API server are asked, and commands name the cluster's context", async () => {

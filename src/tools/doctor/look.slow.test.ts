@@ -19,26 +19,13 @@ import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { readSaved } from "./saved/read.ts";
 import { type Found, findTarget } from "./target.ts";
+import { asking, lookOptions } from "./testing/defaults.ts";
 
 const PLANTED = ["planted-key", "planted-value", "planted-password", "PRIVATE KEY"];
-const OPTIONS = {
-  timeoutMillis: 4000,
-  node: { root: "", dataDirectory: "", logFile: "", backupDirectories: [] },
-  prometheus: "",
-  keys: false,
-  kubernetes: { kubeconfig: "", context: "" },
-  aws: { region: "", profile: "", logs: false },
-};
+const OPTIONS = lookOptions(4000);
 
 function target(endpoint: string, auth: Found["auth"] = {}): Found {
-  return findTarget({
-    endpoints: [endpoint],
-    foundBy: "--endpoints",
-    files: { cacert: "", cert: "", key: "" },
-    insecureSkipVerify: false,
-    auth,
-    metricsUrls: [],
-  });
+  return findTarget(asking([endpoint], auth));
 }
 
 test("nothing is written, and no secret is kept", async () => {

@@ -12,6 +12,7 @@ import { logLines } from "./collect/process-logs.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { type Found, findOnMachine } from "./target.ts";
+import { asking, lookOptions } from "./testing/defaults.ts";
 
 const PKI = "/etc/kubernetes/pki/etcd";
 const K3S = "/var/lib/rancher/k3s/server";
@@ -48,23 +49,12 @@ async function withMachine(
 }
 
 function find(root: string, endpoints: readonly string[] = []): Promise<Found> {
-  const files = { cacert: "", cert: "", key: "" };
-  return findOnMachine(
-    { endpoints, foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] },
-    root,
-  );
+  return findOnMachine(asking(endpoints), root);
 }
 
 /** Looks again if the member did not answer in time, because the machine may be slow. */
 async function lookAt(found: Found, root: string, attempts = 10): Promise<Observation> {
-  const observation = await look(found, {
-    timeoutMillis: 3000,
-    node: { root, dataDirectory: "", logFile: "", backupDirectories: [] },
-    prometheus: "",
-    keys: false,
-    kubernetes: { kubeconfig: "", context: "" },
-    aws: { region: "", profile: "", logs: false },
-  });
+  const observation = await look(found, lookOptions(3000, root));
   const [member] = observation.members;
   const isSlow = member?.metrics === undefined || member.access?.withoutCertificate === undefined;
   return isSlow && attempts > 1 ? lookAt(found, root, attempts - 1) : observation;

@@ -17,6 +17,7 @@ import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { withoutSecrets } from "./secrets.ts";
 import { findTarget } from "./target.ts";
+import { asking, lookOptions } from "./testing/defaults.ts";
 
 const PLANTED = /planted-\w+|PRIVATE KEY/g;
 /** What an archive may hold. */
@@ -84,20 +85,13 @@ async function observe(directory: string): Promise<Observation> {
   try {
     await client.kv.put(KEY, "planted-value");
     const found = findTarget({
-      endpoints: [endpoint],
-      foundBy: "--endpoints",
-      files: { cacert: "", cert: "", key: "" },
-      insecureSkipVerify: false,
-      auth: { username: "reader", password: "planted-password" },
+      ...asking([endpoint], { username: "reader", password: "planted-password" }),
       metricsUrls: ["http://name:planted-metrics@127.0.0.1:1"],
     });
     return await look(found, {
-      timeoutMillis: 60_000,
-      node: { root: directory, dataDirectory: "", logFile: "", backupDirectories: [] },
+      ...lookOptions(60_000, directory, join(directory, "admin.conf")),
       prometheus: "http://name:planted-prometheus@127.0.0.1:1",
       keys: true,
-      kubernetes: { kubeconfig: join(directory, "admin.conf"), context: "" },
-      aws: { region: "", profile: "", logs: false },
     });
   } finally {
     process.kill("SIGKILL");

@@ -1,13 +1,11 @@
 // Advice for replicas on PostgreSQL. It never changes the membership and never deletes a directory. Commands for the
 // database are in the texts, because an observation does not have its credentials.
-import { sh } from "../../../base/shell.ts";
-import { etcdctl } from "../facts/cluster-facts.ts";
 import { troublesOf } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import { answers } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
-import { startStep, stopStep } from "./member-commands.ts";
+import { disarmSteps, startStep, stopStep } from "./member-commands.ts";
 
 export const RECOVER_STEPS: readonly Step[] = [
   { text: "keep every replica's data directory: it may have the only copy of the last writes." },
@@ -32,9 +30,6 @@ export function rebuildSteps(observation: Observation, names: readonly string[])
         text: "start one more replica on an empty directory, and run the doctor again: it has the journal's data.",
       },
     ];
-  const isAlarmed = observation.members.some(({ alarms }) =>
-    alarms?.some(({ alarm }) => alarm === "CORRUPT"),
-  );
   const rebuild = (on: string): Step[] => {
     const node = nodeOf(observation, on);
     if (!answers(observation, on) && node?.directory?.condition === "damaged")
@@ -47,9 +42,5 @@ export function rebuildSteps(observation: Observation, names: readonly string[])
       startStep(observation, on, `start ${on}: it loads the journal.`),
     ];
   };
-  return [
-    check,
-    ...names.flatMap(rebuild),
-    ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(observation, sh`alarm disarm`) }] : []),
-  ];
+  return [check, ...names.flatMap(rebuild), ...disarmSteps(observation)];
 }

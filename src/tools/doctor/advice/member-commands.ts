@@ -131,6 +131,11 @@ export function rescueSteps(observation: Observation, member: MemberView | undef
   return [saveStep(observation, nameOf(member), text, etcdctl(observation, sh`snapshot save`, member))];
 }
 
+export function disarmSteps(observation: Observation): Step[] {
+  const isAlarmed = observation.members.some((one) => one.alarms?.some(({ alarm }) => alarm === "CORRUPT"));
+  return isAlarmed ? [{ text: "disarm the alarm.", command: etcdctl(observation, sh`alarm disarm`) }] : [];
+}
+
 /** For a member that does not serve. */
 export function stopAndStartSteps(observation: Observation, name: string, text = `stop ${name}.`): Step[] {
   return [stopStep(observation, name, text), startStep(observation, name, `start ${name} again.`)];

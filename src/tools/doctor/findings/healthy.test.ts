@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Observation } from "../observation.ts";
-import { healthy, withKubernetes, withNode } from "../testing/observe.ts";
+import { healthy, withDown, withKubernetes, withNode } from "../testing/observe.ts";
 import { healthyEks } from "../testing/observe-eks.ts";
 import { allFindings } from "./all.ts";
 
@@ -23,3 +23,18 @@ for (const [name, observation] of Object.entries(SEEN))
     );
     assert.deepEqual(found, []);
   });
+
+const NEEDS_MORE =
+  /^(api|apiserver|eks|process|journal)\.|-path$|backup.store|client.stuck|checks-off|revision-fell|hot-key|db.who|disk.full|events.flood|peer-url|probe.kills|tls.(ca-not|open|peer)/;
+const NEEDS_NO_MEMBER =
+  /^(api|request|net|journal)\.|etcd-returns|emptied|program-at-risk|quorum.lost|tls.untrusted/;
+
+test("findings pass healthy members, but not silent ones", () => {
+  for (const { id, check } of allFindings()) {
+    for (const kind of NEEDS_MORE.test(id) ? [] : (["etcd", "cairn"] as const)) {
+      const { occurrences, missing = [] } = check(withNode(healthy(kind)));
+      assert.deepEqual([...occurrences, ...(kind === "etcd" ? missing : [])], [], id);
+    }
+    assert.ok(NEEDS_NO_MEMBER.test(id) || check(withDown(healthy(), "all")).missing?.length, id);
+  }
+});

@@ -6,7 +6,6 @@ const WELL = withNode(healthy());
 const unknownError = { text: "failed to frobnicate", caller: "", count: 20, last: TAKEN_AT };
 
 testFindings([
-  { finding: "log.repeated-error", when: "with a quiet log", observation: WELL, says: "fine" },
   {
     finding: "log.repeated-error",
     when: "with an unknown error",
@@ -14,7 +13,6 @@ testFindings([
     says: "info",
     text: unknownError.text,
   },
-  { finding: "quorum.not-serving", when: "while the members serve", observation: WELL, says: "fine" },
   {
     finding: "quorum.not-serving",
     when: "when no member responds",

@@ -6,9 +6,9 @@ import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
 
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
-import { cairnCommand, stopStep } from "../advice/member-commands.ts";
+import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
 import { compareHashes } from "../corrupt-member.ts";
-import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
+import { nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
@@ -101,11 +101,7 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   if (has("restore", "find-backup")) steps.unshift(...storeSteps(observation));
   if (isDown && canRebuild && has("restore", "find-backup", "choose", "collect")) steps.unshift(START_ALL);
   if (!has("join", "restore") || concern.kind === "promote") return steps;
-  const isAlarmed = observation.members.some(({ alarms }) =>
-    alarms?.some(({ alarm }) => alarm === "CORRUPT"),
-  );
-  if (isAlarmed && !has("restore"))
-    steps.push({ text: "disarm the alarm.", command: etcdctl(observation, sh`alarm disarm`) });
+  if (!has("restore")) steps.push(...disarmSteps(observation));
   // `cairn restore` and `cairn member join` restart and check a kubeadm node's API server themselves.
   if (observation.node?.distribution !== "kubeadm")
     steps.push(...kubernetesSteps(observation, has("restore") || concern.kind === "split"));

@@ -4,27 +4,12 @@ import { allFindings } from "../findings/all.ts";
 import { look } from "../look.ts";
 import type { Problem } from "../order.ts";
 import { findOnMachine } from "../target.ts";
+import { asking, lookOptions } from "./defaults.ts";
 
 /** Nothing listens here. */
 export const CLOSED_URL = "http://127.0.0.1:1";
 
 export async function problemsOf(root: string): Promise<readonly Problem[]> {
-  const files = { cacert: "", cert: "", key: "" };
-  const asked = {
-    endpoints: [CLOSED_URL],
-    foundBy: "--endpoints",
-    files,
-    insecureSkipVerify: false,
-    auth: {},
-    metricsUrls: [],
-  };
-  const observation = await look(await findOnMachine(asked, root), {
-    timeoutMillis: 100,
-    node: { root, dataDirectory: "", logFile: "", backupDirectories: [] },
-    prometheus: "",
-    keys: false,
-    kubernetes: { kubeconfig: "", context: "" },
-    aws: { region: "", profile: "", logs: false },
-  });
+  const observation = await look(await findOnMachine(asking([CLOSED_URL]), root), lookOptions(100, root));
   return diagnose(observation, allFindings()).problems;
 }

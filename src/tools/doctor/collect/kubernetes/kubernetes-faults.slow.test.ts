@@ -10,6 +10,7 @@ import { type Diagnosis, diagnose } from "../../diagnose.ts";
 import { allFindings } from "../../findings/all.ts";
 import { OBSERVATION_FORMAT, type Observation } from "../../observation.ts";
 import { findTarget } from "../../target.ts";
+import { asking } from "../../testing/defaults.ts";
 import { Deadline } from "../deadline.ts";
 import { findKubeconfig } from "./kubeconfig.ts";
 import { collectKubernetes } from "./kubernetes.ts";
@@ -44,11 +45,7 @@ async function diagnosis({ user, cluster, millis = LIMIT_MILLIS }: Config = {}):
   writeFileSync(path, JSON.stringify(config));
   const source = findKubeconfig({ kubeconfig: path, context: "" })!;
   const { kubernetes, gaps } = await collectKubernetes(source, new Deadline(millis), 10);
-  const none = { cacert: "", cert: "", key: "" };
-  const { target } = findTarget({
-    ...{ endpoints: ["127.0.0.1:1"], foundBy: "test", files: none, auth: {} },
-    ...{ insecureSkipVerify: false, metricsUrls: [] },
-  });
+  const { target } = findTarget(asking(["127.0.0.1:1"]));
   const observation: Observation = {
     format: OBSERVATION_FORMAT,
     takenAt: new Date().toISOString(),

@@ -28,7 +28,6 @@ const EXIT = JSON.stringify({
 });
 
 testFindings([
-  { finding: "data.directory-lost", when: "with its files", observation: WELL, says: "fine" },
   {
     finding: "data.directory-lost",
     when: "if the status says so",

@@ -16,7 +16,6 @@ import {
 
 const WELL = healthy();
 const CAIRN = healthy("cairn");
-const NOBODY = withDown(WELL, "all");
 const ALONE = { ...WELL, members: WELL.members.slice(0, 1) };
 const BACKUP = { modified: TAKEN_AT, bytes: 4128, sameDevice: false };
 const HASH = WELL.members[0]!.hash!;
@@ -42,8 +41,6 @@ const cacheAt = (revision: number) =>
   });
 
 const HASHES: readonly FindingCase[] = [
-  { finding: "data.corrupt-alarm", when: "without alarms", observation: WELL, says: "fine" },
-  { finding: "data.corrupt-alarm", when: "when nobody answers", observation: NOBODY, says: "missing" },
   {
     finding: "data.corrupt-alarm",
     when: "with an alarm for c of etcd",
@@ -81,7 +78,6 @@ const HASHES: readonly FindingCase[] = [
     says: "critical",
     subject: "a",
   },
-  { finding: "data.hash-differs", when: "with equal hashes", observation: WELL, says: "fine" },
   {
     finding: "data.hash-differs",
     when: "when c differs, and the operator keeps a",
@@ -202,7 +198,6 @@ const OTHERS: readonly FindingCase[] = [
     says: "critical",
     text: "cairn restore /backup/old.db",
   },
-  { finding: "data.wal-broken", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "data.wal-broken",
     when: "when it runs again",
@@ -225,7 +220,6 @@ const OTHERS: readonly FindingCase[] = [
     text: "cairn member join",
   },
   { finding: "data.wal-broken", when: "without a log", observation: WELL, says: "missing" },
-  { finding: "data.no-snapshot-db", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "data.no-snapshot-db",
     when: "when a cannot start",
@@ -233,7 +227,6 @@ const OTHERS: readonly FindingCase[] = [
     says: "critical",
   },
   { finding: "data.no-snapshot-db", when: "without a log", observation: WELL, says: "missing" },
-  { finding: "data.unsafe-flags", when: "with usual flags", observation: withNode(WELL), says: "fine" },
   {
     finding: "data.unsafe-flags",
     when: "without fsync",

@@ -84,12 +84,6 @@ for (const [finding, observation, expected] of CASES)
 
 const FINDINGS = new Set(CASES.map(([finding]) => finding));
 
-for (const kind of ["etcd", "cairn"] as const)
-  test(`healthy members of ${kind} have healthy disks`, () => {
-    const observation = withNode(healthy(kind));
-    for (const finding of FINDINGS) assert.deepEqual(finding.check(observation).occurrences, [], finding.id);
-  });
-
 test("what was not seen is not healthy", () => {
   const observation = withMember(healthy(), "all", { metrics: undefined });
   for (const finding of FINDINGS)

@@ -154,12 +154,6 @@ const AROUND: readonly FindingCase[] = [
   },
   {
     finding: findingOf("cpu.starved"),
-    when: "on a quiet machine",
-    observation: withNode(WELL),
-    says: "fine",
-  },
-  {
-    finding: findingOf("cpu.starved"),
     when: "with a CPU limit",
     observation: withNode(WELL, { cgroup: { ...cgroup, cpuThrottled: 0.3 } }),
     says: "critical",
@@ -180,7 +174,6 @@ const AROUND: readonly FindingCase[] = [
     says: "info",
   },
   { finding: findingOf("cpu.starved"), when: "from elsewhere", observation: WELL, says: "missing" },
-  { finding: "mem.oom", when: "without a limit", observation: withNode(WELL), says: "fine" },
   {
     finding: "mem.oom",
     when: "after it was ended",

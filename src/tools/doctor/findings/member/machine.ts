@@ -26,6 +26,7 @@ import {
   eachMember,
   grade,
   type Judgement,
+  loggedBy,
   logHit,
   memberHere,
   NO_LOG,
@@ -328,8 +329,7 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
   const stalled = gauge(member.metrics, "cairn_disk_stalled_seconds") ?? 0;
   // The log of the local member covers more time than the two readings.
-  const hit = logHit(observation, "fsync-slow");
-  const logged = hit?.name === name && hit.count > 0 ? hit : undefined;
+  const logged = loggedBy(observation, member, "fsync-slow");
   const all = increase(member.metrics, `${FSYNC}_count`);
   const short = increase(member.metrics, `${FSYNC}_bucket`, { le: "1.024" });
   const count = logged?.count ?? (all === undefined || short === undefined ? undefined : all - short);

@@ -51,7 +51,6 @@ function withoutData(...names: readonly ("b" | "c")[]): Observation {
 }
 
 const QUORUM: readonly FindingCase[] = [
-  { finding: "quorum.lost", when: "with three members", observation: WELL, says: "fine" },
   {
     finding: "quorum.lost",
     when: "with one member left",
@@ -80,7 +79,6 @@ const QUORUM: readonly FindingCase[] = [
   { finding: "quorum.lost", when: "during an election", observation: NO_LEADER, says: "fine" },
   { finding: "quorum.lost", when: "when all refuse", observation: NOBODY, says: "critical" },
   { finding: "quorum.lost", when: "when nobody can be reached", observation: TIMED_OUT, says: "missing" },
-  { finding: "quorum.no-spare", when: "with three members", observation: WELL, says: "fine" },
   {
     finding: "quorum.no-spare",
     when: "with two of three",
@@ -98,11 +96,9 @@ const QUORUM: readonly FindingCase[] = [
     observation: withMetrics(WELL, "all", { etcd_server_leader_changes_seen_total: [40, 42] }),
     says: "warning",
   },
-  { finding: leaderFlapping, when: "without metrics", observation: NOBODY, says: "missing" },
 ];
 
 const MEMBERS: readonly FindingCase[] = [
-  { finding: "member.down", when: "with three members", observation: WELL, says: "fine" },
   {
     finding: "member.down",
     when: "when c refuses",
@@ -117,8 +113,6 @@ const MEMBERS: readonly FindingCase[] = [
     says: "warning",
     subject: "c",
   },
-  { finding: "member.down", when: "without a list", observation: NOBODY, says: "missing" },
-  { finding: "member.unstarted", when: "with three members", observation: WELL, says: "fine" },
   {
     finding: "member.unstarted",
     when: "with one without a name",
@@ -126,11 +120,7 @@ const MEMBERS: readonly FindingCase[] = [
     says: "warning",
     text: `member remove ${IDS.c}`,
   },
-  { finding: "member.unstarted", when: "without a list", observation: NOBODY, says: "missing" },
-  { finding: "member.even", when: "with three members", observation: WELL, says: "fine" },
   { finding: "member.even", when: "with two", observation: withList(LIST.slice(0, 2)), says: "warning" },
-  { finding: "member.even", when: "without a list", observation: NOBODY, says: "missing" },
-  { finding: "member.cluster-id", when: "with one cluster", observation: WELL, says: "fine" },
   {
     finding: "member.cluster-id",
     when: "when c has another",
@@ -171,8 +161,6 @@ const MEMBERS: readonly FindingCase[] = [
     subject: "c",
     text: "cairn member join",
   },
-  { finding: "member.cluster-id", when: "when nobody answers", observation: NOBODY, says: "missing" },
-  { finding: "member.removed-runs", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "member.removed-runs",
     when: "when c is not listed",
@@ -181,7 +169,6 @@ const MEMBERS: readonly FindingCase[] = [
     subject: "c",
   },
   { finding: "member.removed-runs", when: "without a log", observation: WELL, says: "missing" },
-  { finding: "member.wiped", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "member.wiped",
     when: "when it runs again",
@@ -199,15 +186,12 @@ const MEMBERS: readonly FindingCase[] = [
 ];
 
 const LISTS: readonly FindingCase[] = [
-  { finding: "config.differs", when: "with equal lists", observation: WELL, says: "fine" },
   {
     finding: "config.differs",
     when: "when a thinks that c is a learner",
     observation: withMember(WELL, "a", { memberList: cAs({ isLearner: true }) }),
     says: "critical",
   },
-  { finding: "config.differs", when: "without lists", observation: NOBODY, says: "missing" },
-  { finding: "member.advertise", when: "with good addresses", observation: WELL, says: "fine" },
   {
     finding: "member.advertise",
     when: "when c says 127.0.0.1",
@@ -229,8 +213,6 @@ const LISTS: readonly FindingCase[] = [
     says: "warning",
     subject: "c",
   },
-  { finding: "member.advertise", when: "without a list", observation: NOBODY, says: "missing" },
-  { finding: "member.change-refused", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "member.change-refused",
     when: "when refused",
@@ -238,7 +220,6 @@ const LISTS: readonly FindingCase[] = [
     says: "info",
   },
   { finding: "member.change-refused", when: "without a log", observation: WELL, says: "missing" },
-  { finding: "learner.left", when: "without learners", observation: WELL, says: "fine" },
   {
     finding: "learner.left",
     when: "after five days",
@@ -260,7 +241,6 @@ const LISTS: readonly FindingCase[] = [
     ),
     says: "info",
   },
-  { finding: "learner.left", when: "without a list", observation: NOBODY, says: "missing" },
   { finding: "learner.behind", when: "when it has caught up", observation: LEARNER, says: "fine" },
   {
     finding: "learner.behind",

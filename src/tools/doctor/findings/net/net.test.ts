@@ -75,7 +75,6 @@ const sending = (failures: readonly [number, number]): Observation =>
   });
 
 const LINKS: readonly FindingCase[] = [
-  { finding: "net.link-down", when: "with all links", observation: WELL, says: "fine" },
   {
     finding: "net.link-down",
     when: "when a and c lost each other",
@@ -138,7 +137,6 @@ const LINKS: readonly FindingCase[] = [
 ];
 
 const WAYS: readonly FindingCase[] = [
-  { finding: "net.rtt", when: "on a fast network", observation: WELL, says: "fine" },
   { finding: "net.rtt", when: "on a slow one", observation: FAR, says: "critical" },
   {
     finding: "net.rtt",
@@ -162,7 +160,6 @@ const WAYS: readonly FindingCase[] = [
     says: "missing",
   },
   { finding: "net.rtt", when: "without metrics", observation: DARK, says: "missing" },
-  { finding: "net.timeouts", when: "on a fast network", observation: withNode(WELL), says: "fine" },
   { finding: "net.timeouts", when: "on a slow one", observation: withNode(FAR), says: "warning" },
   {
     finding: "net.timeouts",
@@ -171,7 +168,6 @@ const WAYS: readonly FindingCase[] = [
     says: "fine",
   },
   { finding: "net.timeouts", when: "without flags", observation: FAR, says: "missing" },
-  { finding: "net.mtu", when: "with data", observation: WELL, says: "fine" },
   {
     finding: "net.mtu",
     when: "when c gets heartbeats only",

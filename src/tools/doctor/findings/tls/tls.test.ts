@@ -13,7 +13,6 @@ import {
 } from "../../testing/observe.ts";
 
 const WELL = healthy();
-const NOBODY = withDown(WELL, "all");
 const PLAIN = withMember(WELL, "all", { certificate: undefined, wantsUser: false });
 const SERVED = WELL.members[0]!.certificate!;
 
@@ -32,9 +31,7 @@ const kubeadm: Observation = {
 const local = withMember(PLAIN, "a", { endpoint: "127.0.0.1:2379", memberList: [] });
 
 const CERTIFICATES: readonly FindingCase[] = [
-  { finding: "tls.expired", when: "with ten months left", observation: WELL, says: "fine" },
   { finding: "tls.expired", when: "without TLS", observation: PLAIN, says: "fine" },
-  { finding: "tls.expired", when: "when nobody shows one", observation: NOBODY, says: "missing" },
   {
     finding: "tls.expired",
     when: "with 20 days",
@@ -79,7 +76,6 @@ const CERTIFICATES: readonly FindingCase[] = [
     says: "critical",
     subject: "client",
   },
-  { finding: "tls.ca-expiring", when: "with ten years", observation: withNode(WELL), says: "fine" },
   { finding: "tls.ca-expiring", when: "without files", observation: WELL, says: "missing" },
   {
     finding: "tls.ca-expiring",
@@ -93,7 +89,6 @@ const CERTIFICATES: readonly FindingCase[] = [
     observation: withCertificate("a", {}),
     says: "fine",
   },
-  { finding: "tls.san", when: "when nobody shows one", observation: NOBODY, says: "missing" },
   {
     finding: "tls.san",
     when: "with an old address",
@@ -111,7 +106,6 @@ const CERTIFICATES: readonly FindingCase[] = [
     says: "critical",
     subject: "a",
   },
-  { finding: "tls.untrusted", when: "when all are trusted", observation: WELL, says: "fine" },
   {
     finding: "tls.untrusted",
     when: "without members",
@@ -177,7 +171,6 @@ const ACCESS: readonly FindingCase[] = [
   { finding: "tls.open", when: "when nothing is wanted", observation: PLAIN, says: "critical", subject: "a" },
   { finding: "tls.open", when: "when nothing is wanted on this machine", observation: local, says: "info" },
   { finding: "tls.open", when: "when nobody was asked", observation: WELL, says: "missing" },
-  { finding: "auth.denied", when: "when nobody is refused", observation: WELL, says: "fine" },
   {
     finding: "auth.denied",
     when: "when many are",
