@@ -90,8 +90,16 @@ export async function joinOthers(
     ({ on, command }) => !on.includes(" ") && command.startsWith("cairn member join "),
   );
   equal(lines.length, cluster.members.length - 1, `the join commands in\n${output}`);
-  for (const { on, command } of lines)
-    await mustRunOn(cluster.member(on).server, [...command.split(" ").slice(1), ...more]);
+  for (const { on, command } of lines) {
+    const words = [...command.split(" ").slice(1), ...more];
+    const text = await mustRunOn(cluster.member(on).server, words);
+    if (words.includes("--apply")) continue;
+    // The rest of the dry run's line repeats the flags that `runOn` adds.
+    const confirmation = nextLines(text)
+      .at(-1)!
+      .command.match(/--(accept-loss|apply)\b/g)!;
+    await mustRunOn(cluster.member(on).server, [...words, ...confirmation]);
+  }
 }
 
 /** Returns the case, and a copy of it that runs on a real etcd. */

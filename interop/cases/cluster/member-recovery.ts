@@ -139,7 +139,7 @@ function rolledBackMajority(subject: ServerCommand, majority: ServerCommand): Pr
     const code = await survivor.ended();
     const last = survivor.log().trimEnd().split("\n").at(-1)!;
     check(code === 2, `expected exit code 2, got ${code}: ${last}`);
-    for (const text of ["history differs from that of the leader", "restore --from-member", "--accept-loss"])
+    for (const text of ["history differs from that of the leader", "restore --from-member", "member join"])
       check(last.includes(text), `the last log line has "${text}": ${last}`);
     await cluster.etcdctl(["put", "later", "2"], "m1");
 

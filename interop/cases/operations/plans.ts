@@ -1,6 +1,6 @@
 // Runs the commands of the doctor's recovery plans as printed, on etcd and on Cairn. Afterwards every member must be a
 // voter, and serve every key that any intact copy contained.
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Deadline } from "../../../src/tools/doctor/collect/deadline.ts";
 import { directoryView } from "../../../src/tools/doctor/collect/directory.ts";
@@ -12,13 +12,18 @@ import {
   type Observation,
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
-import { type Case, check, equal } from "../../lib/case.ts";
+import { type Case, check, equal, match } from "../../lib/case.ts";
+import { doctor, type Finding } from "../../lib/doctor.ts";
+import { mustRun } from "../../lib/process/command.ts";
 import { until } from "../../lib/until.ts";
-import { LIMIT_MS, type Machine } from "../../operator-errors/machine.ts";
+import { LIMIT_MS, type Machine, USERS } from "../../operator-errors/machine.ts";
 import { nextSteps } from "../../operator-errors/page.ts";
 import {
   bePatient,
+  caughtUp,
   dataFiles,
+  dataOf,
+  initialCluster,
   overwrite,
   type Site,
   succeed,
@@ -200,7 +205,123 @@ function recover(plan: string, beginsOnEtcd: boolean, hasWal: boolean): Promise<
   });
 }
 
-export const planCases: readonly Case[] = PLANS.flatMap((plan, at) =>
+/** Restores a node's snapshot as etcd's documentation says, as a member of `cluster`. */
+async function restoreByHand(site: Site, at: number, cluster: readonly Machine[], flags = ""): Promise<void> {
+  const { name, home, peerUrl, dataPaths } = site.machines[at]!;
+  const wal = existsSync(join(home, "wal")) ? ` --wal-dir ${join(home, "wal")}` : "";
+  for (const path of dataPaths) rmSync(path, { recursive: true, force: true });
+  await succeed(
+    site,
+    at,
+    `etcdutl snapshot restore own.db --name ${name} --data-dir ${join(home, "data")}${wal} --initial-cluster ${initialCluster(cluster)} --initial-advertise-peer-urls ${peerUrl} --initial-cluster-token restored${flags}`,
+  );
+  if (site.hasUsers)
+    await mustRun(["chown", "-R", `${USERS.member}:${USERS.member}`, ...dataOf(site.machines[at]!)]);
+}
+
+/** Each leaves the keys a, b and c spread over the copies. `lost` are those that the first choice lacks. */
+const WRONG_RESTORES = {
+  "one node was restored": {
+    report:
+      /split: cp1 .*right copy: cp2 [^;]* and cp3 [^;]*on 2 of 3 members; or cp1 [^;]*on 1 of 3 members, restored/,
+    lost: "c",
+    async strike(site: Site): Promise<void> {
+      const first = site.machines[0]!;
+      await write(site, "a");
+      await succeed(site, 0, `etcdctl --endpoints ${first.url} snapshot save own.db`);
+      await write(site, "b");
+      await first.stop();
+      await restoreByHand(site, 0, [first], " --bump-revision 1000000 --mark-compacted");
+      await first.start();
+      for (const key of ["c", "deleted"]) await write(site, key);
+      await succeed(site, 0, `etcdctl --endpoints ${first.url} del deleted`);
+    },
+  },
+  "each node was restored from its own snapshot": {
+    report: /right copy: cp1 [^;]*on 1 of 3 members[^;]*; or cp2 [^;]*; or cp3 /,
+    lost: "bc",
+    async strike(site: Site, isEtcd: boolean): Promise<void> {
+      const { machines } = site;
+      for (const [at, { url }] of machines.entries()) {
+        await write(site, "abc"[at]!);
+        await succeed(site, at, `etcdctl --endpoints ${url} snapshot save own.db`);
+      }
+      await Promise.all(machines.map((machine) => machine.stop("SIGKILL")));
+      // etcd forms one cluster from different snapshots. Cairn refuses that, and serves them only as separate clusters.
+      await Promise.all(
+        machines.map((machine, at) => restoreByHand(site, at, isEtcd ? machines : [machine])),
+      );
+      await Promise.all(machines.map((machine) => machine.start()));
+      for (let count = 0; count < 3; count++) await write(site, "a");
+    },
+  },
+};
+
+/** Takes the doctor's first choice, follows each dry run, and then brings the lost keys back as printed. */
+async function chooseCopy(site: Site, report: RegExp, lost: string): Promise<void> {
+  const { machines } = site;
+  const ask = async (...flags: string[]): Promise<Finding> => {
+    const { stdout } = await doctor([
+      `--endpoints=${machines.map(({ url }) => url)}`,
+      "--output=json",
+      ...flags,
+    ]);
+    check(!stdout.includes("--accept-loss"), `the doctor accepts a loss: ${stdout}`);
+    return JSON.parse(stdout).findings[0];
+  };
+  const run = async (at: number, command: string): Promise<string> => {
+    const { code, output } = await machines[at]!.run({ command });
+    equal(code, 0, command);
+    return output;
+  };
+  const [choice] = match(JSON.stringify(await ask()), report, "the choice");
+  const { fix } = await ask(`--keep=${/right copy: (\w+)/.exec(choice!)![1]}`);
+  match(JSON.stringify(fix.at(-1)), /restore-keys --set-aside/, "the last step");
+  const waysBack = new Map<number, string>();
+  let listed = "";
+  for (const { command, on } of fix) {
+    if (command === undefined) continue;
+    const at = Math.max(
+      0,
+      machines.findIndex(({ name }) => name === on),
+    );
+    const output = await run(at, command);
+    if (!output.includes("This was a dry run")) continue;
+    listed += output.match(/^ {2}\d+ keys? without a prefix: .*/m);
+    const applied = await run(at, nextSteps(output)[0]!.command);
+    waysBack.set(at, match(applied, /^ {2}(cairn restore-keys .*)/m, "the way back")[1]!);
+  }
+  for (const key of lost) check(listed.includes(`"${key}"`), `no dry run has listed ${key}: ${listed}`);
+  const expectKeys = async (keys: string): Promise<void> => {
+    for (const machine of machines)
+      equal((await until(() => machine.view(), "a read", LIMIT_MS)).keys, keys, machine.name);
+  };
+  for (const [at, command] of waysBack) await run(at, command);
+  await expectKeys("abc".replace(lost, ""));
+  for (const [at, command] of waysBack) await run(at, `${command} --apply`);
+  await expectKeys("abc");
+}
+
+const choiceCases: readonly Case[] = Object.entries(WRONG_RESTORES).flatMap(
+  ([name, { strike, report, lost }], at) =>
+    ["etcd", "Cairn"].map((server) => ({
+      name: `plans: a choice on ${server}: ${name}`,
+      longOnly: at > 0 || server === "etcd",
+      limitMs: 600_000,
+      run: () =>
+        withSite(
+          { size: 3, hasWal: at > 0, beginsOnEtcd: server === "etcd", hasKubeadmFlags: false },
+          async (site) => {
+            bePatient(site);
+            await strike(site, server === "etcd");
+            await caughtUp(site);
+            await chooseCopy(site, report, lost);
+          },
+        ),
+    })),
+);
+
+const stateCases: readonly Case[] = PLANS.flatMap((plan, at) =>
   ["etcd", "Cairn"].map((server) => ({
     name: `plans: ${String(at + 1).padStart(2, "0")} on ${server}: ${plan}`,
     longOnly: !QUICK.includes(`${server}: ${plan}`),
@@ -208,3 +329,5 @@ export const planCases: readonly Case[] = PLANS.flatMap((plan, at) =>
     run: () => recover(plan, server === "etcd", at % 3 === 2),
   })),
 );
+
+export const planCases: readonly Case[] = [...stateCases, ...choiceCases];

@@ -98,8 +98,8 @@ function damagedAdvice(options: Directories, entry: Entry, error: CorruptionErro
   ]);
 }
 
-export async function readSkipped(disk: Disk, dataDirectory: string): Promise<readonly SkippedEntry[]> {
-  const path = `${dataDirectory}/member/${SKIP_FILE_NAME}`;
+export async function readSkipped(disk: Disk, dataDirectory: string, memberFolder = "member"): Promise<readonly SkippedEntry[]> {
+  const path = `${dataDirectory}/${memberFolder}/${SKIP_FILE_NAME}`;
   if (!(await disk.exists(path))) return [];
   const file = await disk.open(path, "read");
   try {

@@ -10,7 +10,7 @@ const WAY_OUT = [
   "keep every replica's data directory: it may be the newest copy",
   "check that --journal-url points to the current primary, and correct it if it does not",
   "run cairn journal status to find the most up-to-date replica",
-  "stop that replica and run cairn journal recover --data-dir DIR; or cairn journal recover --accept-loss",
+  "stop that replica and run cairn journal recover --data-dir DIR; if no directory is left, follow cairn journal status",
 ];
 /** A persistent failure is logged this often. */
 const LOG_INTERVAL_MILLIS = 10_000;

@@ -46,7 +46,7 @@ export function otherHistorySteps(member: Rejoining): string[] {
   return [
     `keep ${member.dataDirectory}, and run "cairn doctor" here and on the other members to compare the copies`,
     'to keep the data of this member: stop the others, and run "cairn restore --from-member" here',
-    `to keep the data of the others, and give up the writes that only this member has: ${joinCommand(member)} --accept-loss`,
+    `to keep the data of the others, and give up the writes that only this member has, which the command lists first: ${joinCommand(member)}`,
   ];
 }
 

@@ -168,10 +168,7 @@ for (const [name, accident] of Object.entries(ACCIDENTS)) {
     );
     const { message, fields } = survivor.fatal as CannotContinueError;
     assert.equal(message, "this member's history differs from that of the leader");
-    assert.match(
-      String(fields["next-steps"]),
-      /cairn doctor.*restore --from-member.*member join.*--accept-loss/,
-    );
+    assert.match(String(fields["next-steps"]), /cairn doctor.*restore --from-member.*member join/);
     await cluster.put(majority[0]!, "k", "the majority continues");
     assert.equal(await valueOnDisk(cluster, survivor), "lost");
   });

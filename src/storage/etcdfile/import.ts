@@ -74,6 +74,8 @@ export type DatabaseLock = { readonly state?: "locked" | "unknown"; unlock(): Pr
 export type EtcdDataOptions = {
   /** Directory of the log, if etcd was started with --wal-dir. */
   readonly walDirectory?: string;
+  /** The name of the directory `member`, if it was renamed. */
+  readonly memberFolder?: string | undefined;
   /** The value of --max-learners, which decides whether a logged addition of a learner was valid. The default is 1. */
   readonly learnersMax?: number;
   /**
@@ -130,7 +132,7 @@ export async function readEtcdDataDir(
   directory: string,
   options: EtcdDataOptions = {},
 ): Promise<EtcdData> {
-  const snapDirectory = `${directory}/member/snap`;
+  const snapDirectory = `${directory}/${options.memberFolder ?? "member"}/snap`;
   const walDirectory = options.walDirectory ?? `${directory}/member/wal`;
   const open: DiskFile[] = [];
   const database = `${snapDirectory}/db`;

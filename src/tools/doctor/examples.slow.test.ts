@@ -121,8 +121,9 @@ test("a step says so if it needs a program that a node may lack", () => {
 
 test("a command that interrupts service or loses data has that warning", () => {
   for (const { id, command, destructive = false, losesData = false } of commands) {
+    assert.doesNotMatch(command, /--accept-loss/, id);
     if (
-      / --accept-loss|cairn restore|kubectl.* delete (?!pod|flowschema|configmap doctor-check)|etcdctl.* del |\brm /.test(
+      /cairn restore|kubectl.* delete (?!pod|flowschema|configmap doctor-check)|etcdctl.* del |\brm /.test(
         command,
       )
     )

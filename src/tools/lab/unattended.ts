@@ -181,7 +181,7 @@ class Trial {
         continue;
       }
       const node = on ?? nodeOf(this.#lesson);
-      if (command.startsWith("cairn restore --from-member") && !command.includes("--apply")) {
+      if (/^cairn (restore --from-member|member join)/.test(command) && !command.includes("--apply")) {
         await this.#followNext(lab, node, command, 0);
         continue;
       }
@@ -196,7 +196,7 @@ class Trial {
     await this.#repairByHand(lab);
   }
 
-  /** The doctor prints a salvage as a dry run, and each command then names the next ones. */
+  /** The doctor prints a salvage or a chosen loss as a dry run, and each command then names the next ones. */
   async #followNext(lab: Lab, node: string, command: string, depth: number): Promise<void> {
     const { text, error } = await lab.execute(node, command);
     this.#commands.push(`[${node}] ${command}`);

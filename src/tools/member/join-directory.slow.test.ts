@@ -28,7 +28,7 @@ function newDisk(): SimDisk {
   return disk;
 }
 
-function prepare(disk: SimDisk, walDirectory = ""): Promise<void> {
+function prepare(disk: SimDisk, walDirectory = ""): Promise<string[]> {
   return prepareDirectory(disk.attach(), "/data", { ...MARKER, walDirectory }, () => {});
 }
 

@@ -12,25 +12,29 @@ import { LOCK_NAME, logDirectory } from "../../storage/log/files/paths.ts";
 import { replaceFile } from "../../storage/log/files/replace-file.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
 
-/** Can be repeated after a crash at any point. Until it has finished, Cairn refuses to start on the directory. */
+/**
+ * Can be repeated after a crash at any point. Until it has finished, Cairn refuses to start on the directory. Returns the
+ * new places of the old data.
+ */
 export async function prepareDirectory(
   disk: Disk,
   dataDirectory: string,
   marker: Omit<JoinMarker, "step">,
   report: Print,
-): Promise<void> {
+): Promise<string[]> {
   const { clusterId, newId, walDirectory } = marker;
   await disk.makeDirectory(dataDirectory);
   const lock = await lockStopped(disk, logDirectory(dataDirectory, walDirectory));
   try {
     await writeJoinMarker(disk, dataDirectory, { ...marker, step: "begun" });
-    await moveAway(disk, dataDirectory, marker, report);
+    const moved = await moveAway(disk, dataDirectory, marker, report);
     const wal = new WalEncoder({ nodeId: newId, clusterId });
     wal.snapshot({ index: 0, term: 0, confState: undefined });
     const directory = walDirectory || `${dataDirectory}/member/wal`;
     for (const each of [`${dataDirectory}/member`, directory]) await disk.makeDirectory(each);
     await replaceFile(disk, directory, walName(0, 0), wal.bytes());
     await writeJoinMarker(disk, dataDirectory, { ...marker, step: "ready" });
+    return moved;
   } finally {
     await lock?.unlock();
   }
@@ -41,7 +45,8 @@ async function moveAway(
   dataDirectory: string,
   { oldId, walDirectory }: Omit<JoinMarker, "step">,
   report: Print,
-): Promise<void> {
+): Promise<string[]> {
+  const moved: string[] = [];
   const suffix = `healed-${hexId(oldId)}`;
   const places = [[dataDirectory, "member"], ...(walDirectory === "" ? [] : [[walDirectory, "cairn"]])];
   for (const [parent, name] of places) {
@@ -51,16 +56,18 @@ async function moveAway(
     await disk.rename(from, to);
     await disk.syncDirectory(parent!);
     report(`Moved the old data to ${to}.`);
+    moved.push(to);
   }
   // Move the files individually, because a --wal-dir is often a mount point.
   const names = walDirectory === "" ? [] : ((await namesIn(disk, walDirectory)) ?? []);
   const segments = names.filter((name) => name.endsWith(".wal"));
-  if (segments.length === 0) return;
+  if (segments.length === 0) return moved;
   const to = await freeName(disk, `${walDirectory}/wal.${suffix}`);
   await disk.makeDirectory(to);
   for (const name of segments) await disk.rename(`${walDirectory}/${name}`, `${to}/${name}`);
   for (const directory of [to, walDirectory]) await disk.syncDirectory(directory);
   report(`Moved etcd's old log to ${to}.`);
+  return [...moved, to];
 }
 
 async function freeName(disk: Disk, name: string): Promise<string> {

@@ -38,6 +38,7 @@ import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
 import { checkNoOtherCluster, checkReplacement } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
+import { lostKeyLines, printWayBack } from "../host/procedure/given-up.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import {
   inspectLocal,
@@ -48,6 +49,7 @@ import {
 } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import {
+  asDryRun,
   enforce,
   type Next,
   type Plan,
@@ -220,10 +222,11 @@ function joinedSteps({ procedure, cluster, others }: Joining, entries: readonly 
 /** A new id is a hash of the peer URLs and the current second, so it can be the one that was just removed. */
 const REMOVED_ID = errors.memberNotFound;
 
-const MOVED = {
+const MOVED: Comparison = {
   relation: "behind",
   isContained: true,
   isProven: true,
+  isPlausible: false,
   text: "An interrupted join has begun to rename the old data.",
 };
 
@@ -269,7 +272,7 @@ export async function replacement(
     async run() {
       const { isContained, text } = await compare(procedure, cluster, facts);
       if (!isContained)
-        throw new Refusal(`the data has changed meanwhile. ${text}`, procedure.again(sh`--accept-loss`));
+        throw new Refusal(`the data has changed meanwhile. ${text}`, asDryRun(procedure.again()));
     },
   };
   let newId = "";
@@ -291,6 +294,7 @@ export async function replacement(
       report(`Its new id is ${newId}.`);
     },
   };
+  let setAside: string[] = [];
   const prepare: Step = {
     text:
       facts.format === undefined
@@ -308,7 +312,7 @@ export async function replacement(
         others,
         walDirectory: local.walDirectory,
       };
-      await prepareDirectory(
+      setAside = await prepareDirectory(
         guardedDisk(prepareDirectories(local, facts)),
         local.dataDirectory,
         marker,
@@ -330,9 +334,14 @@ export async function replacement(
       ...(rest.steps.length === 0 ? [] : await joinedSteps(joining, entries)),
     ],
     loss: comparison.isContained ? undefined : comparison.text,
+    lossLines: lostKeyLines(procedure, comparison.lostKeys),
     unknownLoss: uncompared(comparison, facts),
     isLossless: comparison.isContained,
-    next: async () => afterJoin(joining, await rest.next()),
+    async next() {
+      if (comparison.lostKeys?.length && isUsable(facts))
+        printWayBack(procedure, setAside, cluster.via.endpoint);
+      return afterJoin(joining, await rest.next());
+    },
   };
 }
 

@@ -3,6 +3,7 @@ import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
+import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { clean } from "./clean.ts";
@@ -48,7 +49,7 @@ and --apply needs --accept-loss. For a member that is healthy, the command does 
   cairn member join --endpoints https://10.0.0.1:2379 --apply`,
     args: noName,
     commonFlags: ["apply", "endpoints", "user", "gone", "accept-loss"],
-    flags: [APPLY, ACCEPT_LOSS, GONE],
+    flags: [APPLY, ACCEPT_LOSS, LIST_KEYS, GONE],
     run: withLocalMember("join", join),
   },
   {

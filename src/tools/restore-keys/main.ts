@@ -4,18 +4,20 @@ import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, repeatable, string, strings } from "../../cli/specs.ts";
+import { withTask } from "../backup/flags.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS } from "../host/procedure/procedure.ts";
 import { withCatalog } from "../restore/backup-source.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags, SKIP_HASH_CHECK, wishOf } from "../restore/point-flags.ts";
 import { restoreLostFromFile, restoreLostFromStore } from "./lost.ts";
-import { restorePart } from "./part.ts";
+import { restorePart, restoreSetAside } from "./part.ts";
 
+const DELETED_AT = strings("deleted-at", "the keys that were deleted at these revisions");
 const SELECTORS: readonly FlagSpec[] = [
   { ...repeatable("namespace", "this Kubernetes namespace and its objects"), short: "n" },
   repeatable("prefix", "the keys with this prefix"),
   repeatable("exact-key", "a single key to restore"),
   repeatable("range", "the keys in the range START..END, excluding END"),
-  strings("deleted-at", "the keys that were deleted at these revisions"),
+  DELETED_AT,
 ];
 
 const SELECTED_KEYS_FLAGS: readonly FlagSpec[] = [
@@ -25,6 +27,7 @@ const SELECTED_KEYS_FLAGS: readonly FlagSpec[] = [
   bool("with-leased", "also restore keys that had a lease, such as locks and events"),
 ];
 
+const LOST_VALUES = bool("lost-values", "the keys whose value is damaged on disk");
 const LOST_VALUES_FLAGS: readonly FlagSpec[] = [ACCEPT_LOSS, SKIP_HASH_CHECK];
 
 const RESTORE_KEYS: CommandSpec = {
@@ -40,6 +43,9 @@ default a namespace is restored from just before its deletion. --deleted-at undo
 made at the given revisions, except for keys that were deleted again later. In a key or prefix,
 \\xNN is a byte, and a backslash is written twice.
 
+With --set-aside, the keys come from the old data that cairn member join or cairn restore has
+renamed. Without a selection, it writes all keys that the cluster lacks.
+
 With --lost-values, it writes the keys whose value is damaged on disk and has no intact copy. They
 can also come from a snapshot FILE. Restoring an older value, or deleting a key that is not in the
 backup, requires --accept-loss.`,
@@ -50,7 +56,8 @@ backup, requires --accept-loss.`,
   flags: [
     APPLY,
     ...SELECTED_KEYS_FLAGS,
-    bool("lost-values", "the keys whose value is damaged on disk"),
+    repeatable("set-aside", "a directory that a join or a restore has renamed, instead of --store"),
+    LOST_VALUES,
     ...LOST_VALUES_FLAGS,
     bool("adopt", "restore the keys into a cluster other than the one that was backed up"),
     ...BACKUP_FLAGS,
@@ -73,6 +80,15 @@ async function run(invocation: Invocation): Promise<void> {
     flags,
     args: [file],
   } = invocation;
+  if (flags.changed("set-aside")) {
+    if (file !== undefined) refuse("specify one source: a snapshot FILE, or --set-aside DIR");
+    refuseFlags(
+      flags,
+      [...BACKUP_FLAGS, DELETED_AT, LOST_VALUES, ...LOST_VALUES_FLAGS],
+      "does not apply to --set-aside",
+    );
+    return withTask(restoreSetAside)(invocation);
+  }
   const wish = wishOf(flags);
   if (flags.bool("lost-values")) {
     refuseFlags(flags, SELECTED_KEYS_FLAGS, "and --lost-values are mutually exclusive");

@@ -33,7 +33,7 @@ const BATCH_KEYS_MAX = 64;
 const BATCH_BYTES_MAX = 512 << 10;
 
 /**
- * Returns the keys in order of creation. `file` has no history. The values are kept in `scratch`, not in memory.
+ * Returns the keys in order of creation. The values are kept in `scratch`, not in memory.
  * A row of `newer` replaces that of the file.
  */
 export function pastKeys(
@@ -50,18 +50,21 @@ export function pastKeys(
     }
     for (const kv of newer.values()) if (kv !== undefined) yield kv;
   }
-  const found = [];
+  const found = new Map<string, Omit<PastKey, "value"> & { createRevision: number; at: number }>();
   let at = 0;
   for (const { key: bytes, value, lease, createRevision, modRevision } of rows()) {
     const key = latin1FromBytes(bytes);
     if (key === "" || !isWanted(key)) continue;
+    // A later row replaces an earlier one, and a tombstone has no create revision.
+    found.delete(key);
+    if (createRevision === 0) continue;
     const metadata = key.startsWith(registry.root) ? metadataOf(value) : undefined;
-    found.push({ key, lease, createRevision, writtenAt: modRevision, metadata, at, size: value.length });
+    found.set(key, { key, lease, createRevision, writtenAt: modRevision, metadata, at, size: value.length });
     scratch.append(value);
     at += value.length;
   }
   const values = scratch.content();
-  return found
+  return [...found.values()]
     .sort((a, b) => a.createRevision - b.createRevision)
     .map((each) => ({ ...each, value: () => values.read(each.at, each.size) }));
 }

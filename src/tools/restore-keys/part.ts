@@ -13,7 +13,7 @@ import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { decodeKeyValue } from "../../wire/generated/mvccpb.ts";
 import type { Catalog } from "../backup/catalog.ts";
 import { BackupError, DamageError } from "../backup/errors.ts";
-import type { Task } from "../backup/flags.ts";
+import type { PlainTask } from "../backup/flags.ts";
 import { decodeRows } from "../backup/format/delta.ts";
 import { findPoint, type Wish } from "../backup/point.ts";
 import { type Point, rebuild, UNKNOWN_TTL_SECONDS } from "../backup/rebuild.ts";
@@ -24,6 +24,7 @@ import { inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
 import { batches, type ComparedKey, compareKey, type PastKey, pastKeys, writeBatch } from "./part-keys.ts";
 import { checkBackupIsOf, withRunningCluster } from "./running-cluster.ts";
 import { selectedRanges, selectedRevisions, typedKey } from "./selection.ts";
+import { withSetAside } from "./set-aside.ts";
 
 /** The possible outcomes for a key, as they are printed. */
 const OUTCOMES = {
@@ -49,18 +50,33 @@ function ttlsOf(file: BoltFile): Map<bigint, number> {
   return new Map(readTables(file).leases.map(({ id, ttl }) => [id, ttl]));
 }
 
-export async function restorePart(task: Task, catalog: Catalog, wish: Wish): Promise<void> {
+export function restorePart(task: PlainTask, catalog: Catalog, wish: Wish): Promise<void> {
+  return withRestore(task, FIND_POINT, (restore) => restore.fromBackup(catalog, wish));
+}
+
+export function restoreSetAside(task: PlainTask): Promise<void> {
+  return withRestore(task, "without a selection, the command lists all keys that differ", (restore) =>
+    withSetAside(task.flags.strings("set-aside"), task.work, (file) => restore.fromCopy(file)),
+  );
+}
+
+async function withRestore(
+  task: PlainTask,
+  advice: string,
+  use: (restore: PartialRestore) => Promise<void>,
+): Promise<void> {
   const { flags } = task;
   if ([...flags.strings("prefix"), ...flags.strings("namespace")].includes(""))
     throw new BackupError(
       "--prefix or --namespace is empty: name one. To restore everything, use cairn restore",
     );
-  await withRunningCluster(task, (client) => new PartialRestore(task, catalog, client).run(wish));
+  await withRunningCluster(task, (client) => use(new PartialRestore(task, advice, client)));
 }
 
 class PartialRestore {
-  readonly #task: Task;
-  readonly #catalog: Catalog;
+  readonly #task: PlainTask;
+  /** What to do if the source lacks the selected keys. */
+  readonly #advice: string;
   readonly #client: ServiceClient;
   readonly #registry: Registry;
   readonly #prefixes: readonly string[];
@@ -70,9 +86,9 @@ class PartialRestore {
   /** Undefined without --deleted-at. */
   #deleted: Deleted | undefined;
 
-  constructor(task: Task, catalog: Catalog, client: ServiceClient) {
+  constructor(task: PlainTask, advice: string, client: ServiceClient) {
     this.#task = task;
-    this.#catalog = catalog;
+    this.#advice = advice;
     this.#client = client;
     this.#registry = new Registry(task.flags.string("etcd-prefix"));
     this.#prefixes = task.flags.strings("prefix").map(typedKey);
@@ -80,34 +96,50 @@ class PartialRestore {
     this.#namespaces = task.flags.strings("namespace").map((name) => this.#registry.namespaceKey(name));
   }
 
-  async run(wish: Wish): Promise<void> {
+  async fromBackup(catalog: Catalog, wish: Wish): Promise<void> {
     const { flags, print, work } = this.#task;
-    const current = await this.#checkCluster();
+    const current = await this.#checkCluster(catalog);
     const revisions = selectedRevisions(flags);
-    const point = revisions.length === 0 ? await this.#point(wish) : await this.#pointBefore(revisions, wish);
-    if (revisions.length > 0) this.#deleted = await this.#findDeleted(point, revisions, current);
-    const deleted = this.#deleted?.rows ?? new Map();
+    const point =
+      revisions.length === 0
+        ? await this.#point(catalog, wish)
+        : await this.#pointBefore(catalog, revisions, wish);
+    if (revisions.length > 0) this.#deleted = await this.#findDeleted(catalog, point, revisions, current);
     // Setting `newRevision` drops the history, so the rebuilt database has one row for each key.
     const target = { ...point, compactRevision: point.revision, newRevision: point.revision + 1 };
-    await rebuild(this.#catalog, target, work, (rebuilt) =>
-      ScratchFile.with(async (scratch) => {
-        for (const line of await describePoint(this.#catalog, point, rebuilt, wish)) print(line);
-        const file = new BoltFile(rebuilt.snapshot);
-        const isWanted = (key: string): boolean => deleted.has(key) || this.#isWanted(key);
-        const past = pastKeys(file, isWanted, this.#registry, scratch, deleted);
-        this.#checkPast(past);
-        const writes = await this.#difference(inWritingOrder(past, this.#registry));
-        await this.#checkKubernetes(writes);
-        await this.#describeLeases(writes, file);
-        const hint = this.#deleted === undefined ? ` If keys are missing, ${FIND_POINT}.` : "";
-        if (writes.length === 0) print(`There is nothing to write.${hint}`);
-        else if (flags.bool("apply")) await this.#write(writes, file);
-        else
-          print(
-            `This was a dry run. To write ${countOf(writes.length, "key")}, run this command again with --apply.`,
-          );
-      }),
+    await rebuild(catalog, target, work, async (rebuilt) => {
+      for (const line of await describePoint(catalog, point, rebuilt, wish)) print(line);
+      await this.#restore(
+        new BoltFile(rebuilt.snapshot),
+        (key) => this.#deleted?.rows.has(key) || this.#isWanted(key),
+      );
+    });
+  }
+
+  async fromCopy(file: BoltFile): Promise<void> {
+    const isAll = this.#prefixes.length + this.#ranges.length + this.#namespaces.length === 0;
+    this.#task.print(
+      "Warning: a key that the cluster has deleted on purpose also counts as missing. --namespace, --prefix and --exact-key select keys.",
     );
+    await this.#restore(file, (key) => isAll || this.#isWanted(key));
+  }
+
+  async #restore(file: BoltFile, isWanted: (key: string) => boolean): Promise<void> {
+    const { flags, print } = this.#task;
+    await ScratchFile.with(async (scratch) => {
+      const past = pastKeys(file, isWanted, this.#registry, scratch, this.#deleted?.rows ?? new Map());
+      this.#checkPast(past);
+      const writes = await this.#difference(inWritingOrder(past, this.#registry));
+      await this.#checkKubernetes(writes);
+      await this.#describeLeases(writes, file);
+      const hint = this.#deleted === undefined ? ` If keys are missing, ${this.#advice}.` : "";
+      if (writes.length === 0) print(`There is nothing to write.${hint}`);
+      else if (flags.bool("apply")) await this.#write(writes, file);
+      else
+        print(
+          `This was a dry run. To write ${countOf(writes.length, "key")}, run this command again with --apply.`,
+        );
+    });
   }
 
   #isWanted(key: string): boolean {
@@ -119,15 +151,20 @@ class PartialRestore {
   }
 
   /** Returns the cluster's revision. */
-  async #checkCluster(): Promise<number> {
+  async #checkCluster(catalog: Catalog): Promise<number> {
     const key = this.#prefixes[0] ?? this.#namespaces[0] ?? (this.#ranges[0]?.key || "\0");
     const { header } = await this.#client.kv.get(latin1ToBytes(key));
-    if (!this.#task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, this.#catalog);
+    if (!this.#task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, catalog);
     return header!.revision;
   }
 
-  async #findDeleted(point: Point, revisions: readonly number[], current: number): Promise<Deleted> {
-    const { revision } = await findPoint(this.#catalog, {
+  async #findDeleted(
+    catalog: Catalog,
+    point: Point,
+    revisions: readonly number[],
+    current: number,
+  ): Promise<Deleted> {
+    const { revision } = await findPoint(catalog, {
       timeline: point.full.timeline,
       full: 0,
       revision: 0,
@@ -137,7 +174,7 @@ class PartialRestore {
       this.#task.print(
         `Warning: the backup ends at revision ${revision}, and the cluster is at ${current}. A key that was deleted again in between would return. Wait for the continuous backup, or run your backup command with --once.`,
       );
-    return findDeleted(this.#catalog, point, revisions, revision).catch((error: unknown) => {
+    return findDeleted(catalog, point, revisions, revision).catch((error: unknown) => {
       if (!(error instanceof DamageError)) throw error;
       throw new DamageError(
         `${error.message}. To restore without the later revisions, use --revision ${point.revision} with --prefix or --exact-key`,
@@ -149,15 +186,15 @@ class PartialRestore {
    * Finds the restore point. The default is just before the namespaces' latest deletion began, or the newest point if
    * there was no deletion.
    */
-  async #point(wish: Wish): Promise<Point> {
-    const point = await findPoint(this.#catalog, wish);
+  async #point(catalog: Catalog, wish: Wish): Promise<Point> {
+    const point = await findPoint(catalog, wish);
     const { timeline } = point.full;
-    const start = this.#catalog.windowStarts.find((full) => full.timeline === timeline);
+    const start = catalog.windowStarts.find((full) => full.timeline === timeline);
     if (wish.revision !== 0 || wish.time !== 0 || this.#namespaces.length === 0 || start === undefined)
       return point;
     const began = new Map<string, number>();
     const deleting = new Set<string>();
-    for await (const delta of this.#catalog.log(timeline, start.revision)) {
+    for await (const delta of catalog.log(timeline, start.revision)) {
       this.#task.work.progress(
         "looking for the deletion",
         delta.first - start.revision,
@@ -170,7 +207,7 @@ class PartialRestore {
         const { main, tombstone } = decodeRevision(row.key);
         const isDeleting = tombstone || metadataOf(kv.value)?.isTerminating;
         if (isDeleting === undefined)
-          throw new BackupError(`${key} is encrypted or in an unknown format; ${FIND_POINT}`);
+          throw new BackupError(`${key} is encrypted or in an unknown format; ${this.#advice}`);
         if (isDeleting && !deleting.has(key)) began.set(key, main);
         if (isDeleting) deleting.add(key);
         else deleting.delete(key);
@@ -179,29 +216,29 @@ class PartialRestore {
     if (began.size === 0) return point;
     for (const [key, revision] of began)
       this.#task.print(`Deletion  of ${key} began at revision ${revision}`);
-    return findPoint(this.#catalog, { ...wish, timeline, revision: Math.min(...began.values()) - 1 });
+    return findPoint(catalog, { ...wish, timeline, revision: Math.min(...began.values()) - 1 });
   }
 
   /** The point before the first of the revisions, on the timeline that has the last. */
-  async #pointBefore(revisions: readonly number[], wish: Wish): Promise<Point> {
-    const { timeline } = (await findPoint(this.#catalog, { ...wish, revision: revisions.at(-1)! })).full;
-    return findPoint(this.#catalog, { ...wish, timeline, revision: revisions[0]! - 1 });
+  async #pointBefore(catalog: Catalog, revisions: readonly number[], wish: Wish): Promise<Point> {
+    const { timeline } = (await findPoint(catalog, { ...wish, revision: revisions.at(-1)! })).full;
+    return findPoint(catalog, { ...wish, timeline, revision: revisions[0]! - 1 });
   }
 
   #checkPast(past: readonly PastKey[]): void {
     for (const prefix of this.#prefixes)
       if (!past.some(({ key }) => key.startsWith(prefix)))
-        throw new BackupError(`no key began with ${quoted(prefix)} at that point; ${FIND_POINT}`);
+        throw new BackupError(`no key began with ${quoted(prefix)} at that point; ${this.#advice}`);
     // A transaction may also delete keys that do not exist, so one of the ranges is enough.
     const empty = this.#ranges.filter((range) => !past.some(({ key }) => overlaps(range, { key })));
     if (empty.length > 0 && empty.length === this.#ranges.length)
-      throw new BackupError(`no key of --exact-key or --range existed at that point; ${FIND_POINT}`);
+      throw new BackupError(`no key of --exact-key or --range existed at that point; ${this.#advice}`);
     for (const { key } of empty)
       this.#task.print(`Warning: the selection at ${quoted(key)} had no key at that point.`);
     for (const namespace of this.#namespaces) {
       const found = past.find(({ key }) => key === namespace);
       if (found === undefined)
-        throw new BackupError(`${namespace} did not exist at that point; ${FIND_POINT}`);
+        throw new BackupError(`${namespace} did not exist at that point; ${this.#advice}`);
       if (found.metadata?.isTerminating)
         throw new BackupError(
           `${namespace} was already Terminating at that point, and may have lost objects. Specify an earlier --revision or --time, or omit both to restore from just before the deletion`,

@@ -98,11 +98,13 @@ async function isRepeated(
   return others.length === 0 || others.some(isUp);
 }
 
-export function replaceStep(local: DataPlace): Step {
+/** The step adds the new places of the old data to `setAside`. */
+export function replaceStep(local: DataPlace, setAside: string[] = []): Step {
   return {
     text: "Rename the old data, and put the new data in its place.",
     async run(report) {
-      for (const path of await replaceData(local)) report(`The old data is now in ${path}.`);
+      setAside.push(...(await replaceData(local)));
+      for (const path of setAside) report(`The old data is now in ${path}.`);
       report(`Restored to ${local.dataDirectory}.`);
     },
   };
@@ -153,14 +155,13 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
       "\nThe backup has writes that this cluster lacks. If it refuses to continue in the same store, start cairn backup run once with --accept-loss.",
     );
   const stopped = receipt.stopped.filter((name) => !joined.includes(name));
-  // The loss that was accepted here says nothing about what another damaged copy still has.
-  if (receipt.isSalvaged && stopped.length > 0)
+  // The loss that was accepted here says nothing about what another copy still has.
+  const isDryRun = receipt.isSalvaged || receipt.givesUpNewerWrites;
+  if (isDryRun && stopped.length > 0)
     print(
       "\nEach join below is a dry run. It compares that member's data with the restored data, and prints the next command.",
     );
-  const flags = receipt.isSalvaged
-    ? []
-    : [receipt.givesUpNewerWrites ? sh`--accept-loss --apply` : sh`--apply`];
+  const flags = isDryRun ? [] : [sh`--apply`];
   return [
     ...((await isRunning(local)) ? [] : startByHand(local)),
     ...stopped.map((name) => there(name, sh`${[command, ...flags]}`)),

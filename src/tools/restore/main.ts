@@ -8,6 +8,7 @@ import { BackupError } from "../backup/errors.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
+import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
 import { backupSource } from "./backup-source.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags, SKIP_HASH_CHECK, wishOf } from "./point-flags.ts";
@@ -28,6 +29,7 @@ const CLUSTER_FLAGS: readonly FlagSpec[] = [
   GONE,
   bool("only-here", "confirm that only this node is being restored, if you start the member by hand"),
   ACCEPT_LOSS,
+  LIST_KEYS,
   bool("again", "restore once more from the same source as the last restore"),
   ...LOCAL_MEMBER_FLAGS,
 ];

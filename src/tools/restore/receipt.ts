@@ -30,7 +30,7 @@ export type Receipt = {
   /** The names of the old cluster's other members: those that have to join, and those of --gone. */
   readonly stopped: readonly string[];
   readonly gone: readonly string[];
-  /** True if the operator accepted the loss of the old cluster's newer writes, on all of its members. */
+  /** True if the operator accepted the loss of the old cluster's newer writes, which its other members probably have too. */
   readonly givesUpNewerWrites: boolean;
   /** True if the data came from a damaged directory. */
   readonly isSalvaged?: boolean;

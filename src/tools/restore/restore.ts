@@ -28,10 +28,11 @@ import {
   salvageLines,
   withSalvaged,
 } from "../host/data-directory/salvage.ts";
+import { lostKeyLines, printWayBack } from "../host/procedure/given-up.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
-import { type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { asDryRun, type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { stage } from "./data-directory.ts";
@@ -141,28 +142,34 @@ class Restore {
       defer(error);
     }
     const stop = await stopSteps(procedure, { isDataKept: true }).catch(defer);
+    const setAside: string[] = [];
     const steps = [
       ...stop,
       build,
-      replaceStep(local),
+      replaceStep(local, setAside),
       ...(await lastSteps(procedure)),
       ...rivalSteps(procedure, stored.map(listed)),
     ];
     const loss = losses.length === 0 ? undefined : losses.join(" ");
     const unknownLoss = this.#unknownLoss(others);
     const isLossless = stopped === "";
-    const dryRun = procedure.again(sh`--keep-later-writes`).command.replace(/ --apply(?= )/, "");
+    const dryRun = asDryRun(procedure.again(sh`--keep-later-writes`)).command;
     const alternative = this.#loss && laterWritesAdvice(this.#loss, dryRun);
     await runPlan(
       {
         steps,
         loss,
+        lossLines: lostKeyLines(procedure, this.#comparison?.lostKeys),
         unknownLoss,
         isLossless,
         confirmations,
         beforeApply,
         alternative,
-        next: () => nextAfterRestore(procedure, []),
+        next: () => {
+          if (this.#comparison?.lostKeys?.length && isUsable(this.#facts))
+            printWayBack(procedure, setAside, local.clientUrls[0]);
+          return nextAfterRestore(procedure, []);
+        },
       },
       procedure,
     );
@@ -311,7 +318,7 @@ class Restore {
       if (this.#comparison?.isContained === false && !acceptsLoss)
         throw new Refusal(
           `${local.name} received writes before it stopped. ${this.#comparison.text} Its data is unchanged: to cancel the restore, run cairn member start --apply`,
-          again(sh`--accept-loss`),
+          asDryRun(again()),
         );
     }
     if (this.#snapshot !== undefined) return await this.#stage(this.#snapshot.file, others, report);

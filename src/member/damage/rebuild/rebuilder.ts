@@ -196,7 +196,7 @@ export class Rebuilder implements Job {
         replica.logger.error("the cluster has lost writes that this member's damaged log had committed", {
           "commit-index": lostCommit,
           "damaged-log": path,
-          "next-step": `do not delete that path, which may be their only copy; save it with "${sh`cairn export --data-dir ${path} FILE --accept-loss`}"`,
+          "next-step": `do not delete that path, which may be their only copy; save it with "${sh`cairn export --data-dir ${path} FILE`}"`,
         });
       const isKept = isSound !== true || lostCommit !== undefined;
       if (isKept) await cleanUpRebuild(disk, replica.options, (each) => each !== slot);

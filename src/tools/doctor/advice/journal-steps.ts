@@ -14,7 +14,7 @@ export const RECOVER_STEPS: readonly Step[] = [
     text: "stop all replicas, and find the one that knows most: `cairn journal status --journal-url URL`, and `cairn inspect DIR` for those that it does not list.",
   },
   {
-    text: "on that replica's machine, run `cairn journal recover --journal-url URL --data-dir DIR`. Only if no directory is left, use --accept-loss instead.",
+    text: "on that replica's machine, run `cairn journal recover --journal-url URL --data-dir DIR`. Only if no directory is left, follow what `cairn journal status` says about the data in the database.",
   },
   { text: "start all replicas." },
 ];

@@ -86,7 +86,7 @@ function apply(world: Box[], action: Action): boolean {
     assert.ok(writes(world, via), "a change of members without a quorum");
     for (const one of world) if (one.disk?.cluster === via.disk!.cluster) one.disk!.voters = voters;
   };
-  assert.ok(!("loss" in action && action.loss?.isAccepted), "a loss is accepted for the operator");
+  assert.ok(!("loss" in action && action.loss?.isChosen), "a loss is accepted for the operator");
   // The commands refuse as the table of decision 301 says.
   assert.ok(!box.isCutOff, "a command for a machine that cannot be reached");
   const gone = ("gone" in action && action.gone) || [];
@@ -187,7 +187,7 @@ test("the operator chooses between two clusters that both have data", () => {
         : { ...common, name, state: "serving", history: "new", clusterId: 2n, revision: 200 },
   );
   const joined = (keep?: string) =>
-    plan({ copies, keep }).flatMap((one) => (one.do === "join" && one.loss?.isAccepted ? one.on : []));
+    plan({ copies, keep }).flatMap((one) => (one.do === "join" && one.loss?.isChosen ? one.on : []));
   assert.deepEqual([joined(), joined("a"), joined("c").sort()], [[], ["c"], ["a", "b"]]);
 });
 
@@ -243,12 +243,9 @@ test("a majority that was rolled back does not outvote the member with the data"
   assert.deepEqual(commands(outvoted(3)), []);
   assert.match(
     recoverySteps(outvoted(3), { kind: "unusable", member: "c" })[0]!.text,
-    /loses.* 4 to 32.*--keep/,
+    /: a .* and b .*on 2 of 3 members; or c .*loses.* 4 to 32.*--keep/,
   );
-  assert.deepEqual(commands(outvoted(3, "a")), [
-    "c: cairn member stop --apply",
-    "c: cairn member join --accept-loss --apply",
-  ]);
+  assert.deepEqual(commands(outvoted(3, "a")), ["c: cairn member stop --apply", "c: cairn member join"]);
   assert.ok(commands(outvoted(3, "c")).includes("c: cairn restore --from-member --apply"));
 });
 
@@ -275,7 +272,7 @@ test("only the planner writes steps that touch data or membership", () => {
   const doctor = projectFile("src/tools/doctor/");
   // With an argument: a finding may name a command as the cause.
   const step =
-    /member (add|remove|promote|update) (\$|--)|snapshot restore |"cairn heal|cairn (heal|restore) -|server --cluster-reset|force-new-cluster=true|\brm -\w*r|\bmv [^\n]*(irectory|\/member)|accept-loss --|restore the newest|add it again/;
+    /member (add|remove|promote|update) (\$|--)|snapshot restore |"cairn heal|cairn (heal|restore) -|server --cluster-reset|force-new-cluster=true|\brm -\w*r|\bmv [^\n]*(irectory|\/member)|accept-loss|restore the newest|add it again/;
   const files = readdirSync(doctor, { recursive: true, encoding: "utf8" }).filter(
     (name) => /(?<!\.test)\.ts$/.test(name) && !/^(planner|testing)/.test(name),
   );

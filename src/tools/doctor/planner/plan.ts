@@ -41,8 +41,8 @@ export type Situation = {
   readonly keep?: string | undefined;
 };
 
-/** What an action may give up. Only the operator's choice accepts it. */
-export type Loss = { readonly text: string; readonly isAccepted: boolean };
+/** What an action may give up. Even if the operator has chosen that, only its dry run offers to accept it. */
+export type Loss = { readonly text: string; readonly isChosen: boolean };
 
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
@@ -68,7 +68,11 @@ export type Action =
     }
   /** These end a plan that lacks a fact or a decision. */
   | { readonly do: "look" | "collect" | "offer-rebuild" | "find-backup"; readonly names: readonly string[] }
-  | { readonly do: "choose"; readonly names: readonly string[]; readonly reasons: readonly string[] };
+  | {
+      readonly do: "choose";
+      readonly groups: readonly (readonly Copy[])[];
+      readonly reasons: readonly string[];
+    };
 
 /** The copies, sorted by their use to the history that is kept. */
 type Parts = {
@@ -125,21 +129,35 @@ export function planBump(situation: Situation): Action[] {
   return [...stop(others), { do: "restore", on: best.name, gone: goneIn(situation) }, ...joins];
 }
 
-/** Leaves the decision to the operator, with what the best copy of each history would lose to the first. */
+/** Leaves the decision to the operator, with what each history would lose to the first: the intact majority, if any. */
 export function choose(copies: readonly Copy[]): Action {
-  const candidates = bestFirst(copies.filter((one) => isWhole(one) || one.state === "damaged"));
-  const stays = candidates.find(isServing) ?? candidates.find(isWhole) ?? candidates[0];
-  const doubtful = candidates.filter(
-    (one) => one !== stays && (one.history !== stays!.history || !isWhole(one)),
-  );
-  const reasons = doubtful.map((one) => compareKnownParts(one, stays!).text);
-  return { do: "choose", names: names(candidates), reasons };
+  // The revisions of running members change between two runs, and so does their leader.
+  const byName = copies.toSorted((a, b) => a.name.localeCompare(b.name));
+  const whole = [
+    ...byName.filter(isServing),
+    ...bestFirst(byName.filter((one) => isWhole(one) && !isServing(one))),
+  ];
+  const weight = (group: Copy[]): number =>
+    group.every(isEmpty) ? 0 : 2 * group.length - Number(group.some(wasRestored));
+  const groups = byHistory(whole).sort((a, b) => weight(b) - weight(a));
+  groups.push(...bestFirst(inState("damaged", byName)).map((one) => [one]));
+  const reasons = groups.slice(1).map(([one]) => compareKnownParts(one!, groups[0]![0]!).text);
+  return { do: "choose", groups: groups.length === 1 ? groups[0]!.map((one) => [one]) : groups, reasons };
+}
+
+/** A log entry makes at most one revision, and a restore begins a new log. False proves nothing. */
+export function wasRestored({ condition, revision = 0, index = 0 }: Copy): boolean {
+  return condition === "whole" && index > 0 && revision > index;
+}
+
+function byHistory(copies: readonly Copy[]): Copy[][] {
+  const histories = new Set(copies.flatMap(({ history }) => history ?? []));
+  return [...histories].map((id) => copies.filter(({ history }) => history === id));
 }
 
 /** The copies of the history that contains all others, best first. Undefined if the data does not decide. */
 function keptHistory({ copies, keep, backup }: Situation): readonly Copy[] | undefined {
-  const histories = new Set(copies.flatMap(({ history }) => history ?? []));
-  const groups = [...histories].map((id) => bestFirst(copies.filter(({ history }) => history === id)));
+  const groups = byHistory(copies).map(bestFirst);
   const chosen = copies.find(({ name, history }) => name === keep && history !== undefined);
   // A member that cannot run would be replaced by the others of its history, which is the opposite of the choice.
   if (chosen !== undefined)
@@ -170,10 +188,10 @@ function yields(copy: Copy, stays: Contents): boolean {
 
 function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefined {
   const { isContained, isPlausible, text } = compareKnownParts(copy, stays);
-  const isAccepted = keep !== undefined;
-  return isContained || (isPlausible && !isAccepted && copy.condition === "whole")
+  const isChosen = keep !== undefined;
+  return isContained || (isPlausible && !isChosen && copy.condition === "whole")
     ? undefined
-    : { text, isAccepted };
+    : { text, isChosen };
 }
 
 /** The intact copies are a quorum: they are started, and the others get their data. */

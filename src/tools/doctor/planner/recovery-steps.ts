@@ -35,6 +35,9 @@ const WITHOUT_MEMBERSHIP: Step = {
 const START_ALL: Step = {
   text: "first let all members run for a minute, and run the doctor again: together their damaged logs may have everything. Go on only if they stay down.",
 };
+const BRING_BACK: Step = {
+  text: "if you want lost keys back, run the line `cairn restore-keys --set-aside DIR` that a command prints after it has given up an intact copy. It lists them, and writes them with --apply.",
+};
 const REPAIR_PATH: Step = {
   text: "leave the data alone: a running member cannot be reached at its peer URL. Repair that, and run the doctor again.",
 };
@@ -45,6 +48,7 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
   {
     text: "run `cairn member stop --apply` on the other nodes, and `cairn restore --from-member` on the chosen one. Then run `cairn member join` on the others, which names what each would lose.",
   },
+  BRING_BACK,
 ];
 
 /**
@@ -105,6 +109,7 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   // `cairn restore` and `cairn member join` restart and check a kubeadm node's API server themselves.
   if (observation.node?.distribution !== "kubeadm")
     steps.push(...kubernetesSteps(observation, has("restore") || concern.kind === "split"));
+  if (situation.keep && steps.some(({ losesData, command }) => losesData && command)) steps.push(BRING_BACK);
   if (steps.length === 1) return steps;
   return [{ ...steps[0]!, text: `${steps[0]!.text} ${IN_ORDER}` }, ...steps.slice(1)];
 }

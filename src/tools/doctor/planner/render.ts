@@ -11,7 +11,7 @@ import {
 } from "../advice/member-commands.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
-import type { Action, Copy, Loss, Situation } from "./plan.ts";
+import { type Action, type Copy, type Loss, type Situation, wasRestored } from "./plan.ts";
 import type { Machine } from "./situation.ts";
 
 export type Scene = {
@@ -22,6 +22,8 @@ export type Scene = {
 
 export const FIND_BACKUP =
   "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`, or for Cairn make a snapshot of it with `cairn export`.";
+const DRY_RUN = "This dry run names what is lost. Then run the command that it prints";
+const MAY_REFUSE = "If data may be lost, the command lists it, and changes nothing until you accept that";
 
 export function render(actions: readonly Action[], scene: Scene): Step[] {
   const machine = (name: string) => scene.machines.find((one) => one.name === name);
@@ -47,16 +49,13 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   const { on } = action;
   const machine = (name: string): Machine => machines.find((one) => one.name === name)!;
   const known = situation.copies.find((one) => one.name === on)!;
-  const step = (text: string, words: Shell, loss?: Loss, endpoint?: string): Step => {
-    const flags = loss?.isAccepted ? sh`--accept-loss --apply` : sh`--apply`;
-    return {
-      text: loss === undefined ? text : `${text} ${lossText(loss)}`,
-      command: cairnCommand(observation, on, sh`${[words]} ${[flags]}`, endpoint),
-      on,
-      destructive: true,
-      ...(loss !== undefined || action.do === "restore" ? { losesData: true } : {}),
-    };
-  };
+  const step = (text: string, words: Shell, loss?: Loss, endpoint?: string): Step => ({
+    text: loss === undefined ? text : `${text} ${loss.text} ${loss.isChosen ? DRY_RUN : MAY_REFUSE}.`,
+    command: cairnCommand(observation, on, loss?.isChosen ? words : sh`${[words]} --apply`, endpoint),
+    on,
+    destructive: true,
+    ...(loss !== undefined || action.do === "restore" ? { losesData: true } : {}),
+  });
   switch (action.do) {
     case "start":
       return known.state === "unseen"
@@ -73,10 +72,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const words = sh`member join${[goneFlag(action.gone)]}`;
       const via = urlOf(observation, machine(action.via));
       if (known.state === "serving" && machine(on).view?.status?.isLearner && action.loss === undefined)
-        return {
-          ...step(`promote ${on} to a voting member.`, words, undefined, via),
-          destructive: false,
-        };
+        return { ...step(`promote ${on} to a voting member.`, words, undefined, via), destructive: false };
       const text = `join ${on} as a new member, with the data of ${action.via}. Its old data is renamed, not deleted.`;
       return step(text, words, action.loss, via);
     }
@@ -92,18 +88,13 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         const other = situation.backup;
         const sentences = [
           `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}.`,
-          "This dry run names what is lost. Then run the command that it prints, which keeps the damaged files.",
+          `${DRY_RUN}, which keeps the damaged files.`,
           other &&
             `Compare with the backup ${other.path} of ${other.modified}${other.revision === undefined ? "" : `, at revision ${other.revision}`}.`,
         ];
-        return {
-          ...step(sentences.filter(Boolean).join(" "), words),
-          command: cairnCommand(
-            observation,
-            on,
-            salvage.needsLaterWrites ? sh`${[words]} --keep-later-writes` : words,
-          ),
-        };
+        const dryRun = salvage.needsLaterWrites ? sh`${[words]} --keep-later-writes` : words;
+        const command = cairnCommand(observation, on, dryRun);
+        return { ...step(sentences.filter(Boolean).join(" "), words), command };
       }
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
@@ -115,64 +106,39 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   }
 }
 
-function lossText({ text, isAccepted }: Loss): string {
-  return isAccepted
-    ? `${text} You chose this with --keep.`
-    : `${text} If data may be lost, the command describes the loss and changes nothing until you accept it.`;
-}
-
 /** The advertised URL, because the doctor's own endpoint may be a loopback address. */
 function urlOf({ target }: Observation, { listed, node, view }: Machine): string {
   const advertised = listed.flatMap((entry) => publicUrl(entry) ?? [])[0];
   return advertised ?? node?.flags["advertise-client-urls"] ?? view?.endpoint ?? target.endpoints.join(",");
 }
 
-function question(action: Extract<Action, { names: unknown }>, { machines, situation }: Scene): Step[] {
-  const { names } = action;
-  const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}.json.gz`;
-  switch (action.do) {
-    case "look":
-      return [
-        {
-          text: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${names.join(", ")} first: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, run the doctor with \`--gone ${names.join(",")}\`.`,
-        },
-      ];
-    case "collect": {
-      const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
-      return [
-        ...all.map((on) => ({
-          text: names.includes(on)
-            ? `unless all members serve now, record what ${on} holds: it was not seen, and may have the newest data.`
-            : `record ${on} too.`,
-          command: sh`cairn doctor collect ${fileOf(on)}`,
-          on,
-        })),
-        {
-          text: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${fileOf(name)}`)}`}\`.`,
-        },
-      ];
-    }
-    case "offer-rebuild":
-      return [
-        {
-          text: `only if the machines of ${names.join(", ")} are off for good: run the doctor with \`--gone ${names.join(",")}\`. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
-        },
-      ];
-    case "choose": {
-      const copies = situation.copies.filter(({ name }) => names.includes(name)).map(described);
-      return [
-        {
-          text: `change nothing until you have chosen the right copy: ${copies.join(", ")}. ${action.reasons.map((text) => `${text} `).join("")}Compare keys that you know (\`etcdctl get --consistency=s\`), then run the doctor with \`--keep NAME\`.`,
-        },
-      ];
-    }
-    case "find-backup":
-      return [
-        {
-          text: `no usable copy was found on ${names.join(", ")}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
-        },
-      ];
+function question(action: Exclude<Action, { on: string }>, { machines }: Scene): Step[] {
+  if (action.do === "choose") {
+    const copies = action.groups.map((group) => {
+      const restored = wasRestored(group[0]!) ? `, restored ${group[0]!.index} log entries ago` : "";
+      return `${group.map(described).join(" and ")}, on ${group.length} of ${machines.length} members${restored}`;
+    });
+    const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${action.reasons.map((reason) => `${reason} `).join("")}Compare keys that you know (\`etcdctl get --consistency=s\`), then run the doctor with \`--keep NAME\`.`;
+    return [{ text }];
   }
+  const { names } = action;
+  const [listed, gone] = [names.join(", "), `run the doctor with \`--gone ${names.join(",")}\``];
+  const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}.json.gz`;
+  const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
+  const record = (on: string): Step => ({
+    text: names.includes(on)
+      ? `unless all members serve now, record what ${on} holds: it was not seen, and may have the newest data.`
+      : `record ${on} too.`,
+    command: sh`cairn doctor collect ${fileOf(on)}`,
+    on,
+  });
+  const texts = {
+    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed} first: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
+    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${fileOf(name)}`)}`}\`.`,
+    "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
+    "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
+  };
+  return [...(action.do === "collect" ? all.map(record) : []), { text: texts[action.do] }];
 }
 
 function described({ name, revision, keys }: Copy): string {

@@ -41,6 +41,7 @@ const BROKEN: Record<keyof typeof RULES, Report> = {
     ...FAULTY,
     findings: [{ ...finding, severity: "warning", evidence: [{}], fix: [{ losesData: true }] }],
   },
+  "only a dry run offers to accept a loss": { ...FAULTY, verdict: "It is full. Add --accept-loss." },
   "a bypass has a caution": {
     ...FAULTY,
     findings: [{ ...finding, fix: [{ command: `${command} --insecure-skip-tls-verify` }] }],

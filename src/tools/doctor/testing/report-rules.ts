@@ -76,6 +76,7 @@ export const RULES = {
     ),
   "a warning does not begin with a step that loses data": ({ findings }) =>
     findings.every(({ fix, severity }) => severity === "critical" || !fix[0]?.losesData),
+  "only a dry run offers to accept a loss": (report) => !JSON.stringify(report).includes("--accept-loss"),
   "a bypass has a caution": ({ findings }) =>
     findings.every(({ fix }) => fix.every(({ command = "", caution }) => caution || !BYPASS.test(command))),
 } satisfies Record<string, (report: Report) => boolean>;

@@ -213,7 +213,7 @@ test("a rolled-back cluster that overwrote and compacted its traces does not out
   const old = new Model().put("old");
   const cluster = old.clone().put("x", "x", "x", "x").write({ x: undefined }).compact();
   const { relation, isPlausible, lostKeys } = await compare(old.clone().put("a", "b", "c"), cluster);
-  assert.deepEqual([relation, isPlausible, lostKeys], ["unknown", false, 3]);
+  assert.deepEqual([relation, isPlausible, lostKeys?.length], ["unknown", false, 3]);
 });
 
 test("two restores of one file differ only by what was written since", async () => {

@@ -2,12 +2,11 @@
 // ids, revisions, terms and indexes can prove a loss, but never its absence: a cluster that was wiped or rolled back
 // repeats them all. Only keys or a hash can show that a copy is contained. Values are never printed.
 
-import { latin1ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
-import { goQuoteBytes } from "../../../base/go/quote.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { Copy, KeyState } from "./copy.ts";
 import { keyDifferences } from "./key-differences.ts";
+import { examples } from "./lost-keys.ts";
 import { originRevision } from "./origin.ts";
 
 export type Comparison = {
@@ -21,8 +20,8 @@ export type Comparison = {
   readonly isPlausible: boolean;
   /** Whole sentences that say what is lost, or why nothing is. */
   readonly text: string;
-  /** The number of keys whose changes are or may be lost, if keys were compared. */
-  readonly lostKeys?: number;
+  /** The keys whose changes are or may be lost, if keys were compared. */
+  readonly lostKeys?: readonly string[];
   /** The leases that only a contained copy has. They are lost, unless they have ended in the other copy. */
   readonly otherLeases?: number;
 };
@@ -37,8 +36,6 @@ type Pair = {
 
 const FIRST_REVISION = 1;
 const FIRST_AUTH_REVISION = 1;
-const EXAMPLES_MAX = 3;
-const EXAMPLE_BYTES_MAX = 100;
 /** A tenth of the usual --bump-revision. A larger lead may hide a restore of older data. */
 const LEAD_MAX = 100_000_000;
 
@@ -143,9 +140,9 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
     const held = [...new Set([...newer, ...conflicting.filter((key) => mine.keys.has(key)), ...missing])];
     const keys = held.length > 0 ? held : conflicting;
     const text = `${mineText} and ${stayingText(pair)} have different histories. Giving up the former may lose its changes to ${examples(keys)}.`;
-    return { ...lost("forked", text), lostKeys: keys.length };
+    return { ...lost("forked", text), lostKeys: keys };
   }
-  const isIdentical = newer.length + updated + missing.length === 0;
+  const isIdentical = newer.length + updated.length + missing.length === 0;
   if (mine.revision > shared) {
     // A restore raises the revision without a write.
     if (
@@ -157,7 +154,7 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
       return contained("equal", `${givenUp.name} and ${stays.name} have the same keys and values.`);
     const changes = newer.length === 0 ? "" : `, with changes to ${examples(newer)}`;
     const text = `${mineText} is ahead of ${stayingText(pair)}. Giving it up loses ${revisionsText(shared + 1, mine.revision)}${changes}.`;
-    return { ...lost("ahead", text), lostKeys: newer.length };
+    return { ...lost("ahead", text), lostKeys: newer };
   }
   if (isIdentical) return containedUpTo(pair, mine.revision);
 
@@ -166,7 +163,7 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
   const unconfirmed = missing.filter((key) => mine.keys.get(key)!.modRevision > confirmedRevision);
   const lasting = unconfirmed.filter((key) => !mine.keys.get(key)!.hasLease);
   const isSupported =
-    confirmedRevision > 0 ? 2 * lasting.length <= mine.keys.size : updated > 0 && lasting.length === 0;
+    confirmedRevision > 0 ? 2 * lasting.length <= mine.keys.size : updated.length > 0 && lasting.length === 0;
   const doubt = lineageDoubt(pair) ?? (isSupported ? undefined : "too few of their keys still match");
   if (doubt === undefined) {
     const text = `${mineText} is behind ${stayingText(pair)}, whose keys are consistent with that history.`;
@@ -174,10 +171,10 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
   }
   const loss =
     unconfirmed.length === 0
-      ? `earlier values of ${countOf(updated + missing.length, "key")}`
+      ? `earlier values of ${countOf(updated.length + missing.length, "key")}`
       : examples(unconfirmed);
   const text = `It is not known whether ${stayingText(pair)} contains the history of ${mineText}: that revision is compacted, and ${doubt}. The loss may include ${loss}.`;
-  return { ...unknown(text), lostKeys: unconfirmed.length || updated + missing.length };
+  return { ...unknown(text), lostKeys: unconfirmed.length > 0 ? unconfirmed : [...updated, ...missing] };
 }
 
 function compareWithoutKeys(pair: Pair): Comparison {
@@ -287,15 +284,4 @@ function revisionsText(first: number, last: number): string {
   // A restore skips most revisions, so the range would suggest a loss that is far too large.
   if (last - first > 1e9) return `the revisions after ${first - 1}`;
   return first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
-}
-
-function examples(keys: readonly string[]): string {
-  const shown = keys
-    .slice(0, EXAMPLES_MAX)
-    .map(
-      (key) =>
-        goQuoteBytes(latin1ToBytes(key.slice(0, EXAMPLE_BYTES_MAX))) +
-        (key.length > EXAMPLE_BYTES_MAX ? "..." : ""),
-    );
-  return `${countOf(keys.length, "key")}${keys.length > EXAMPLES_MAX ? ", such as" : ":"} ${shown.join(", ")}`;
 }

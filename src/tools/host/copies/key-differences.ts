@@ -7,8 +7,8 @@ export type KeyDifferences = {
   readonly conflicting: string[];
   /** The keys that the given-up copy wrote or deleted after the shared revision. */
   readonly newer: string[];
-  /** The number of keys that the staying copy has updated since. */
-  updated: number;
+  /** The keys that the staying copy has updated since. */
+  readonly updated: string[];
   /** The keys that the staying copy has deleted since, or never had. */
   readonly missing: string[];
   /** The highest mod revision of a key that is identical in both copies; 0 if there is none. */
@@ -17,7 +17,13 @@ export type KeyDifferences = {
 
 /** `shared` is the last revision that both histories can have in common. Neither state is older. */
 export function keyDifferences(givenUp: KeyState, stays: KeyState, shared: number): KeyDifferences {
-  const found: KeyDifferences = { conflicting: [], newer: [], updated: 0, missing: [], confirmedRevision: 0 };
+  const found: KeyDifferences = {
+    conflicting: [],
+    newer: [],
+    updated: [],
+    missing: [],
+    confirmedRevision: 0,
+  };
   const visit = (key: string, mine: KeyVersion | undefined, theirs: KeyVersion | undefined): void => {
     if (mine !== undefined && theirs !== undefined && isIdentical(mine, theirs))
       found.confirmedRevision = Math.max(found.confirmedRevision, mine.modRevision);
@@ -26,7 +32,7 @@ export function keyDifferences(givenUp: KeyState, stays: KeyState, shared: numbe
     else if (mine === undefined) {
       if (theirs!.createRevision <= shared) found.newer.push(key);
     } else if (mine.modRevision > shared) found.newer.push(key);
-    else if (mine.createRevision === theirs?.createRevision) found.updated++;
+    else if (mine.createRevision === theirs?.createRevision) found.updated.push(key);
     else found.missing.push(key);
   };
   for (const [key, mine] of givenUp.keys) visit(key, mine, stays.keys.get(key));

@@ -174,11 +174,11 @@ async function replay(
   log: Log,
   tables: Tables,
   store: Store,
-  { dataDirectory }: Reading,
+  { dataDirectory, memberFolder }: Reading,
   onApplied: (index: number) => void,
 ): Promise<void> {
   await attachLeases(tables.lessor, store, nodeClock());
-  const skipped = await readSkipped(readOnlyDisk(), dataDirectory);
+  const skipped = await readSkipped(readOnlyDisk(), dataDirectory, memberFolder);
   const apply = replayer(tables, store, log.values);
   const first = ((log.checkpointMeta?.appliedIndex ?? 0) + 1) as Index;
   await log.replay(first, log.raft.lastIndex(), (index, term, type, data, file, offset) => {

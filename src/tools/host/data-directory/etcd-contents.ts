@@ -73,6 +73,7 @@ export async function readEtcd(
   try {
     const data = await readEtcdDataDir(disk, reading.dataDirectory, {
       walDirectory,
+      memberFolder: reading.memberFolder,
       learnersMax: reading.learnersMax,
     });
     opened.push(data);
@@ -202,7 +203,7 @@ function noteMembers(entries: readonly Entry[], { tables }: Base, reading: Readi
 }
 
 async function salvageDatabase(open: Open, reading: Reading): Promise<Base> {
-  const source = await open(`${reading.dataDirectory}/member/snap/db`);
+  const source = await open(`${reading.dataDirectory}/${reading.memberFolder ?? "member"}/snap/db`);
   const file = new BoltFile(source);
   const stored = readTables(file);
   const tables = await smallTables(stored, tableOptions(reading, {}));
@@ -219,7 +220,7 @@ async function salvageDatabase(open: Open, reading: Reading): Promise<Base> {
 }
 
 async function salvageSnapFile(open: Open, reading: Reading): Promise<Base> {
-  const directory = `${reading.dataDirectory}/member/snap`;
+  const directory = `${reading.dataDirectory}/${reading.memberFolder ?? "member"}/snap`;
   const tables = newSmallTables(tableOptions(reading, {}));
   const name = (await readOnlyDisk().list(directory)).findLast((each) => each.endsWith(".snap"));
   if (name === undefined) return { tables, index: 0 };

@@ -12,6 +12,8 @@ import type { Contents, DataPlace } from "./facts.ts";
 
 /** One read of a data directory. Facts are recorded as they are found, so that they survive a later error. */
 export type Reading = DataPlace & {
+  /** The name of the directory `member`, if it was renamed. */
+  readonly memberFolder?: string;
   readonly learnersMax: number;
   note(contents: Contents): void;
   /** Called with the keys that could be read, while their values are still readable. */

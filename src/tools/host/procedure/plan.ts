@@ -3,7 +3,7 @@
 
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
-import { type Shell, sh } from "../../../base/shell.ts";
+import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 
 /** Prints one line. */
 export type Print = (line: string) => void;
@@ -22,6 +22,8 @@ export type Plan = {
   readonly steps: readonly Step[];
   /** What the steps give up, in whole sentences. If it is set, --apply needs --accept-loss. */
   readonly loss?: string | undefined;
+  /** The lines that list the keys of that loss. */
+  readonly lossLines?: Iterable<string>;
   /** What may be lost with copies that cannot be read, in whole sentences. It needs no --accept-loss. */
   readonly unknownLoss?: string | undefined;
   /** True if a comparison has shown that the data which the steps give up exists elsewhere. */
@@ -64,6 +66,11 @@ export class Refusal extends Error {
   }
 }
 
+/** The same command without the flags that make it act. */
+export function asDryRun({ on, command }: Next): Next {
+  return { on, command: replaceWords(command, / --(?:apply|accept-loss)(?= |$)/g, () => sh``) };
+}
+
 /** Throws the result of a check, if it has refused. */
 export function enforce(refusal: Refusal | undefined): void {
   if (refusal !== undefined) throw refusal;
@@ -74,6 +81,7 @@ export async function runPlan(
   {
     steps,
     loss,
+    lossLines = [],
     unknownLoss,
     isLossless,
     confirmations = [],
@@ -89,6 +97,7 @@ export async function runPlan(
     print("\nPlan:");
     for (const [at, { text }] of steps.entries()) print(`  ${at + 1}. ${text}`);
     if (loss !== undefined) print(`Lost: ${loss}`);
+    for (const line of lossLines) print(line);
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
     if ((loss ?? unknownLoss) === undefined && isLossless) print("Nothing will be lost.");
     if (!(applies && acceptsLoss)) for (const line of alternative) print(line);

@@ -23,6 +23,7 @@ export const afterThePowerCut: Lesson = {
     "Delete nothing. On m1 and m3: cairn member stop --apply",
     "On m2, see what would be lost: cairn restore --from-member",
     "On m2: cairn restore --from-member --accept-loss --apply",
+    "On m1 and m3, see what they would lose: cairn member join",
     "On m1, then on m3: cairn member join --accept-loss --apply",
   ],
   verify: "etcdctl endpoint status --cluster -w table   # three members, at a much higher revision",

@@ -23,6 +23,7 @@ export const corruptData: Lesson = {
   ],
   fix: [
     "Two members agree, and the values on m2 are wrong. Tell the doctor which copy is right: cairn doctor --keep m1",
+    "On m2, see what would be lost: cairn member join",
     "On m2, discard its copy and fetch the data from the others: cairn member join --accept-loss --apply",
   ],
   verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",

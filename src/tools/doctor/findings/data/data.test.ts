@@ -84,7 +84,7 @@ const HASHES: readonly FindingCase[] = [
     observation: { ...withMember(WELL, "c", { hash: OTHER }), decided: { gone: [], keep: "a" } },
     says: "critical",
     subject: "c",
-    text: "cairn member join --accept-loss --apply",
+    text: "cairn member join --endpoints",
   },
   {
     finding: "data.hash-differs",
@@ -92,7 +92,7 @@ const HASHES: readonly FindingCase[] = [
     observation: { ...withNode(withMember(WELL, "a", { hash: OTHER })), decided: { gone: [], keep: "b" } },
     says: "critical",
     subject: "a",
-    text: "cairn member join --accept-loss --apply --endpoints=https://10.0.0.2:2379",
+    text: "cairn member join --endpoints=https://10.0.0.2:2379",
   },
   {
     finding: "data.hash-differs",

@@ -69,7 +69,11 @@ function otherClusters(observation: Observation): Judgement[] {
   const views = observation.members.filter(({ status }) => status !== undefined);
   if (views.length === 0) return [NO_MEMBER];
   const size = ({ memberList = [] }: MemberView): number => memberList.length;
-  const main = views.toSorted((a, b) => b.status!.revision - a.status!.revision || size(b) - size(a))[0]!;
+  // A restore raises the revision, so that only tells whether a cluster has any data.
+  const weight = ({ status: own }: MemberView): number =>
+    views.filter(({ status }) => status!.clusterId === own!.clusterId && own!.revision > 1).length;
+  views.sort((a, b) => weight(b) - weight(a) || size(b) - size(a) || nameOf(a).localeCompare(nameOf(b)));
+  const main = views[0]!;
   const isFounder = (view: MemberView): boolean => hasFoundedCluster(observation, view, main);
   const strangers = views.filter(
     (view) => view.status!.clusterId !== main.status!.clusterId || isFounder(view),

@@ -1,0 +1,43 @@
+// What a join and a restore say about the keys that they give up: which they are, and how to get them back.
+import { resolve } from "node:path";
+import { sh } from "../../../base/shell.ts";
+import { bool } from "../../../cli/specs.ts";
+import { fullLines, summaryLines } from "../copies/lost-keys.ts";
+import { clientFilesOf } from "../settings/client-access.ts";
+import { asDryRun } from "./plan.ts";
+import type { Procedure } from "./procedure.ts";
+
+export const LIST_KEYS = bool("list-keys", "list every key that would be lost, instead of a summary");
+
+export function lostKeyLines(
+  { invocation, again }: Procedure,
+  keys: readonly string[] = [],
+): Iterable<string> {
+  // A command without the flag has no other way to show them all.
+  if (invocation.flags.lookup(LIST_KEYS.name)?.value !== false) return fullLines(keys);
+  return summaryLines(keys, asDryRun(again(sh`--list-keys`)).command);
+}
+
+/** `paths` are the new places of an intact copy. The line is no "Next", because the operator may not want the keys. */
+export function printWayBack(
+  { local, invocation: { flags }, print }: Procedure,
+  paths: readonly string[],
+  endpoint: string | undefined,
+): void {
+  if (paths.length === 0) return;
+  const typed = { cacert: flags.string("cacert"), cert: flags.string("cert"), key: flags.string("key") };
+  const files = Object.values(typed).some(Boolean) ? typed : clientFilesOf(local.settings, "");
+  const connection = Object.entries({
+    endpoints: endpoint,
+    ...files,
+    user: flags.string("user").split(":")[0],
+  });
+  const words = [
+    ...paths.map((path) => sh`--set-aside=${resolve(path)}`),
+    ...connection.flatMap(([name, value]) => (value ? [sh`--${name}=${value}`] : [])),
+  ];
+  print(
+    "\nThe lost keys are still in the old data. To bring them back once the cluster serves, begin with this dry run here:",
+  );
+  print(`  ${sh`cairn restore-keys ${words}`}`);
+}
