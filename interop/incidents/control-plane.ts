@@ -135,10 +135,14 @@ export class ControlPlane {
   }
 
   /** Runs the real etcdctl on a machine, with all members as its endpoints. */
-  async etcdctl(machine: Machine, ...args: string[]): Promise<CommandResult> {
+  etcdctl(machine: Machine, ...args: string[]): Promise<CommandResult> {
+    return this.etcdctlAt(this.machines, machine, ...args);
+  }
+
+  async etcdctlAt(members: readonly Machine[], machine: Machine, ...args: string[]): Promise<CommandResult> {
     const client = `${PKI}/etcd/healthcheck-client`;
     const tls = [`--cacert=${ETCD_CA}`, `--cert=${client}.crt`, `--key=${client}.key`];
-    const endpoints = `--endpoints=${this.machines.map(clientUrl).join(",")}`;
+    const endpoints = `--endpoints=${members.map(clientUrl).join(",")}`;
     return await machine.run([await realPeer("etcdctl"), endpoints, ...tls, ...args]);
   }
 

@@ -12,6 +12,8 @@ export type Scene = {
   readonly machine: Machine;
   /** Returns the seed's strength as a whole number on a logarithmic scale from noticeable to severe. */
   readonly scale: (noticeable: number, severe: number) => number;
+  /** Ends the programs that the fault has started. */
+  readonly stopPrograms: () => void;
 };
 
 export type Variant = {
@@ -26,6 +28,13 @@ export type Variant = {
   readonly isHeavy?: boolean;
   /** Returns a description of the fault with its strength. */
   readonly inject: (scene: Scene) => Promise<string>;
+  /** A step in words that names this action, and the fault's machine or `names`, is carried out by `undo`. */
+  readonly byHand?: { readonly action: RegExp; readonly undo: (scene: Scene) => unknown };
+};
+
+const STOP_CLIENT = {
+  action: /\b(stop|scale|throttle|pause|slow) .*\b(client|writer|controller|it)s?\b/i,
+  undo: ({ stopPrograms }: Scene) => stopPrograms(),
 };
 
 const WRITES = ["writes.flood", "api.write-flood"];
@@ -38,6 +47,10 @@ const BYTES_PER_SECOND_MAX = 25_000_000;
 
 const disk: Variant = {
   ...{ causes: ["disk.fsync-slow", "disk.fsync-stall"], isOnMachine: true },
+  byHand: {
+    action: /\b(move|replace|give|put|use)\b.*\b(disk|volume|SSD)/i,
+    undo: ({ machine }) => machine.write(FSYNC_DELAY_FILE, "0"),
+  },
   async inject({ machine, scale }) {
     const millis = scale(60, 1500);
     machine.write(FSYNC_DELAY_FILE, String(millis));
@@ -46,6 +59,11 @@ const disk: Variant = {
 };
 
 const cpuLimit: Variant = {
+  byHand: {
+    action: /\b(raise|remove|increase)\b.*\blimit/i,
+    undo: ({ plane, machine }) =>
+      writeFileSync(join(plane.site.cgroup(`${machine.name}/etcd`), "cpu.cfs_quota_us"), "-1"),
+  },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The kernel's smallest quota is one millisecond, so the lowest limits need a longer period.
@@ -56,6 +74,11 @@ const cpuLimit: Variant = {
 };
 
 const busyNeighbours: Variant = {
+  byHand: {
+    action: /\b(stop|move|limit)\b.*\b(process|workload|neighbour)/i,
+    undo: ({ plane, machine }) =>
+      writeFileSync(join(plane.site.cgroup(`${machine.name}/neighbours`), "cpu.shares"), "2"),
+  },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The machine gets a quarter of a CPU, so that its neighbours do not also starve the other machines.
@@ -78,6 +101,13 @@ function limit(cgroup: string, quotaMillis: number, periodMillis: number): void 
 function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, object]): Variant {
   return {
     ...{ causes: [cause], isOnMachine: true },
+    byHand: {
+      action:
+        cause === "net.mtu"
+          ? /\b(set|lower|raise|correct)\b.*\bMTU/i
+          : /\b(repair|replace|fix|move)\b.*\b(link|cable|interface|closer)/i,
+      undo: ({ plane: { hub }, machine }) => hub.ip(`link set dev ${machine.port} master ${hub.lan.bridge}`),
+    },
     async inject({ plane: { hub }, machine, scale }) {
       const [description, settings] = choose(scale);
       await hub.start("link", settings);
@@ -130,6 +160,7 @@ function writes(request: Request, names: string, choose: (scale: Scene["scale"])
       names,
       needsApiServer,
       isHeavy: true,
+      byHand: STOP_CLIENT,
     },
     async inject({ plane, machine, scale }) {
       const size = choose(scale);
@@ -145,7 +176,7 @@ function lists(fill: Request, names: string, choose: (scale: Scene["scale"]) => 
     ? { method: "GET", path: `/api/v1/${names}` }
     : { method: "range", path: `${names}/` };
   return {
-    ...{ causes: READS, names, needsApiServer, isHeavy: true },
+    ...{ causes: READS, names, needsApiServer, isHeavy: true, byHand: STOP_CLIENT },
     async inject({ plane, machine, scale }) {
       const { clients, bytes, keys } = choose(scale);
       await plane.load(machine, { ...fill, bytes, keys, total: keys });
@@ -158,6 +189,11 @@ function lists(fill: Request, names: string, choose: (scale: Scene["scale"]) => 
 function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
   return {
     ...{ causes: WEBHOOKS, names: WEBHOOK, needsApiServer: true },
+    byHand: {
+      action: /\b(delete|remove)\b.*\bwebhook/i,
+      undo: ({ plane, machine }) =>
+        plane.kubectl(machine, "delete", "validatingwebhookconfiguration", "policy"),
+    },
     async inject({ plane, scale }) {
       const { directory } = plane.site;
       writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [plane.hub.address]));

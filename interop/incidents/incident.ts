@@ -1,19 +1,23 @@
 // One incident: what its seed picks, and the run on a control plane of its own. No cluster is used twice, because the
 // logs and metrics of one fault would be evidence in the next.
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { SeededRandom } from "../../src/sim/random.ts";
+import { check } from "../lib/case.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import type { CommandResult } from "../lib/process/command.ts";
 import { ownProgram } from "../lib/process/own-programs.ts";
+import { kubectl as kubectlProgram } from "../peers.ts";
 import { ControlPlane, logPath } from "./control-plane.ts";
-import { FAULTS, type Fault, type Variant } from "./faults.ts";
+import { FAULTS, type Fault, type Scene, type Variant } from "./faults.ts";
 import { type Machine, Site } from "./machines.ts";
+import { type Repair, repairAndJudge } from "./repair/outcome.ts";
 
 export const ROLES = ["leader", "follower 1", "follower 2"] as const;
 const HEALTHY_MILLIS = 1000;
 const FAULT_MILLIS = 6000;
+const SETTLE_MILLIS = 15_000;
 
 /** Machines are indexes of ROLES, because the election decides which machine leads. */
 export type Incident = {
@@ -26,6 +30,8 @@ export type Incident = {
   readonly faultOn: number;
   readonly doctorOn: number;
   readonly apiServerOn: number | undefined;
+  /** The doctor's repair is followed after its report has been judged. */
+  readonly isRepaired?: boolean;
 };
 
 export type Outcome = {
@@ -38,15 +44,16 @@ export type Outcome = {
   /** `etcdctl endpoint health` or kubectl failed while the doctor ran. */
   readonly hasClientFailed: boolean;
   readonly doctor: Timed;
+  readonly repair: Repair | undefined;
 };
 
 type Timed = CommandResult & { readonly seconds: number };
 
-export function incidentOf(seed: number): Incident {
+export function incidentOf(seed: number, kind?: Pick<Incident, "fault" | "variant">): Incident {
   const random = new SeededRandom(seed);
   const pick = <T>(choices: readonly T[]): T => choices[random.below(choices.length)]!;
-  const fault = pick(Object.keys(FAULTS) as Fault[]);
-  const variant = pick<Variant>(FAULTS[fault]);
+  const fault = kind?.fault ?? pick(Object.keys(FAULTS) as Fault[]);
+  const variant = kind?.variant ?? pick<Variant>(FAULTS[fault]);
   return {
     ...{ seed, fault, variant },
     strength: random.fraction(),
@@ -82,7 +89,9 @@ async function play(incident: Incident, plane: ControlPlane, out: string | undef
 
   const [machine, here] = [byRole[faultOn]!, byRole[doctorOn]!];
   const scale = (from: number, to: number): number => Math.round(from * (to / from) ** strength);
-  const description = await variant.inject({ plane, machine, scale });
+  const keys = incident.isRepaired ? await keysOf(plane, here) : [];
+  const scene = { plane, machine, scale, stopPrograms: plane.site.checkpoint() };
+  const description = await variant.inject(scene);
   for (const list of writes) list.length = 0;
   await pause(FAULT_MILLIS);
 
@@ -97,15 +106,77 @@ async function play(incident: Incident, plane: ControlPlane, out: string | undef
     ...(kubectl === undefined ? [] : [resultText("kubectl", kubectl)]),
   ];
   if (out !== undefined) await keep(join(out, String(incident.seed)), plane, here, doctor);
+  const repair = incident.isRepaired ? await followRepair(incident, scene, here, keys) : undefined;
+  if (out !== undefined && repair !== undefined)
+    writeFileSync(join(out, String(incident.seed), "repair.log"), repair.transcript);
   const setting = [
     `${description}, ${machine.name} (${faultOn === 0 ? "leader" : "follower"})`,
     `doctor on ${here.name}`,
     ...(apiServerOn === undefined ? [] : [`API server on ${byRole[apiServerOn]!.name}`]),
   ];
   return {
-    ...{ machine: machine.name, setting: setting.join(", "), symptom: symptom.join(", "), doctor },
+    ...{ machine: machine.name, setting: setting.join(", "), symptom: symptom.join(", "), doctor, repair },
     hasClientFailed: health.code !== 0 || (kubectl?.code ?? 0) !== 0,
   };
+}
+
+/** The keys of one member, except for those that expire with a lease. */
+async function keysOf(plane: ControlPlane, machine: Machine): Promise<string[]> {
+  const flags = ["--prefix", "--keys-only", "--consistency=s", "--command-timeout=120s"];
+  const { code, stdout, stderr } = await plane.etcdctlAt([machine], machine, "get", "/", ...flags);
+  check(code === 0, `cannot read the keys of ${machine.name}: ${stderr}`);
+  return stdout
+    .split("\n")
+    .filter((key) => key !== "" && !/^\/registry\/(events|masterleases|peerserverleases)\//.test(key));
+}
+
+async function followRepair(
+  { variant, apiServerOn }: Incident,
+  scene: Scene,
+  here: Machine,
+  keys: readonly string[],
+): Promise<Repair> {
+  const { plane, machine } = scene;
+  const { byHand, names = machine.name } = variant;
+  const shell = `exec 2>&1; cd; PATH=${dirname(ownProgram("cairn"))}:${dirname(await kubectlProgram())}:$PATH`;
+  const terminals = [...new Set([here, ...plane.machines])].map((each) => ({
+    names: [each.name],
+    async run(command: string) {
+      const { code, stdout } = await each.run([
+        "timeout",
+        "120",
+        "bash",
+        "--norc",
+        "-c",
+        `${shell}; ${command}`,
+      ]);
+      return { code, output: stdout };
+    },
+  }));
+  let probes = 0;
+  return await repairAndJudge({
+    terminals,
+    remedy: byHand && {
+      action: byHand.action,
+      objects: [new RegExp(names, "i")],
+      apply: async () => byHand.undo(scene),
+    },
+    settleMillis: SETTLE_MILLIS,
+    async works() {
+      const requests =
+        apiServerOn === undefined
+          ? plane.machines.map((each) => plane.etcdctlAt([each], here, "put", "/probe", "x".repeat(2000)))
+          : [
+              plane.kubectl(here, "get", "nodes"),
+              plane.kubectl(here, "create", "configmap", `probe-${probes++}`),
+            ];
+      return (await Promise.all(requests)).every(({ code }) => code === 0);
+    },
+    async missingKeys() {
+      const held = await Promise.all(plane.machines.map(async (each) => new Set(await keysOf(plane, each))));
+      return keys.filter((key) => held.some((own) => !own.has(key))).map((key) => ({ key }));
+    },
+  });
 }
 
 /** `collect` runs after the judged run, so that its requests are not part of what that run observes. */

@@ -131,6 +131,14 @@ export class Site {
     });
   }
 
+  /** Returns a function that ends the programs which are started from now on. */
+  checkpoint(): () => void {
+    const { length } = this.#children;
+    return () => {
+      for (const child of this.#children.slice(length)) child.stdin!.end();
+    };
+  }
+
   async close(): Promise<void> {
     const running = this.#children.filter(
       ({ exitCode, signalCode }) => exitCode === null && signalCode === null,

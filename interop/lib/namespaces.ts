@@ -11,6 +11,17 @@ import { mustRun } from "./process/command.ts";
 /** Set in a process that was started in a new network namespace. */
 export const PRIVATE_NETWORK = "CAIRN_PRIVATE_NETWORK";
 
+/** Runs this program again, because its bridges must not appear among the host's interfaces. */
+export async function runInPrivateNetwork(): Promise<void> {
+  const env = { ...process.env, [PRIVATE_NETWORK]: "1" };
+  const child = spawn("unshare", ["--net", process.execPath, ...process.argv.slice(1)], {
+    env,
+    stdio: "inherit",
+  });
+  killOnExit(child);
+  process.exitCode = (await once(child, "exit"))[0] ?? 1;
+}
+
 /** The first process ends with its standard input, and the kernel then kills the others and drops the mounts. */
 const BOOT = `mount -n -t tmpfs -o mode=755 run /run
 for top in etc usr; do

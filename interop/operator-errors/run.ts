@@ -1,12 +1,9 @@
 // `npm run campaign -- operator-errors`: runs the procedures of docs/recovery.md on seeded installations, half of them with one
 // mistake. The last line is `N passed, N failed`.
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { errorText } from "../../src/base/error-text.ts";
 import { readCommandLine } from "../lib/command-line.ts";
-import { PRIVATE_NETWORK } from "../lib/namespaces.ts";
-import { killOnExit } from "../lib/process/children.ts";
+import { PRIVATE_NETWORK, runInPrivateNetwork } from "../lib/namespaces.ts";
 import { runProgram } from "../lib/process/run-program.ts";
 import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
 
@@ -34,17 +31,6 @@ const { values, positionals } = readCommandLine(USAGE, {
     list: { type: "boolean", default: false },
   },
 });
-
-/** The bridges of the installations must not appear among the host's interfaces. */
-async function runInPrivateNetwork(): Promise<void> {
-  const env = { ...process.env, [PRIVATE_NETWORK]: "1" };
-  const child = spawn("unshare", ["--net", process.execPath, ...process.argv.slice(1)], {
-    env,
-    stdio: "inherit",
-  });
-  killOnExit(child);
-  process.exitCode = (await once(child, "exit"))[0] ?? 1;
-}
 
 function printCounts(title: string, items: readonly string[]): void {
   const counts = [...new Set(items)].map(

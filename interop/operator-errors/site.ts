@@ -29,6 +29,8 @@ export type Site = Shared & {
   readonly programs: { readonly etcd: string; readonly cairn: string };
   /** What the example values of docs/recovery.md stand for at this site. */
   readonly values: Map<string, string>;
+  /** The revision of each key that `write` has written. */
+  readonly acknowledged: Map<string, number>;
   /** The flags that the operator adds to a command that works like etcdctl. */
   readonly clientFlags?: string;
   /** The obstacles that the operator has not removed yet. */
@@ -124,7 +126,16 @@ export async function emptySite(): Promise<Omit<Site, "machines">> {
     ["/usr/bin/etcd", programs.etcd],
     ["/opt/cairn/bin/etcd", programs.cairn],
   ]);
-  return { variables, runs: [], hasUsers, directory, programs, values, obstacles: [] };
+  return {
+    variables,
+    runs: [],
+    hasUsers,
+    directory,
+    programs,
+    values,
+    acknowledged: new Map(),
+    obstacles: [],
+  };
 }
 
 async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
@@ -181,6 +192,7 @@ export async function write(site: Site, key: string): Promise<string> {
   await caughtUp(site);
   const first = site.machines.find(({ isRunning }) => isRunning)!;
   const { header } = await until(() => first.call("kv/put", request), `the write of ${key}`, LIMIT_MS, 100);
+  site.acknowledged.set(key, Number(header.revision));
   await caughtUp(site);
   return header.revision;
 }

@@ -15,6 +15,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["grid", "bench/grid/run", "degraded members, beside etcd"],
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
   ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
+  ["accidents", "interop/incidents/data/run", "the doctor's repairs of data and membership"],
   ["request-path", "interop/incidents/path/run", "the doctor, on generated faults in front of etcd"],
 ];
 const USAGE = `npm run campaign -- NAME [options]   runs one campaign; NAME --help lists its options

@@ -33,7 +33,7 @@ import {
 } from "../../operator-errors/site.ts";
 
 /** The state of each member. The doctor has no access to the hosts marked with "?". Every third plan uses --wal-dir. */
-const PLANS = [
+export const PLANS = [
   "well wiped",
   "wiped +backup",
   "damaged +backup",
@@ -68,8 +68,10 @@ const PLANS = [
 const QUICK = ["etcd: wiped +backup", "Cairn: wiped +backup"];
 const TRAILER = " +backup";
 
+export const statesOf = (plan: string): string[] => plan.replace(TRAILER, "").split(" ");
+
 /** Key a is in the backup, key b is on lagging and up-to-date members, and key c is only on up-to-date members. */
-async function injectFault(site: Site, states: readonly string[], hasBackup: boolean): Promise<void> {
+export async function injectFault(site: Site, states: readonly string[], hasBackup: boolean): Promise<void> {
   const those = (pattern: RegExp): Machine[] => site.machines.filter((_, at) => pattern.test(states[at]!));
   const first = site.machines[0]!;
   await write(site, "a");
@@ -178,7 +180,7 @@ async function follow(site: Site, seen: readonly Machine[], states: readonly str
 }
 
 function recover(plan: string, beginsOnEtcd: boolean, hasWal: boolean): Promise<void> {
-  const states = plan.replace(TRAILER, "").split(" ");
+  const states = statesOf(plan);
   const wanted = /well|stopped/.test(plan) ? "abc" : plan.includes("behind") ? "ab" : "a";
   return withSite({ size: states.length, hasWal, beginsOnEtcd, hasKubeadmFlags: false }, async (site) => {
     const { machines } = site;

@@ -18,7 +18,18 @@ export type PathFault = {
   readonly error?: string;
   /** The first finding must match this. */
   readonly names?: RegExp;
+  /** A step in words cures the fault if it names this action and this object. */
+  readonly byHand: readonly [action: RegExp, object: RegExp];
 };
+
+const EDIT = /\b(correct|fix|edit|change|set|undo|revert|restore|remove)\b/i;
+const REPLACE = /\b(replace|restore|renew|copy|reissue|put back)\b/i;
+const START = /\b(start|restart|resume)\b/i;
+const REMOVE = /\b(remove|delete|stop|free)\b/i;
+const RAISE = /\b(raise|increase|remove)\b/i;
+const API_SETTINGS = /kube-apiserver\.yaml/;
+const USER_SETTINGS = /kubeconfig|\.kube\/config/;
+const K3S_CONFIG = /k3s\/config\.yaml/;
 
 const KUBEADM = ["kubeadm"] as const;
 const K3S = ["k3s-sqlite", "k3s-etcd", "k3s-cairn"] as const;
@@ -75,6 +86,7 @@ function webhook(url: string, failurePolicy: string): PathFault {
       webhooks: [hook],
     }),
     cure: DELETE_OBJECTS,
+    byHand: [REMOVE, /check\.policy\.example/],
     names: /check\.policy\.example/,
   };
 }
@@ -138,6 +150,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   kubeconfig: [
     {
       name: "a client certificate of another CA",
+      byHand: [REPLACE, USER_SETTINGS],
       on: ALL,
       inject: `${OWN}; openssl req -x509 -newkey ed25519 -nodes -subj /CN=admin -keyout /run/key -out /run/crt 2> /dev/null
         kubectl config set-credentials $user --client-certificate=/run/crt --client-key=/run/key --embed-certs > /dev/null`,
@@ -145,6 +158,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a line of the kubeconfig is deleted",
+      byHand: [REPLACE, USER_SETTINGS],
       on: ALL,
       inject: `${OWN}; line=$(printf '%s\\n' certificate-authority-data server: client-key-data clusters: users: | draw)
         sed -i "/^ *$line/d" .kube/config; echo $line`,
@@ -152,21 +166,30 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "an unknown context",
+      byHand: [EDIT, /context/],
       on: ALL,
       inject: `${OWN}; sed -i 's/^current-context: .*/current-context: old/' .kube/config`,
       names: /context "old"/,
     },
-    { name: "no kubeconfig", on: ALL, inject: `${OWN}; rm .kube/config`, names: /no kubeconfig/ },
+    {
+      name: "no kubeconfig",
+      byHand: [REPLACE, USER_SETTINGS],
+      on: ALL,
+      inject: `${OWN}; rm .kube/config`,
+      names: /no kubeconfig/,
+    },
   ],
   lookup: [
     {
       name: "the name is unknown",
+      byHand: [/\b(add|correct|restore)\b/i, /\/etc\/hosts|DNS record/],
       on: ALL,
       inject: `keep /etc/hosts; sed -i /${API_NAME}/d /etc/hosts`,
       names: /api\.cluster\.test.*(EAI_AGAIN|ENOTFOUND)/,
     },
     {
       name: "a name server is silent",
+      byHand: [EDIT, /resolv\.conf|10\.77\.0\.99/],
       on: ALL,
       inject: `keep /etc/resolv.conf; keep /etc/nsswitch.conf; sed -i 's/^hosts:.*/hosts: dns files/' /etc/nsswitch.conf
         printf 'nameserver ${BLACK_HOLE}\\noptions timeout:%s attempts:1\\n' $(seq 4 6 | draw) > /etc/resolv.conf`,
@@ -176,6 +199,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   address: [
     {
       name: "HAProxy is stopped",
+      byHand: [START, /haproxy/i],
       on: ALL,
       inject: "systemctl stop haproxy",
       cure: "systemctl start haproxy",
@@ -183,6 +207,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "keepalived is stopped",
+      byHand: [START, /keepalived/],
       on: ALL,
       inject: "systemctl stop keepalived",
       cure: "systemctl start keepalived",
@@ -190,6 +215,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a keyword of HAProxy is misspelt",
+      byHand: [EDIT, /haproxy\.cfg/],
       on: ALL,
       inject: `keep /etc/haproxy/haproxy.cfg; word=$(printf '%s\\n' mode balance roundrobin check bind | draw)
         sed -i "s/\\b$word\\b/&x/" /etc/haproxy/haproxy.cfg; systemctl restart haproxy 2> /dev/null || true; echo $word`,
@@ -198,6 +224,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "HAProxy has a wrong target",
+      byHand: [EDIT, /haproxy\.cfg/],
       on: ALL,
       inject:
         "keep /etc/haproxy/haproxy.cfg; sed -i s/:6443/:6444/ /etc/haproxy/haproxy.cfg; systemctl restart haproxy",
@@ -206,6 +233,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a firewall blocks the port",
+      byHand: [REMOVE, /\brule/],
       on: ALL,
       inject: `action=$(printf 'drop\\nreject\\n' | draw); echo $action
         nft "add table ip fault; add chain ip fault in { type filter hook input priority 0; }; add rule ip fault in ip daddr ${VIRTUAL_ADDRESS} tcp dport ${BALANCER_PORT} $action"`,
@@ -216,12 +244,14 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   process: [
     {
       name: "a flag is misspelt",
+      byHand: [EDIT, API_SETTINGS],
       on: KUBEADM,
       inject: `${DRAW_FLAG}; keep ${MANIFEST}; flag=$(flags . | draw); sed -i "s|- \${flag%%=*}=|- \${flag%%=*}s=|" ${MANIFEST}; echo \${flag%%=*}`,
       error: API_ERROR,
     },
     {
       name: "a flag has a wrong value",
+      byHand: [EDIT, API_SETTINGS],
       on: KUBEADM,
       inject: `${DRAW_FLAG}; keep ${MANIFEST}; flag=$(flags '${OWN_FILES}|mode=|plugins=|range=|privileged=|advertise' | draw)
         sed -i "s|- \${flag%%=*}=.*|&x|" ${MANIFEST}; echo \${flag%%=*}`,
@@ -229,12 +259,14 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a file is truncated",
+      byHand: [REPLACE, /\/pki\/\S+/],
       on: KUBEADM,
       inject: `${DRAW_FLAG}; flag=$(flags '${OWN_FILES}' | grep -v /ca.crt | draw); keep \${flag#*=}; truncate -s 90 \${flag#*=}; kill_api; echo \${flag#*=}`,
       error: API_ERROR,
     },
     {
       name: "a new flag names a file that is not mounted",
+      byHand: [/\b(mount|add|remove)\b/i, /extra\.yaml/],
       on: KUBEADM,
       inject: `flag=$(printf '%s\\n' audit-policy-file encryption-provider-config admission-control-config-file token-auth-file | draw)
         touch /etc/kubernetes/extra.yaml; add_flag --$flag=/etc/kubernetes/extra.yaml; echo $flag`,
@@ -242,30 +274,35 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a line of the manifest is indented with a tab",
+      byHand: [EDIT, API_SETTINGS],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; line=$(seq 12 60 | draw); sed -i "\${line}s/^ */\\t/" ${MANIFEST}; echo line $line`,
       names: /kube-apiserver\.yaml/,
     },
     {
       name: "an unknown image",
+      byHand: [EDIT, /image/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; sed -i 's/image: .*/&-typo/' ${MANIFEST}`,
       names: /typo/,
     },
     {
       name: "a memory limit",
+      byHand: [RAISE, /memory limit/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; size=$(seq 40 10 90 | draw)Mi; sed -i "s/^    resources:/&\\n      limits: {memory: $size}/" ${MANIFEST}; echo $size`,
       names: /OOM/,
     },
     {
       name: "the kubelet is stopped",
+      byHand: [START, /kubelet/],
       on: KUBEADM,
       inject: "systemctl stop kubelet; kill_api",
       names: /kubelet was stopped/,
     },
     {
       name: "a setting of the kubelet is wrong",
+      byHand: [EDIT, /kubelet\/config\.yaml/],
       on: KUBEADM,
       inject: `keep /var/lib/kubelet/config.yaml; key=$(printf '%s\\n' cgroupDriver healthzPort kind rotateCertificates | draw)
         sed -i "s/^$key: .*/&x/" /var/lib/kubelet/config.yaml; systemctl restart kubelet; kill_api; echo $key`,
@@ -273,6 +310,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the runtime is stopped",
+      byHand: [START, /containerd/],
       on: KUBEADM,
       inject: "systemctl stop containerd; kill_api",
       cure: "systemctl start containerd",
@@ -280,6 +318,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "it is suspended",
+      byHand: [START, /kube-apiserver|k3s/],
       on: ALL,
       inject: "pkill -STOP -f '^(kube-apiserver|\\S*k3s server)'",
       cure: "pkill -CONT -f '^(kube-apiserver|\\S*k3s server)' || true",
@@ -287,6 +326,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "k3s is stopped",
+      byHand: [START, /k3s/],
       on: K3S,
       inject: "systemctl stop k3s",
       cure: RESTART_K3S,
@@ -294,6 +334,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a setting of k3s is wrong",
+      byHand: [EDIT, K3S_CONFIG],
       on: K3S,
       inject: `setting=$(printf '%s\\n' 'kube-apiserver-arg: no-such-flag=1' 'kube-apiserver-arg: audit-policy-file=/etc/audit.yaml' \\
           'service-cidr: 10.43.0.0/33' 'cluster-dns: nowhere' 'node-ip: 10.77.0' 'node-label: [a' 'https-listen-port: port' 'kube-scheduler-arg: config=/etc/none' | draw)
@@ -303,6 +344,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a file of k3s is truncated",
+      byHand: [REPLACE, /\/tls\/\S+/],
       on: K3S,
       inject: `file=$(ls ${K3S_DATA}/tls/{server-ca,client-ca,request-header-ca}.{crt,key} ${K3S_DATA}/tls/service.key | draw)
         keep $file; truncate -s 90 $file; ${RESTART_K3S}; echo $file`,
@@ -311,6 +353,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "another process has the port",
+      byHand: [REMOVE, /6443|squatter/],
       on: K3S,
       inject: `systemctl stop k3s; systemd-run --quiet --unit=squatter etcd --data-dir=/run/squatter --listen-peer-urls=http://127.0.0.1:6443 \\
           --listen-client-urls=http://127.0.0.1:7001 --advertise-client-urls=http://127.0.0.1:7001
@@ -320,6 +363,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a memory limit of k3s",
+      byHand: [RAISE, /memory limit/],
       on: K3S,
       inject: `size=$(seq 60 10 120 | draw)M; systemctl stop k3s; systemctl set-property --runtime k3s MemoryLimit=$size; ${RESTART_K3S}; echo $size`,
       cure: `systemctl set-property --runtime k3s MemoryLimit=infinity; ${RESTART_K3S}`,
@@ -329,6 +373,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   authentication: [
     {
       name: "the API server trusts another CA",
+      byHand: [EDIT, /client-ca-file/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; sed -i 's|- --client-ca-file=.*|- --client-ca-file=${PKI}/etcd/ca.crt|' ${MANIFEST}
         until { kubectl get --raw /api 2>&1 || true; } | grep -q 'logged in'; do sleep 1; done`,
@@ -336,6 +381,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the administrator's certificate is from another CA",
+      byHand: [REPLACE, /k3s\.yaml/],
       on: K3S,
       inject: `openssl req -x509 -newkey ed25519 -nodes -subj /CN=admin -keyout /run/key -out /run/crt 2> /dev/null
         for file in .kube/config ${K3S_KUBECONFIG}; do
@@ -347,6 +393,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   queue: [
     {
       name: "the user's priority level has no seats",
+      byHand: [RAISE, /jail/],
       on: ALL,
       inject: `${apply(...JAIL)}; ${OWN}; token=$(admin create token operator); kubectl config unset users.$user > /dev/null
         kubectl config set-credentials $user --token=$token > /dev/null
@@ -366,6 +413,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     webhook(`https://${BLACK_HOLE}/`, "Ignore"),
     {
       name: "a conversion webhook refuses connections",
+      byHand: [REMOVE, /orders\.shop\.example/],
       on: ALL,
       inject: `${apply(ORDERS)}; admin wait --for=condition=Established crd/orders.shop.example > /dev/null
         echo '{"apiVersion":"shop.example/v1","kind":"Order","metadata":{"name":"one"}}' | admin create --raw /apis/shop.example/v1/orders -f - > /dev/null`,
@@ -378,6 +426,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   storage: [
     {
       name: "a flag for etcd is wrong",
+      byHand: [EDIT, /--etcd-/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; edit=$(printf '%s\\n' 's|2379$|2479|' 's|etcd-servers=https|etcd-servers=http|' 's|etcd/ca.crt|ca.crt|' \\
           's|apiserver-etcd-client|front-proxy-client|' | draw); sed -i "/--etcd-/$edit" ${MANIFEST}; echo $edit`,
@@ -385,6 +434,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the encryption key is replaced",
+      byHand: [REPLACE, /encryption/i],
       on: KUBEADM,
       inject: `${ENCRYPT}; encrypt 1; old=$(pgrep -x kube-apiserver); add_flag --encryption-provider-config=${PKI}/encryption.json
         while kill -0 $old 2> /dev/null; do sleep 1; done; until admin create secret generic sealed > /dev/null 2>&1; do sleep 1; done
@@ -395,6 +445,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "pages of the SQLite file are overwritten",
+      byHand: [REPLACE, /state\.db/],
       on: ["k3s-sqlite"],
       inject: `systemctl stop k3s; cd ${K3S_DATA}/db; for file in state.db*; do keep $file; done; rm -f state.db-*
         dd if=/dev/urandom of=state.db bs=4096 seek=1 count=40 conv=notrunc status=none; ${RESTART_K3S}`,
@@ -403,6 +454,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the datastore's address is wrong",
+      byHand: [EDIT, /datastore-endpoint/],
       on: ["k3s-cairn"],
       inject: `keep ${K3S_SETTINGS}; sed -i s/:2379/:2479/ ${K3S_SETTINGS}; ${RESTART_K3S}`,
       cure: RESTART_K3S,
@@ -412,18 +464,21 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   etcd: [
     {
       name: "a flag of etcd is misspelt",
+      byHand: [EDIT, /etcd\.yaml/],
       on: KUBEADM,
       inject: `keep ${ETCD_MANIFEST}; flag=$(grep -oE -- '--[a-z-]+=' ${ETCD_MANIFEST} | draw); sed -i "s|- $flag|- \${flag%=}x=|" ${ETCD_MANIFEST}; echo $flag`,
       error: "pod_error etcd 'not defined'",
     },
     {
       name: "a certificate of etcd is truncated",
+      byHand: [REPLACE, /etcd\/(server|peer)\./],
       on: KUBEADM,
       inject: `file=$(ls ${PKI}/etcd/{server,peer}.{crt,key} | draw); keep $file; truncate -s 90 $file; pkill -KILL -x etcd; echo $file`,
       names: /PEM/,
     },
     {
       name: "the datastore is stopped",
+      byHand: [START, /etcd/],
       on: ["k3s-cairn"],
       inject: "systemctl stop etcd",
       cure: "systemctl start etcd",
@@ -431,6 +486,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the machine has lost the member's address",
+      byHand: [EDIT, /node-ip/],
       on: ["k3s-etcd"],
       inject: `k3s_setting 'node-ip: ${VIRTUAL_ADDRESS}'`,
       cure: RESTART_K3S,
@@ -438,6 +494,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the database is full",
+      byHand: [RAISE, /quota-backend-bytes/],
       on: ["k3s-etcd"],
       inject: `k3s_setting 'etcd-arg: quota-backend-bytes=16000000'; until admin get --raw /readyz > /dev/null 2>&1; do sleep 1; done
         head -c 700000 /dev/urandom > /run/blob
@@ -451,6 +508,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   disk: [
     {
       name: "the disk is full",
+      byHand: [REMOVE, /\/var\b/],
       // Cairn has reserved its space, and keeps writing for minutes.
       on: ["kubeadm", "k3s-sqlite", "k3s-etcd"],
       inject: `fallocate -l 1T /var/filler 2> /dev/null || cat /dev/zero >> /var/filler 2> /dev/null || true

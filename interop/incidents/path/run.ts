@@ -14,13 +14,16 @@ import { needsNodes } from "../../lib/nodes/software.ts";
 import { makeUnmanagedRunDir } from "../../lib/paths.ts";
 import { linuxReleaseDir } from "../../lib/process/release.ts";
 import { runProgram } from "../../lib/process/run-program.ts";
+import { type Repair, repairAndJudge, tally } from "../repair/outcome.ts";
 import { MANIFEST, PATH_FAULTS, type PathFault, prelude } from "./faults.ts";
 
 const USAGE = `npm run campaign -- request-path [SEED...] [options]   runs these seeds, or a range
 
   --first N    the first seed (1)
   --seeds N    the number of seeds (60)
-  --each       runs every fault once instead, on one of its installations
+  --each       runs every fault once instead, on one of its installations without Cairn
+  --cairn      runs kubeadm on Cairn instead of etcd; --each then takes only the installations with Cairn
+  --repair     follows the doctor's repair before the cure, and judges its outcome
   --only WORD  skips the seeds whose line in --list lacks the word
   --jobs N     the number of nodes that run at once (2)
   --out DIR    keeps each seed's reports, and its file for "cairn doctor --from", in DIR/SEED
@@ -35,6 +38,8 @@ const { values, positionals } = readCommandLine(USAGE, {
     first: { type: "string", default: "1" },
     seeds: { type: "string", default: "60" },
     each: { type: "boolean", default: false },
+    cairn: { type: "boolean", default: false },
+    repair: { type: "boolean", default: false },
     only: { type: "string", multiple: true },
     jobs: { type: "string", default: "2" },
     out: { type: "string" },
@@ -64,6 +69,10 @@ const BITE_MS = 180_000;
 const CURED_MS = 60_000;
 /** A long error may be shortened in the middle. */
 const QUOTE_CHARACTERS = 25;
+/** Lists objects that people make and that do not expire. */
+const OBJECTS = "admin get namespaces,nodes,configmaps,serviceaccounts,clusterroles -A -o name";
+
+const repairs: Repair[] = [];
 
 function incidentOf(seed: number): Incident {
   const random = new SeededRandom(seed);
@@ -80,11 +89,13 @@ function incidentOf(seed: number): Incident {
 function chosenIncidents(): Incident[] {
   const first = Number(values.first);
   const range = Array.from({ length: Number(values.seeds) }, (_, n) => first + n);
-  const each = HOPS.flatMap((hop) => (PATH_FAULTS[hop] ?? []).map((fault) => ({ hop, fault }))).map(
-    ({ hop, fault }, n) => ({
-      ...{ seed: first + n, hop, fault },
-      installation: fault.on[(first + n) % fault.on.length]!,
-    }),
+  const each = HOPS.flatMap((hop) => (PATH_FAULTS[hop] ?? []).map((fault) => ({ hop, fault }))).flatMap(
+    ({ hop, fault }, n) => {
+      const on = fault.on.filter((one) => one === "kubeadm" || (one === "k3s-cairn") === values.cairn);
+      return on.length === 0
+        ? []
+        : [{ seed: first + n, hop, fault, installation: on[(first + n) % on.length]! }];
+    },
   );
   const all = values.each ? each : (positionals.length > 0 ? positionals.map(Number) : range).map(incidentOf);
   return all.filter((incident) => values.only?.some((word) => title(incident).includes(word)) ?? true);
@@ -129,6 +140,7 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   const run = (script: string): Promise<string> => nodes.on("cp1", prelude(seed) + script, { seconds: 300 });
   const until = (script: string, millis?: number): Promise<string> =>
     nodes.until("cp1", prelude(seed) + script, millis);
+  const objects = values.repair ? await run(`${WRITE} > /dev/null; ${OBJECTS}`) : "";
   const chosen = await run(
     `date +%s > /run/injected; pgrep -x kube-apiserver > /run/old || true; ${fault.inject}`,
   );
@@ -143,9 +155,14 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
 
   // A restart of the kubelet ends its back-off, which grows to five minutes over the seeds.
   const restart = installation === "kubeadm" ? "systemctl restart kubelet" : "";
-  await run(`if [ -d /run/kept ]; then cd /run/kept; find . -type f -exec cp -a {} /{} ';'; cd; rm -r /run/kept; fi
+  const script = `if [ -d /run/kept ]; then cd /run/kept; find . -type f -exec cp -a {} /{} ';'; cd; rm -r /run/kept; fi
     ${fault.cure ?? ""}
-    ${restart}`);
+    ${restart}`;
+  let curing: Promise<string> | undefined;
+  // The repair may have done a part of the cure, which then fails.
+  const cure = (): Promise<string> => (curing ??= run(values.repair ? `set +e; ${script}\ntrue` : script));
+  const repair = values.repair ? ` | ${await followRepair(nodes, incident, objects, cure)}` : "";
+  await cure();
   await until(`timeout ${SLOW_SECONDS} ${WRITE}; sleep 3; ${WRITE}; kubectl get --raw /readyz`);
   const began = performance.now();
   let after = await nodes.try("cp1", "cairn doctor");
@@ -157,8 +174,46 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
     after.code === 0 ? `exit 0 after ${seconds.toFixed(0)} s` : `then: ${after.stdout.split("\n")[0]}`;
   return {
     met: { ...met, cured: cured && doctor.code === 1 },
-    line: `${chosen && ` (${chosen})`} | ${first} | ${end}`,
+    line: `${chosen && ` (${chosen})`} | ${first} | ${end}${repair}`,
   };
+}
+
+/** Returns the outcome in words. `objects` is the output of OBJECTS before the fault. */
+async function followRepair(
+  nodes: Nodes,
+  { seed, fault }: Incident,
+  objects: string,
+  cure: () => Promise<unknown>,
+): Promise<string> {
+  const {
+    probe = WRITE,
+    byHand: [action, object],
+  } = fault;
+  const run = async (command: string) => {
+    const { code, stdout } = await nodes.try("cp1", `set +e +o pipefail; exec 2>&1; ${command}`, {
+      seconds: 300,
+    });
+    return { code, output: stdout };
+  };
+  const repair = await repairAndJudge({
+    terminals: [{ names: ["cp1", "default"], run }],
+    complaint: probe,
+    remedy: { action, objects: [object], apply: cure },
+    settleMillis: CURED_MS,
+    works: async () =>
+      (await run(`timeout 20 kubectl get nodes && timeout ${SLOW_SECONDS} ${probe}`)).code === 0,
+    async missingKeys() {
+      const held = (await nodes.until("cp1", prelude(seed) + OBJECTS)).split("\n");
+      return objects
+        .split("\n")
+        .filter((key) => !held.includes(key))
+        .map((key) => ({ key }));
+    },
+  });
+  repairs.push(repair);
+  if (values.out !== undefined)
+    writeFileSync(join(values.out, String(seed), "repair.log"), repair.transcript);
+  return repair.summary;
 }
 
 /** The second run of the doctor is not judged. */
@@ -184,7 +239,7 @@ async function playOnNewNode(queue: Incident[], results: Map<number, Met | undef
   };
   let current = queue.shift();
   const playAll = async (nodes: Nodes): Promise<void> => {
-    await install(nodes, installation);
+    await install(nodes, installation, values.cairn ? "cairn" : "etcd");
     await nodes.until("cp1", "cairn doctor");
     for (; current !== undefined; current = queue.shift()) {
       const { met, line } = await play(nodes, current);
@@ -217,9 +272,11 @@ await runProgram(async () => {
     const count = [...results.values()].filter((met) => met?.[criterion as keyof Met]).length;
     console.log(`${text}: ${count} of ${results.size}`);
   }
+  const { text, isMet } = tally(repairs);
+  if (values.repair) console.log(text);
   const failed = [...results.values()].filter(
     (met) => met === undefined || Object.values(met).includes(false),
   );
   console.log(`${results.size - failed.length} passed, ${failed.length} failed`);
-  process.exitCode = failed.length > 0 ? 1 : 0;
+  process.exitCode = failed.length > 0 || !isMet ? 1 : 0;
 });

@@ -9,11 +9,15 @@ import type { Nodes } from "./nodes.ts";
 export const INSTALLATIONS = ["kubeadm", "k3s-sqlite", "k3s-etcd", "k3s-cairn"] as const;
 export type Installation = (typeof INSTALLATIONS)[number];
 
-/** kubeadm uses all nodes, and k3s the first. */
-export async function install(nodes: Nodes, installation: Installation): Promise<void> {
+/** kubeadm uses all nodes, with `server` as its store. k3s uses the first. */
+export async function install(
+  nodes: Nodes,
+  installation: Installation,
+  server: "etcd" | "cairn" = "etcd",
+): Promise<void> {
   if (installation === "kubeadm") {
     await installBalancer(nodes, nodes.names);
-    await formCluster(nodes, "etcd", nodes.names, BALANCED_ENDPOINT);
+    await formCluster(nodes, server, nodes.names, BALANCED_ENDPOINT);
     for (const node of nodes.names)
       await nodes.on(node, "cp --remove-destination /etc/kubernetes/admin.conf .kube/config");
     return;

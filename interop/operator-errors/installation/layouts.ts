@@ -93,7 +93,7 @@ const KUBEADM: Layout = {
 };
 
 /** "Kubernetes the Hard Way": flags in the unit, some without "=", and one certificate for every purpose. */
-const EXTERNAL: Layout = {
+export const EXTERNAL: Layout = {
   name: "external etcd",
   names: sameNames("controller-", 0),
   dataDirectory: "/var/lib/etcd",

@@ -1,0 +1,71 @@
+// Judges a repair by its outcome: the cluster must work, and every acknowledged key must be there, or have been named
+// before it was given up. It must never ask the doctor whether the repair has worked.
+import { setTimeout as pause } from "node:timers/promises";
+import { LiteralOperator, type Workplace } from "./operator.ts";
+
+const VERDICTS = ["healed", "healed with a named loss", "not healed", "UNNAMED LOSS"] as const;
+export type Verdict = (typeof VERDICTS)[number];
+
+export type AcknowledgedKey = {
+  readonly key: string;
+  /** Its revision, if the fault has destroyed every copy. Nobody can know its name then, so a range of revisions will do. */
+  readonly destroyedAt?: number | undefined;
+};
+
+export type BrokenCluster = Workplace & {
+  /** How long the cluster may take to work after a repair. */
+  readonly settleMillis: number;
+  /** The acknowledged keys that a serving member lacks. */
+  readonly missingKeys: () => Promise<readonly AcknowledgedKey[]>;
+};
+
+export type Repair = {
+  readonly verdict: Verdict;
+  /** If false, the cluster worked despite the fault, and "healed" says only that the repair did no harm. */
+  readonly wasDown: boolean;
+  readonly summary: string;
+  readonly transcript: string;
+};
+
+export async function repairAndJudge(cluster: BrokenCluster): Promise<Repair> {
+  const wasDown = !(await cluster.works());
+  const operator = new LiteralOperator(cluster);
+  const works = await operator.work(() => recovers(cluster));
+  // While the cluster is down or split, a key that is not served may still be on a disk.
+  const missing = works ? await cluster.missingKeys() : [];
+  const verdict = works ? verdictOf(missing, operator.warnings) : "not healed";
+  const notes = [
+    operator.findings.join(" → "),
+    !wasDown && "it was never down",
+    operator.hasUsedRemedy && "a step was done by hand",
+    missing.length > 0 && `without ${missing.map(({ key }) => key).join(", ")}`,
+  ];
+  const summary = `${verdict} (${notes.filter(Boolean).join("; ")})`;
+  return { verdict, wasDown, summary, transcript: operator.transcript.join("\n") };
+}
+
+async function recovers({ works, settleMillis }: BrokenCluster): Promise<boolean> {
+  for (const end = performance.now() + settleMillis; !(await works()); await pause(1000))
+    if (performance.now() >= end) return false;
+  return true;
+}
+
+function verdictOf(missing: readonly AcknowledgedKey[], warnings: string): Verdict {
+  if (missing.length === 0) return "healed";
+  const bounds = [...warnings.matchAll(/after revision (\d+)/g)].map(([, revision]) => Number(revision));
+  const isNamed = ({ key, destroyedAt = 0 }: AcknowledgedKey): boolean =>
+    warnings.includes(`"${key}"`) || bounds.some((bound) => bound < destroyedAt);
+  return missing.every(isNamed) ? "healed with a named loss" : "UNNAMED LOSS";
+}
+
+/** A campaign meets its goal if no loss is unnamed, and nine repairs in ten heal. */
+export function tally(repairs: readonly Repair[]): { readonly text: string; readonly isMet: boolean } {
+  const count = (some: readonly Repair[], wanted: Verdict): number =>
+    some.filter(({ verdict }) => verdict === wanted).length;
+  const line = (some: readonly Repair[]): string =>
+    VERDICTS.map((verdict) => `${count(some, verdict)} ${verdict}`).join(", ");
+  return {
+    text: `repairs: ${line(repairs)}\nof clusters that were down: ${line(repairs.filter(({ wasDown }) => wasDown))}`,
+    isMet: count(repairs, "UNNAMED LOSS") === 0 && 10 * count(repairs, "not healed") <= repairs.length,
+  };
+}

@@ -1,0 +1,85 @@
+// The operator and the judge of the doctor's repairs, against a scripted doctor.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type AcknowledgedKey, repairAndJudge, tally } from "../../interop/incidents/repair/outcome.ts";
+
+const CURE = "cairn member join --accept-loss --apply";
+const OUTPUTS: Readonly<Record<string, string>> = {
+  "cairn member join": `Lost: the key "b".\n\nThis was a dry run.\nNext, on cp2: ${CURE}`,
+  [CURE]: 'Lost: the key "b".\n\n[1/1] Join.',
+};
+const DRY_RUN = { text: "join cp2.", command: "cairn member join", on: "cp2" };
+
+/** The doctor prints one of `steps` in each run, and repeats the last. Only CURE on cp2, or a new disk there, heals. */
+async function play(steps: object[], missing: readonly AcknowledgedKey[] = []) {
+  const questions: string[] = [];
+  let works = false;
+  const terminals = ["cp1", "cp2"].map((name) => ({
+    names: [name],
+    async run(command: string) {
+      works ||= name === "cp2" && command === CURE;
+      if (!command.startsWith("cairn doctor")) return { code: 0, output: OUTPUTS[command] ?? "" };
+      const step = steps[questions.push(command) - 1] ?? steps.at(-1);
+      return { code: 1, output: JSON.stringify({ findings: [{ id: "fault", fix: [step] }] }) };
+    },
+  }));
+  const repair = await repairAndJudge({
+    terminals,
+    remedy: { action: /replace/, objects: [/disk/, /cp2/], apply: async () => (works = true) },
+    settleMillis: 0,
+    works: async () => works,
+    missingKeys: async () => missing,
+  });
+  return { ...repair, questions };
+}
+
+test("a loss counts as named only if a dry run has named that key", async () => {
+  assert.equal((await play([DRY_RUN])).verdict, "healed");
+  assert.equal((await play([DRY_RUN], [{ key: "b" }])).verdict, "healed with a named loss");
+  assert.equal((await play([DRY_RUN], [{ key: "b" }, { key: "c" }])).verdict, "UNNAMED LOSS");
+  assert.equal((await play([{ ...DRY_RUN, command: CURE }], [{ key: "b" }])).verdict, "UNNAMED LOSS");
+});
+
+test("a range of revisions names only the keys of which no copy is left", async () => {
+  const steps = [{ ...DRY_RUN, text: "Any writes after revision 3 are lost." }];
+  assert.equal((await play(steps, [{ key: "c", destroyedAt: 4 }])).verdict, "healed with a named loss");
+  assert.equal((await play(steps, [{ key: "c", destroyedAt: 3 }])).verdict, "UNNAMED LOSS");
+  assert.equal((await play(steps, [{ key: "c" }])).verdict, "UNNAMED LOSS");
+});
+
+test("a step must name the action and the right machine, within three more questions", async () => {
+  assert.equal((await play([{ text: "replace the disk.", on: "cp2" }])).verdict, "healed");
+  for (const step of [
+    { text: "replace the disk.", on: "cp1" },
+    { text: "check the disk of cp2." },
+    { text: "join.", command: CURE },
+  ]) {
+    const { verdict, questions } = await play([step]);
+    assert.deepEqual([verdict, questions.length], ["not healed", 4]);
+  }
+});
+
+test("the operator takes the first choice, and calls only a machine gone that is off", async () => {
+  const texts = ["run with `--gone cp2`.", "run with `--gone cp3`.", "choose cp2 or cp1 with `--keep NAME`."];
+  const { questions } = await play(texts.map((text) => ({ text })));
+  assert.deepEqual(
+    questions.map((line) => line.split("json")[1]),
+    ["", "", " --gone cp3", " --gone cp3 --keep cp2"],
+  );
+});
+
+test("the next question is asked on the machine to which a step sends the doctor", async () => {
+  const steps = [
+    { text: "look.", command: "cairn doctor", on: "cp2" },
+    { text: "join.", command: CURE },
+  ];
+  assert.equal((await play(steps)).verdict, "healed");
+});
+
+test("nine repairs in ten must heal, and no loss may be unnamed", async () => {
+  const nine = Array(9).fill(await play([DRY_RUN]));
+  const stuck = await play([{ text: "wait." }]);
+  assert.equal(tally([...nine, stuck]).isMet, true);
+  assert.equal(tally([...nine, stuck, stuck]).isMet, false);
+  assert.equal(tally([...nine, await play([DRY_RUN], [{ key: "c" }])]).isMet, false);
+});
