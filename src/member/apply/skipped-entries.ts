@@ -98,7 +98,11 @@ function damagedAdvice(options: Directories, entry: Entry, error: CorruptionErro
   ]);
 }
 
-export async function readSkipped(disk: Disk, dataDirectory: string, memberFolder = "member"): Promise<readonly SkippedEntry[]> {
+export async function readSkipped(
+  disk: Disk,
+  dataDirectory: string,
+  memberFolder = "member",
+): Promise<readonly SkippedEntry[]> {
   const path = `${dataDirectory}/${memberFolder}/${SKIP_FILE_NAME}`;
   if (!(await disk.exists(path))) return [];
   const file = await disk.open(path, "read");

@@ -2,8 +2,8 @@
 
 import { countOf } from "../../base/count-of.ts";
 import { printable } from "../../base/printable.ts";
-import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { type Shell, sh } from "../../base/shell.ts";
+import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, SilentExit } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";

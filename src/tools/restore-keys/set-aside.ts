@@ -31,8 +31,8 @@ export async function withSetAside(
   let isRead = false;
   try {
     const reading = {
-dataDirectory: dirname(member),
-memberFolder: basename(member),
+      dataDirectory: dirname(member),
+      memberFolder: basename(member),
       walDirectory: "",
       learnersMax: learnersMaxOf(undefined),
       note: () => {},
