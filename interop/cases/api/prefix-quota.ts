@@ -27,7 +27,11 @@ async function withClients(
   body: (clients: Client[]) => Promise<void>,
 ): Promise<void> {
   const clients = servers.map(({ endpoint }) => new Client({ endpoints: endpoint, timeoutMillis: 60_000 }));
-  await body(clients).finally(() => Promise.all(clients.map((client) => client.close())));
+  try {
+    await body(clients);
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
+  }
 }
 
 async function accepts(client: Client, key: string): Promise<boolean> {
