@@ -15,7 +15,7 @@ export type DataFault = {
   readonly remedy?: (site: Site) => Remedy;
 };
 
-/** Whoever has logged in to the machine knows its new address. */
+/** An operator who has logged in to the machine knows its new address. */
 function setAddress(site: Site): Remedy {
   const command = `cairn member set-address ${new URL(site.machines[2]!.url).hostname} --apply`;
   return { action: /set-address/, objects: [/cp3/], apply: () => site.machines[2]!.run({ command }) };
