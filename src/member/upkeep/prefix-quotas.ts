@@ -70,7 +70,8 @@ export class PrefixQuotas {
   /** Call it once per heartbeat. `isFull` says whether a quota alarm is raised or proposed. */
   poll(isFull: boolean): void {
     // Counting a large store would delay the end of a start, so it waits unless a quota needs it.
-    const isStarting = this.#polls++ < START_POLLS && this.#parts.store.rows > SLICE_ROWS;
+    const isStarting =
+      this.#polls++ < START_POLLS && !this.#sizes.isKnown && this.#parts.store.rows > SLICE_ROWS;
     if (isStarting && !isFull && this.#accounts.length === 0) return;
     if (!this.#isCounting) this.#count();
     if (isFull) return void this.#sharedReserve();
