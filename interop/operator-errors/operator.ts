@@ -43,7 +43,7 @@ function reasonOf({ output }: Run): string {
 }
 
 function isSuccess({ code, output }: Run): boolean {
-  return code === 0 && !/dry run/i.test(output);
+  return code === 0 && !output.includes("This was a dry run");
 }
 
 export class Operator {
