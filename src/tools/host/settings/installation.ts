@@ -50,7 +50,7 @@ export function managedUnitOf(
   { definitions = [], flagFiles }: Settings,
   files: MachineFiles,
 ): string | undefined {
-  const path = definitions.findLast((one) => /^\s*ExecStart *=./m.test(files.text(one) ?? ""));
+  const path = definitions.findLast((one) => /^[ \t]*ExecStart *=./m.test(files.text(one) ?? ""));
   const isKubespray = path === definitions[0] && flagFiles?.includes(KUBESPRAY_FLAGS);
   return isKubespray || /^(\/usr)?\/lib\//.test(path ?? "") ? path : undefined;
 }
