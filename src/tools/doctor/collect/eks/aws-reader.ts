@@ -38,6 +38,7 @@ export class MissingSdk extends Error {
 }
 
 const ATTEMPTS = 3;
+const PAGES_MAX = 20;
 
 /** Loads the clients that are installed. */
 export async function loadClients(): Promise<void> {
@@ -45,6 +46,8 @@ export async function loadClients(): Promise<void> {
 }
 
 export class AwsReader {
+  /** The operation that has thrown each error, so that a gap can name the missing permission. */
+  readonly failures = new Map<unknown, ReadOperation>();
   readonly #options: AwsOptions;
   readonly #deadline: Deadline;
   readonly #open = new Map<ServiceName, Promise<{ readonly sdk: Sdk; readonly client: Client }>>();
@@ -77,8 +80,21 @@ export class AwsReader {
       const answer = await this.#inTime(client.send(command, { abortSignal: abort.signal }));
       const { $metadata: _, ...fields } = answer as { readonly $metadata?: unknown };
       return JSON.parse(JSON.stringify(fields)) as T;
+    } catch (error) {
+      this.failures.set(error, operation);
+      throw error;
     } finally {
       abort.abort();
+    }
+  }
+
+  /** Yields `field` of each page of a list. */
+  async *pages<T>(service: ServiceName, operation: ReadOperation, input: object, field: string) {
+    const token = service === "cloudwatch" ? "NextToken" : "nextToken";
+    let answer: Record<string, unknown> = {};
+    for (let page = 0; page === 0 || (page < PAGES_MAX && answer[token] !== undefined); page++) {
+      answer = await this.ask(service, operation, { ...input, [token]: answer[token] });
+      yield (answer[field] ?? []) as readonly T[];
     }
   }
 

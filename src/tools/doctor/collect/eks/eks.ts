@@ -7,6 +7,7 @@ import type { ServiceName } from "../../facts/aws-services.ts";
 import type { EksAnswers, EksCluster, EksUpdate } from "../../facts/eks-facts.ts";
 import type { EksView, Gap } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
+import { known } from "../known.ts";
 import { awsCause, awsGap, PERMANENT_CAUSES } from "./aws-gap.ts";
 import { type AwsOptions, AwsReader, type ReadOperation } from "./aws-reader.ts";
 import { searchLogs } from "./logs.ts";
@@ -24,7 +25,6 @@ export type EksSeen = { readonly eks?: EksView; readonly gaps: readonly Gap[] };
  * its order is undefined.
  */
 const DETAILS_MAX = 20;
-const PAGES_MAX = 10;
 const AT_ONCE = 5;
 
 export async function collectEks(asked: EksAsked, deadline: Deadline): Promise<EksSeen> {
@@ -37,7 +37,7 @@ export async function collectEks(asked: EksAsked, deadline: Deadline): Promise<E
   }
 }
 
-type Answers = { -readonly [Operation in keyof EksAnswers]: EksAnswers[Operation] };
+type Answers = { -readonly [Operation in keyof EksAnswers]: EksAnswers[Operation] | undefined };
 
 /** Service, operation, and a description of its data for the report. */
 type Question = readonly [service: ServiceName, operation: ReadOperation, what: string];
@@ -65,11 +65,9 @@ class EksLook {
         this.#support(),
         this.#logs(),
       ]);
-    if (Object.keys(this.#answers).length === 0) return { gaps: this.#gaps };
-    return {
-      eks: { name, region: this.#reader.region, answers: this.#answers },
-      gaps: this.#gaps,
-    };
+    const answers = known<EksAnswers>(this.#answers);
+    if (Object.keys(answers).length === 0) return { gaps: this.#gaps };
+    return { eks: { name, region: this.#reader.region, answers }, gaps: this.#gaps };
   }
 
   /** Returns false if further calls are pointless. */
@@ -97,39 +95,23 @@ class EksLook {
     const question: Question = ["eks", "ListUpdates", "updates of the cluster"];
     const ids = await this.#pages<string>(question, { name }, "updateIds");
     if (ids === undefined) return;
-    const updates = await this.#details<EksUpdate>(
-      ["eks", "DescribeUpdate", "details of updates"],
-      ids,
-      (updateId) => ({ name, updateId }),
-      "update",
+    const updates = await this.#details(ids);
+    this.#answers.DescribeUpdate = updates?.sort((a, b) =>
+      (b.createdAt ?? "").localeCompare(a.createdAt ?? ""),
     );
-    if (updates !== undefined)
-      this.#answers.DescribeUpdate = updates.toSorted((a, b) =>
-        (b.createdAt ?? "").localeCompare(a.createdAt ?? ""),
-      );
   }
 
   async #versions(): Promise<void> {
     const { version } = this.#answers.DescribeCluster ?? {};
     const input = version === undefined ? {} : { clusterVersions: [version] };
     const question: Question = ["eks", "DescribeClusterVersions", "limits"];
-    const versions = await this.#pages<NonNullable<EksAnswers["DescribeClusterVersions"]>[number]>(
-      question,
-      input,
-      "clusterVersions",
-    );
-    if (versions !== undefined) this.#answers.DescribeClusterVersions = versions;
+    this.#answers.DescribeClusterVersions = await this.#pages(question, input, "clusterVersions");
   }
 
   async #metrics(): Promise<void> {
-    let operation: ReadOperation = "ListMetrics";
-    try {
-      this.#answers.GetMetricData = await readMetrics(this.#reader, this.#asked.name, (next) => {
-        operation = next;
-      });
-    } catch (error) {
-      this.#addGap(["cloudwatch", operation, "metrics in CloudWatch"], error);
-    }
+    this.#answers.GetMetricData = await readMetrics(this.#reader, this.#asked.name).catch((error) =>
+      this.#addGap(["cloudwatch", "ListMetrics", "metrics in CloudWatch"], error),
+    );
   }
 
   async #logs(): Promise<void> {
@@ -146,14 +128,9 @@ class EksLook {
         advice: `switch them on: ${sh`aws eks update-cluster-config --name ${name} --region ${this.#reader.region}`} --logging '{"clusterLogging":[{"types":["api","audit"],"enabled":true}]}'`,
       });
     if (missing.length === 2) return;
-    let operation: ReadOperation = "StartQuery";
-    try {
-      this.#answers.GetQueryResults = await searchLogs(this.#reader, name, types, (next) => {
-        operation = next;
-      });
-    } catch (error) {
-      this.#addGap(["logs", operation, what], error);
-    }
+    this.#answers.GetQueryResults = await searchLogs(this.#reader, name, types).catch((error) =>
+      this.#addGap(["logs", "StartQuery", what], error),
+    );
   }
 
   async #events(): Promise<void> {
@@ -163,87 +140,54 @@ class EksLook {
       eventStatusCodes: ["open", "upcoming"],
     };
     const question: Question = ["health", "DescribeEvents", "AWS's own events"];
-    const events = await this.#pages<NonNullable<EksAnswers["DescribeEvents"]>[number]>(
-      question,
-      { filter },
-      "events",
-    );
-    if (events !== undefined) this.#answers.DescribeEvents = events;
+    this.#answers.DescribeEvents = await this.#pages(question, { filter }, "events");
   }
 
   async #support(): Promise<void> {
-    const language = "en";
-    const levels = await this.#one<Pick<EksAnswers, "DescribeSeverityLevels"> & { severityLevels?: [] }>(
-      ["support", "DescribeSeverityLevels", "the severities of support cases"],
-      { language },
-    );
-    if (levels === undefined) return;
-    this.#answers.DescribeSeverityLevels = levels.severityLevels ?? [];
-    const answer = await this.#one<{ services?: NonNullable<EksAnswers["DescribeServices"]> }>(
-      ["support", "DescribeServices", "the categories of support cases"],
-      { language },
-    );
-    if (answer === undefined) return;
-    this.#answers.DescribeServices = (answer.services ?? []).filter(({ code = "", name = "" }) =>
+    const input = { language: "en" };
+    const levels: Question = ["support", "DescribeSeverityLevels", "the severities of support cases"];
+    this.#answers.DescribeSeverityLevels = await this.#pages(levels, input, "severityLevels");
+    if (this.#answers.DescribeSeverityLevels === undefined) return;
+    const categories: Question = ["support", "DescribeServices", "the categories of support cases"];
+    const services: EksAnswers["DescribeServices"] = await this.#pages(categories, input, "services");
+    this.#answers.DescribeServices = services?.filter(({ code = "", name = "" }) =>
       /\beks\b|elastic-kubernetes|Kubernetes/i.test(`${code} ${name}`),
     );
   }
 
-  async #one<T>(question: Question, input: object): Promise<T | undefined> {
-    const [service, operation] = question;
-    try {
-      return await this.#reader.ask<T>(service, operation, input);
-    } catch (error) {
-      this.#addGap(question, error);
-      return undefined;
-    }
-  }
-
   /** Returns all pages of a list, or the pages before the first failure. */
   async #pages<T>(question: Question, input: object, field: string): Promise<readonly T[] | undefined> {
-    const items: T[] = [];
-    let nextToken: string | undefined;
-    for (let page = 0; page < PAGES_MAX; page++) {
-      const answer = await this.#one<Record<string, unknown> & { nextToken?: string }>(
-        question,
-        nextToken === undefined ? input : { ...input, nextToken },
-      );
-      if (answer === undefined) return page === 0 ? undefined : items;
-      items.push(...((answer[field] as readonly T[] | undefined) ?? []));
-      nextToken = answer.nextToken;
-      if (nextToken === undefined) break;
+    const [service, operation] = question;
+    const pages: (readonly T[])[] = [];
+    try {
+      for await (const page of this.#reader.pages<T>(service, operation, input, field)) pages.push(page);
+    } catch (error) {
+      this.#addGap(question, error);
     }
-    return items;
+    return pages.length === 0 ? undefined : pages.flat();
   }
 
   /** Undefined if all calls failed. All failures together become one gap. */
-  async #details<T>(
-    question: Question,
-    ids: readonly string[],
-    inputOf: (id: string) => object,
-    field: string,
-  ): Promise<readonly T[] | undefined> {
+  async #details(ids: readonly string[]): Promise<EksUpdate[] | undefined> {
     const half = DETAILS_MAX / 2;
     const chosen = ids.length > DETAILS_MAX ? [...ids.slice(0, half), ...ids.slice(-half)] : ids;
-    const [service, operation] = question;
-    const details: T[] = [];
+    const describe = (updateId: string) =>
+      this.#reader.ask<{ update?: EksUpdate }>("eks", "DescribeUpdate", { name: this.#asked.name, updateId });
+    const details: EksUpdate[] = [];
     for (let at = 0; at < chosen.length; at += AT_ONCE) {
-      const asked = chosen
-        .slice(at, at + AT_ONCE)
-        .map((id) => this.#reader.ask<Record<string, T>>(service, operation, inputOf(id)));
-      const answers = await Promise.allSettled(asked);
+      const answers = await Promise.allSettled(chosen.slice(at, at + AT_ONCE).map(describe));
       for (const answer of answers)
-        if (answer.status === "fulfilled")
-          details.push(...(answer.value[field] === undefined ? [] : [answer.value[field]]));
+        if (answer.status === "fulfilled" && answer.value.update) details.push(answer.value.update);
       const failed = answers.find((answer) => answer.status === "rejected");
       if (failed === undefined) continue;
-      this.#addGap(question, failed.reason);
+      this.#addGap(["eks", "DescribeUpdate", "details of updates"], failed.reason);
       return details.length === 0 ? undefined : details;
     }
     return details;
   }
 
-  #addGap([service, operation, what]: Question, error: unknown): void {
+  #addGap([service, first, what]: Question, error: unknown): undefined {
+    const operation = this.#reader.failures.get(error) ?? first;
     const { name: cluster, profile } = this.#asked;
     const { region } = this.#reader;
     this.#gaps.push(awsGap(what, error, { service, operation, cluster, region, profile }));

@@ -3,7 +3,7 @@
 // asked for it. Only counts are read, never a message or an object.
 import { setTimeout as pause } from "node:timers/promises";
 import type { EksLogs } from "../../facts/eks-facts.ts";
-import type { AwsReader, ReadOperation } from "./aws-reader.ts";
+import type { AwsReader } from "./aws-reader.ts";
 
 export const LOG_MINUTES = 15;
 const POLL_MILLIS = 500;
@@ -55,25 +55,22 @@ const SEARCHES = {
 type Row = readonly { readonly field?: string; readonly value?: string }[];
 type Answer = { readonly status?: string; readonly results?: readonly Row[] };
 
-/** `types`: the logs that the cluster writes. Rejects with AWS's error; `onStep` is called before each call. */
+/** `types`: the logs that the cluster writes. Rejects with AWS's error. */
 export async function searchLogs(
   reader: AwsReader,
   cluster: string,
   types: readonly string[],
-  onStep: (operation: ReadOperation) => void,
 ): Promise<EksLogs> {
   const end = Math.floor(Date.now() / 1000);
   const search = async (name: keyof typeof SEARCHES): Promise<readonly Record<string, string>[]> => {
     const { log, query } = SEARCHES[name];
     if (!types.includes(log)) return [];
-    onStep("StartQuery");
     const { queryId } = await reader.ask<{ queryId?: string }>("logs", "StartQuery", {
       logGroupName: `/aws/eks/${cluster}/cluster`,
       startTime: end - LOG_MINUTES * 60,
       endTime: end,
       queryString: query,
     });
-    onStep("GetQueryResults");
     return (await resultsOf(reader, queryId)).map((row) =>
       Object.fromEntries(row.map(({ field = "", value = "" }) => [field, value])),
     );
