@@ -2,13 +2,14 @@
 // it, `collect` stores it and `--from` loads it. It must never contain a key's value, a token, a password or
 // a private key.
 
+import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
-import type { Condition, Owner, Use } from "../host/data-directory/facts.ts";
+import type { DataPlace, DirectoryFacts } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
-import type { Defect, Distribution } from "../host/settings/member-settings.ts";
-import type { Role } from "../host/settings/programs.ts";
+import type { Distribution, MemberSettings } from "../host/settings/member-settings.ts";
+import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
 
 export type { PathFailure };
@@ -148,10 +149,7 @@ export type MemberView = {
   readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
   readonly hash?: { readonly revision: number; readonly hash: number; readonly compactRevision: number };
-  /** HTTP answers by path: /health, /livez, /readyz?verbose. */
-  readonly http?: Readonly<
-    Record<string, { readonly code: number; readonly body: string; readonly millis: number }>
-  >;
+  readonly http?: HealthPages;
   readonly metrics?: MetricsView;
   /** The certificate that the client port serves. */
   readonly certificate?: CertificateView;
@@ -180,6 +178,9 @@ export type MemberView = {
   /** How far the member's clock is ahead of that of the doctor's machine, and the measurement error. */
   readonly clock?: { readonly aheadMillis: number; readonly withinMillis: number };
 };
+
+/** The responses by path: /health, /livez, /readyz?verbose. */
+type HealthPages = Readonly<Record<string, Readonly<{ code: number; body: string; millis: number }>>>;
 
 /** A request that the doctor has sent one or more times. */
 export type Timed = {
@@ -287,12 +288,7 @@ export type CertificateView = {
 
 /** What a running process uses of its limits. */
 export type Usage = {
-  readonly cgroup?: {
-    /** Without the caches that the kernel would reclaim. */
-    readonly memoryBytes: number;
-    /** 0 = no limit. */
-    readonly memoryMax: number;
-    readonly oomKills: number;
+  readonly cgroup?: Omit<CgroupUsage, "throttledMicros"> & {
     /** Share of the time in which the CPU limit stopped it, 0 to 1. */
     readonly cpuThrottled: number;
   };
@@ -302,30 +298,21 @@ export type Usage = {
   readonly descriptors?: { readonly used: number; readonly limit: number };
 };
 
-export type ProcessView = Usage & {
-  readonly name: string;
-  readonly role: Role;
-  /** systemd runs it as this unit, or the kubelet runs it from this manifest. */
-  readonly unit?: string;
-  readonly manifest?: string;
-  /** The file in which its settings are changed. */
-  readonly settings: string;
-  readonly defects: readonly Defect[];
-  /** The memory limit as written in its manifest, such as "512Mi". */
-  readonly memoryLimit?: string;
-  /** "frozen": it was stopped by a signal or a debugger. */
-  readonly state: "running" | "frozen" | "absent";
-  readonly uptimeSeconds?: number;
-  /** The end of its last run. Absent if it has been running for long, or if nothing was logged. */
-  readonly exit?: Exit;
-  readonly lastError?: LoggedError;
-  /** An error among the first lines of a unit's current run, after which it may wait silently. */
-  readonly startError?: string;
-  /** For an API server: etcd's URLs, the address of an SQL database, or the file of SQLite. */
-  readonly datastore?: string;
-  /** The file system of that file. */
-  readonly filesystem?: FilesystemView;
-};
+export type ProcessView = Usage &
+  Omit<Program, "flags" | "pid"> & {
+    /** "frozen": it was stopped by a signal or a debugger. */
+    readonly state: "running" | "frozen" | "absent";
+    readonly uptimeSeconds?: number;
+    /** The end of its last run. Absent if it has been running for long, or if nothing was logged. */
+    readonly exit?: Exit;
+    readonly lastError?: LoggedError;
+    /** An error among the first lines of a unit's current run, after which it may wait silently. */
+    readonly startError?: string;
+    /** For an API server: etcd's URLs, the address of an SQL database, or the file of SQLite. */
+    readonly datastore?: string;
+    /** The file system of that file. */
+    readonly filesystem?: FilesystemView;
+  };
 
 export type Exit = {
   /** "memory": the kernel has killed it. "not-started": systemd or the kubelet cannot start it. */
@@ -356,9 +343,7 @@ export type NodeView = Usage & {
   readonly changes?: readonly { readonly what: string; readonly at: string }[];
   readonly distribution?: Distribution;
   /** The file in which the member's flags are changed. "arguments" has one flag in each line. */
-  readonly settings?: {
-    readonly path: string;
-    readonly form: "manifest" | "unit" | "environment" | "yaml" | "arguments";
+  readonly settings?: NonNullable<MemberSettings["file"]> & {
     /** The unit's User=. */
     readonly user?: string;
   };
@@ -423,45 +408,23 @@ export type NodeView = Usage & {
 };
 
 /** `DirectoryFacts` as JSON, with the host's paths. A fact that could not be read is absent, never zero. */
-export type DirectoryView = {
-  readonly dataDirectory: string;
-  /** "" without a --wal-dir. */
-  readonly walDirectory: string;
-  readonly condition: Condition;
-  readonly problem?: string;
-  readonly format?: "cairn" | "etcd";
-  readonly isLogMissing?: boolean;
-  readonly hasOtherFormat?: boolean;
-  /** True if the damage is in values or entries, which a running member fetches from the others. */
-  readonly hasDamagedValues?: boolean;
-  /** True if its member replaces or repairs the damaged log by itself, when it runs with enough others. */
-  readonly canRebuild?: boolean;
-  /** Set if the damaged data can be salvaged. The revision, the keys and the last entry are then those of the result. */
-  readonly salvage?: { readonly mayLackKeys: boolean; readonly needsLaterWrites: boolean };
-  /** What a member that has set its log aside, and finds no leader, has learned from the others. */
-  readonly waiting?: {
-    readonly why: string;
-    readonly notCompared: readonly string[];
-    /** The member with the most data, and the dry run of its restore. */
-    readonly best?: { readonly name: string; readonly command: string };
+export type DirectoryView = Omit<Partial<DirectoryFacts>, "clusterId" | "memberId" | "members" | "removed"> &
+  Pick<DirectoryFacts, keyof DataPlace | "condition"> & {
+    /** Set if the damaged data can be salvaged. The revision, the keys and the last entry are then those of the result. */
+    readonly salvage?: { readonly mayLackKeys: boolean; readonly needsLaterWrites: boolean };
+    /** What a member that has set its log aside, and finds no leader, has learned from the others. */
+    readonly waiting?: {
+      readonly why: string;
+      readonly notCompared: readonly string[];
+      /** The member with the most data, and the dry run of its restore. */
+      readonly best?: { readonly name: string; readonly command: string };
+    };
+    readonly clusterId?: string;
+    readonly memberId?: string;
+    /** The stored membership, with this member. The doctor asks all of them: see `Observation.members`. */
+    readonly members?: readonly Listed[];
+    readonly removed?: readonly string[];
   };
-  readonly isRestoring?: boolean;
-  readonly isReplica?: boolean;
-  readonly owner?: Owner;
-  readonly use?: Use;
-  readonly clusterId?: string;
-  readonly memberId?: string;
-  /** The stored membership, with this member. The doctor asks all of them: see `Observation.members`. */
-  readonly members?: readonly Listed[];
-  readonly removed?: readonly string[];
-  readonly clusterVersion?: string;
-  readonly term?: number;
-  readonly lastTerm?: number;
-  readonly lastIndex?: number;
-  readonly commitIndex?: number;
-  readonly revision?: number;
-  readonly keys?: number;
-};
 
 /** The last lines of a log. The records are by the ids of logs/signatures.ts. */
 export type LogView = {
@@ -680,9 +643,7 @@ export type ApiServerView = {
   /** The durations of the two steps of the new connection. */
   readonly tcpMillis?: number;
   readonly tlsMillis?: number;
-  readonly http: Readonly<
-    Record<string, { readonly code: number; readonly body: string; readonly millis: number }>
-  >;
+  readonly http: HealthPages;
   /** The errors of the failed checks of /readyz, which that page withholds, by check. */
   readonly reasons?: Readonly<Record<string, string>>;
   readonly metrics?: MetricsView;

@@ -4,7 +4,6 @@
 
 import { existsSync } from "node:fs";
 import { Exit, fail } from "../../cli/exit.ts";
-import type { ClientOptions } from "../../client/transport/rpc.ts";
 import { operators, otherWriters, writerText } from "../../node/host/file-trust.ts";
 import { readVote } from "../host/procedure/neighbours.ts";
 import {
@@ -19,12 +18,13 @@ import { merged } from "../host/settings/discovery.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 import { datastoreOf, findPrograms } from "../host/settings/programs.ts";
+import type { Connection } from "./collect/connection.ts";
 import { directoryView } from "./collect/directory.ts";
 import { configuredMember, findWithNamed, usesDirectory } from "./collect/local-members.ts";
 import { supervisorOf } from "./collect/local-target.ts";
 import type { Target } from "./observation.ts";
 
-export type Found = {
+export type Found = Omit<Asked, "endpoints" | "foundBy"> & {
   readonly target: Target;
   /** The certificates are those of a member or an API server of this machine. */
   readonly isLocal?: boolean;
@@ -32,11 +32,6 @@ export type Found = {
   readonly hasNoEtcd?: boolean;
   /** Says who can change the settings that were found, and should not. */
   readonly distrust?: string;
-  readonly files: TlsFiles;
-  readonly insecureSkipVerify: boolean;
-  readonly auth: Pick<ClientOptions, "username" | "password" | "token">;
-  /** URLs that serve /metrics and /health without a client certificate. */
-  readonly metricsUrls: readonly string[];
   /**
    * "named": by flags or variables. "machine": by files of a control-plane node. "service": by those of a
    * member without Kubernetes. "guess": the default address.
@@ -44,15 +39,13 @@ export type Found = {
   readonly by: "named" | "machine" | "service" | "guess";
 };
 
-export type Asked = {
+export type Asked = Pick<Connection, "auth" | "metricsUrls"> & {
   /** Empty if the endpoints have to be found. */
   readonly endpoints: readonly string[];
   /** The source of the endpoints: "--endpoints", "ETCDCTL_ENDPOINTS". */
   readonly foundBy: string;
   readonly files: TlsFiles;
   readonly insecureSkipVerify: boolean;
-  readonly auth: Found["auth"];
-  readonly metricsUrls: readonly string[];
 };
 
 const DEFAULT_ENDPOINT = "127.0.0.1:2379";

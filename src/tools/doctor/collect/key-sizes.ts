@@ -35,7 +35,7 @@ const PHASE_MILLIS = 3000;
 export async function withKeys(
   observation: Observation,
   findings: readonly Finding[],
-  connection: Connection,
+  { tls, auth }: Connection,
   deadline: Deadline,
   always = false,
 ): Promise<Observation> {
@@ -45,12 +45,7 @@ export async function withKeys(
   );
   const member = readerOf(observation);
   if (member === undefined || !(always || hasProblem)) return observation;
-  const { tls, auth } = connection;
-  const client = new ServiceClient({
-    endpoints: [member.endpoint],
-    ...(tls === undefined ? {} : { tls }),
-    ...auth,
-  });
+  const client = new ServiceClient({ endpoints: [member.endpoint], ...(tls && { tls }), ...auth });
   try {
     const reported = always || !isCairn(member) ? undefined : await reportedKeys(client, deadline);
     const keys = reported ?? (await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0));

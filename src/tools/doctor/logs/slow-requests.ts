@@ -91,12 +91,7 @@ function etcdRequest(line: string, at: number): Request | undefined {
   );
   const key = /(?:key:"|range_begin:)([^";]{1,500})/.exec(line)?.[1] ?? "";
   const prefix = key.slice(0, prefixLength(Buffer.from(key, "latin1")));
-  const request = (id: string, ...what: string[]): Request => ({
-    id,
-    seconds,
-    what: what.filter(Boolean).join(", "),
-    at,
-  });
+  const request = requestAt(at, seconds);
   if (line.includes("finished defragmenting")) return seconds < 1 ? undefined : request("slow-defragment");
   if (line.includes("finished scheduled"))
     return seconds < COMPACTION_SECONDS ? undefined : request("slow-compaction");
@@ -145,12 +140,7 @@ function apiRequest(trace: string, at: number): Request | undefined {
   const step = longest(steps);
   // A line that was cut off has lost its total. The API server traces requests from 500 ms.
   const seconds = secondsOf(/total time: ([\w.]+)/.exec(trace)?.[1]) || (step?.seconds ?? 0.5);
-  const request = (id: string, ...what: (string | undefined)[]): Request => ({
-    id,
-    seconds,
-    what: what.filter(Boolean).join(", "),
-    at,
-  });
+  const request = requestAt(at, seconds);
   if ([{ name, seconds }, ...steps].some((one) => / webhook$/.test(one.name) && one.seconds >= seconds / 2))
     return request("slow-webhook", /[ ,]webhook:([\w.-]+)/.exec(trace)?.[1]);
   const isResponse = /Writing http|Write call|SerializeObject|Transformed response|writing response/.test(
@@ -165,6 +155,10 @@ function apiRequest(trace: string, at: number): Request | undefined {
   const id =
     isResponse || Number(count) >= LARGE_COUNT ? "slow-lists" : count === undefined ? "" : "slow-storage";
   return request(id, resource, count && `${count} objects`, client && `listed by ${client}`);
+}
+
+function requestAt(at: number, seconds: number): (id: string, ...what: (string | undefined)[]) => Request {
+  return (id, ...what) => ({ id, seconds, what: what.filter(Boolean).join(", "), at });
 }
 
 function longest<T extends Pick<Step, "seconds">>(all: readonly T[]): T | undefined {

@@ -57,12 +57,14 @@ const PROGRAMS: readonly Row[] = [
 export type Program = {
   readonly name: string;
   readonly role: Role;
-  /** Exactly one of the two is set. */
+  /** Either systemd runs it as this unit, or the kubelet runs it from this manifest. */
   readonly unit?: string;
   readonly manifest?: string;
+  /** The file in which its settings are changed. */
   readonly settings: string;
   /** Only those of an API server are read. They may contain passwords. */
   readonly flags?: Flags | undefined;
+  /** As written in its manifest, such as "512Mi". */
   readonly memoryLimit?: string | undefined;
   readonly defects: readonly Defect[];
   /** Absent if it does not run. */

@@ -1,19 +1,13 @@
 // Recognises an EKS cluster in a kubeconfig: the server's host name contains the region, and the arguments of
 // the credential plugin contain the cluster's name.
+import type { ExecPlugin } from "./kubeconfig.ts";
 
 type EksCluster = { readonly name: string; readonly region: string; readonly profile: string };
 
-export type KubeconfigAccess = {
-  readonly server: string;
-  readonly exec?: {
-    readonly command: string;
-    readonly args: readonly string[];
-    readonly env: Readonly<Record<string, string>>;
-  };
-};
+type Access = { readonly server: string; readonly exec?: Pick<ExecPlugin, "command" | "args" | "env"> };
 
 /** Undefined if it is not an EKS cluster, or its name is missing. */
-export function eksInKubeconfig({ server, exec }: KubeconfigAccess): EksCluster | undefined {
+export function eksInKubeconfig({ server, exec }: Access): EksCluster | undefined {
   if (exec === undefined || !URL.canParse(server)) return undefined;
   const { command, args, env } = exec;
   const program = command.replace(/^.*[\\/]/, "").replace(/\.exe$/, "");
