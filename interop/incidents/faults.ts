@@ -28,12 +28,14 @@ export type Variant = {
   readonly isHeavy?: boolean;
   /** Returns a description of the fault with its strength. */
   readonly inject: (scene: Scene) => Promise<string>;
-  /** A step in words that names this action, and the fault's machine or `names`, is carried out by `undo`. */
+  /** Whether the symptom is gone although the fault is still there. Without this, only `undo` heals. */
+  readonly isBypassed?: (scene: Scene) => Promise<boolean>;
+  /** A step in words that names this action, and the fault's machine or client, is carried out by `undo`. */
   readonly byHand?: { readonly action: RegExp; readonly undo: (scene: Scene) => unknown };
 };
 
 const STOP_CLIENT = {
-  action: /\b(stop|scale|throttle|pause|slow) .*\b(client|writer|controller|it)s?\b/i,
+  action: /\b(stop|scale down|throttle|pause|slow down)\b/i,
   undo: ({ stopPrograms }: Scene) => stopPrograms(),
 };
 
@@ -75,7 +77,7 @@ const cpuLimit: Variant = {
 
 const busyNeighbours: Variant = {
   byHand: {
-    action: /\b(stop|move|limit)\b.*\b(process|workload|neighbour)/i,
+    action: /\b(stop|move|limit)\b.*\b(process|program|workload|neighbour)/i,
     undo: ({ plane, machine }) =>
       writeFileSync(join(plane.site.cgroup(`${machine.name}/neighbours`), "cpu.shares"), "2"),
   },
@@ -127,7 +129,11 @@ const delay = badLink("net.rtt", (scale) => [
   `${scale(60, 400)} ms each way`,
   { rttMillis: 2 * scale(60, 400) },
 ]);
-const mtu = badLink("net.mtu", (scale) => [`at most ${scale(1480, 1200)} bytes`, { mtu: scale(1480, 1200) }]);
+const mtu: Variant = {
+  ...badLink("net.mtu", (scale) => [`at most ${scale(1480, 1200)} bytes`, { mtu: scale(1480, 1200) }]),
+  // The cluster works only if a value of more than one packet can be written through each member.
+  isBypassed: async () => true,
+};
 
 type Request = Pick<Load, "method" | "path" | "body">;
 
@@ -187,6 +193,11 @@ function lists(fill: Request, names: string, choose: (scale: Scene["scale"]) => 
 }
 
 function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
+  const timesOf = (scale: Scene["scale"]) => {
+    const delayMillis = state === "is slow" ? scale(1000, 8000) : 60_000;
+    const timeoutSeconds = state === "is silent" ? scale(2, 10) : 10;
+    return { delayMillis, timeoutSeconds, held: Math.min(delayMillis, timeoutSeconds * 1000) };
+  };
   return {
     ...{ causes: WEBHOOKS, names: WEBHOOK, needsApiServer: true },
     byHand: {
@@ -194,12 +205,16 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
       undo: ({ plane, machine }) =>
         plane.kubectl(machine, "delete", "validatingwebhookconfiguration", "policy"),
     },
+    async isBypassed({ plane, machine, scale }) {
+      const start = performance.now();
+      const { code } = await plane.kubectl(machine, "create", "configmap", "timed", "--dry-run=server");
+      return code === 0 && performance.now() - start < timesOf(scale).held;
+    },
     async inject({ plane, scale }) {
       const { directory } = plane.site;
       writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [plane.hub.address]));
       const files = { cert: join(directory, "webhook.crt"), key: join(directory, "webhook.key") };
-      const delayMillis = state === "is slow" ? scale(1000, 8000) : 60_000;
-      const timeoutSeconds = state === "is silent" ? scale(2, 10) : 10;
+      const { delayMillis, timeoutSeconds, held } = timesOf(scale);
       if (state !== "refuses")
         await plane.hub.start("webhook", { address: `${plane.hub.address}:8443`, ...files, delayMillis });
       // A webhook that refuses connections and fails open does no harm.
@@ -218,7 +233,6 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
       };
       const path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
       await plane.create(path, { metadata: { name: "policy" }, webhooks: [hook] });
-      const held = Math.min(delayMillis, timeoutSeconds * 1000);
       return `${state}${state === "refuses" ? "" : ` for ${held} ms`}, failurePolicy ${failurePolicy}`;
     },
   };
@@ -242,7 +256,7 @@ export const FAULTS = {
     writes(CONFIGMAPS, "configmaps", (scale) => ({ clients: 32, bytes: 1000 * scale(400, 1000), keys: 50 })),
     lists(REPORTS, "/apps/reports", (scale) => ({ clients: scale(6, 24), bytes: 1_000_000, keys: 40 })),
   ],
-  none: [{ causes: [], inject: async () => "healthy" }],
+  none: [{ causes: [], inject: async () => "healthy", isBypassed: async () => true }],
 } as const satisfies Record<string, readonly Variant[]>;
 
 export type Fault = keyof typeof FAULTS;

@@ -5,10 +5,9 @@ import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { SeededRandom } from "../../src/sim/random.ts";
 import { check } from "../lib/case.ts";
-import { makeRunDir, removeRunDir } from "../lib/paths.ts";
+import { binDir, makeRunDir, removeRunDir } from "../lib/paths.ts";
 import type { CommandResult } from "../lib/process/command.ts";
 import { ownProgram } from "../lib/process/own-programs.ts";
-import { kubectl as kubectlProgram } from "../peers.ts";
 import { ControlPlane, logPath } from "./control-plane.ts";
 import { FAULTS, type Fault, type Scene, type Variant } from "./faults.ts";
 import { type Machine, Site } from "./machines.ts";
@@ -138,7 +137,7 @@ async function followRepair(
 ): Promise<Repair> {
   const { plane, machine } = scene;
   const { byHand, names = machine.name } = variant;
-  const shell = `exec 2>&1; cd; PATH=${dirname(ownProgram("cairn"))}:${dirname(await kubectlProgram())}:$PATH`;
+  const shell = `exec 2>&1; cd; PATH=${dirname(ownProgram("cairn"))}:${binDir}:$PATH`;
   const terminals = [...new Set([here, ...plane.machines])].map((each) => ({
     names: [each.name],
     async run(command: string) {
@@ -158,18 +157,21 @@ async function followRepair(
     terminals,
     remedy: byHand && {
       action: byHand.action,
-      objects: [new RegExp(names, "i")],
+      // A load is named by its keys or by its address.
+      objects: [new RegExp(variant.isHeavy ? `${names}|${plane.hub.address}` : names, "i")],
       apply: async () => byHand.undo(scene),
     },
     settleMillis: SETTLE_MILLIS,
+    isBypassed: variant.isBypassed ? () => variant.isBypassed!(scene) : "never",
     async works() {
-      const requests =
-        apiServerOn === undefined
-          ? plane.machines.map((each) => plane.etcdctlAt([each], here, "put", "/probe", "x".repeat(2000)))
-          : [
-              plane.kubectl(here, "get", "nodes"),
-              plane.kubectl(here, "create", "configmap", `probe-${probes++}`),
-            ];
+      const requests = plane.machines.map((each) =>
+        plane.etcdctlAt([each], here, "put", "/probe", "x".repeat(2000)),
+      );
+      if (apiServerOn !== undefined)
+        requests.push(
+          plane.kubectl(here, "get", "nodes"),
+          plane.kubectl(here, "create", "configmap", `probe-${probes++}`),
+        );
       return (await Promise.all(requests)).every(({ code }) => code === 0);
     },
     async missingKeys() {

@@ -42,6 +42,8 @@ const { values, positionals } = readCommandLine(USAGE, {
 
 const SERVERS = ["etcd", "cairn"] as const;
 const repairs: Repair[] = [];
+/** These have nothing to heal, so they must not count as healed. */
+const withoutFault: Repair[] = [];
 
 function eachKind(): Incident[] {
   return (Object.entries(FAULTS) as [Fault, readonly Variant[]][])
@@ -93,7 +95,7 @@ async function runAndPrint(incident: Incident): Promise<Judgement["met"] | undef
     const { met, first } = judge(incident, outcome);
     const missed = Object.entries(met).flatMap(([criterion, isMet]) => (isMet ? [] : [criterion]));
     const { setting, symptom, doctor, repair } = outcome;
-    if (repair !== undefined) repairs.push(repair);
+    if (repair !== undefined) (incident.fault === "none" ? withoutFault : repairs).push(repair);
     const seconds = `${doctor.seconds.toFixed(0)} s of ${((performance.now() - start) / 1000).toFixed(0)} s`;
     const mark = missed.length === 0 ? "ok" : `FAIL (${missed.join(", ")})`;
     console.log(
@@ -109,8 +111,8 @@ async function runAndPrint(incident: Incident): Promise<Judgement["met"] | undef
 await runProgram(async () => {
   const incidents = chosenIncidents();
   if (values.list) return console.log(incidents.map(listLine).join("\n"));
-  for (const name of ["incident", "network", "etcd", "etcdctl", "kube-apiserver"] as const)
-    await realPeer(name);
+  for (const name of ["incident", "network", "etcd", "etcdctl"] as const) await realPeer(name);
+  if (incidents.some(({ apiServerOn }) => apiServerOn !== undefined)) await realPeer("kube-apiserver");
   const results = new Map<number, Judgement["met"] | undefined>();
   for (const isHeavy of [false, true]) {
     const queue = incidents.filter(({ variant }) => (variant.isHeavy ?? false) === isHeavy).values();
@@ -124,11 +126,12 @@ await runProgram(async () => {
     console.log(`${text}: ${judged.filter(Boolean).length} of ${judged.length}`);
   }
   const { text, isMet } = tally(repairs);
-  if (values.repair) console.log(text);
+  const harmed = withoutFault.filter(({ verdict }) => verdict !== "healed").length;
+  if (values.repair) console.log(`${text}\nof ${withoutFault.length} without a fault: ${harmed} harmed`);
   const mode = `${values.each ? `--each --first ${values.first} ` : ""}${values.repair ? "--repair " : ""}`;
   const failed = [...results].filter(([, met]) => met === undefined || Object.values(met).includes(false));
   if (failed.length > 0)
     console.log(`To repeat: npm run campaign -- incidents ${mode}${failed.map(([seed]) => seed).join(" ")}`);
   console.log(`${results.size - failed.length} passed, ${failed.length} failed`);
-  process.exitCode = failed.length > 0 || !isMet ? 1 : 0;
+  process.exitCode = failed.length > 0 || !isMet || harmed > 0 ? 1 : 0;
 });

@@ -1,7 +1,12 @@
 // The operator and the judge of the doctor's repairs, against a scripted doctor.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type AcknowledgedKey, repairAndJudge, tally } from "../../interop/incidents/repair/outcome.ts";
+import {
+  type AcknowledgedKey,
+  type BrokenCluster,
+  repairAndJudge,
+  tally,
+} from "../../interop/incidents/repair/outcome.ts";
 
 const CURE = "cairn member join --accept-loss --apply";
 const OUTPUTS: Readonly<Record<string, string>> = {
@@ -11,7 +16,11 @@ const OUTPUTS: Readonly<Record<string, string>> = {
 const DRY_RUN = { text: "join cp2.", command: "cairn member join", on: "cp2" };
 
 /** The doctor prints one of `steps` in each run, and repeats the last. Only CURE on cp2, or a new disk there, heals. */
-async function play(steps: object[], missing: readonly AcknowledgedKey[] = []) {
+async function play(
+  steps: object[],
+  missing: readonly AcknowledgedKey[] = [],
+  changes: Partial<BrokenCluster> = {},
+) {
   const questions: string[] = [];
   let works = false;
   const terminals = ["cp1", "cp2"].map((name) => ({
@@ -29,6 +38,7 @@ async function play(steps: object[], missing: readonly AcknowledgedKey[] = []) {
     settleMillis: 0,
     works: async () => works,
     missingKeys: async () => missing,
+    ...changes,
   });
   return { ...repair, questions };
 }
@@ -74,6 +84,17 @@ test("the next question is asked on the machine to which a step sends the doctor
     { text: "join.", command: CURE },
   ];
   assert.equal((await play(steps)).verdict, "healed");
+});
+
+test("a slow cluster is healed only if its fault or its symptom is gone", async () => {
+  for (const [text, isBypassed, verdict] of [
+    ["wait.", "never", "not healed"],
+    ["run with `--gone cp3`.", "never", "not healed"],
+    ["wait.", async () => false, "not healed"],
+    ["wait.", async () => true, "healed"],
+    ["replace the disk of cp2.", "never", "healed"],
+  ] as const)
+    assert.equal((await play([{ text }], [], { works: async () => true, isBypassed })).verdict, verdict);
 });
 
 test("nine repairs in ten must heal, and no loss may be unnamed", async () => {

@@ -15,13 +15,18 @@ export type AcknowledgedKey = {
 export type BrokenCluster = Workplace & {
   /** How long the cluster may take to work after a repair. */
   readonly settleMillis: number;
+  /**
+   * For a fault under which the cluster may work, though slowly. Unless the remedy has removed it, this must show that its
+   * symptom is gone.
+   */
+  readonly isBypassed?: (() => Promise<boolean>) | "never";
   /** The acknowledged keys that a serving member lacks. */
   readonly missingKeys: () => Promise<readonly AcknowledgedKey[]>;
 };
 
 export type Repair = {
   readonly verdict: Verdict;
-  /** If false, the cluster worked despite the fault, and "healed" says only that the repair did no harm. */
+  /** If false, the cluster worked despite the fault. */
   readonly wasDown: boolean;
   readonly summary: string;
   readonly transcript: string;
@@ -30,7 +35,9 @@ export type Repair = {
 export async function repairAndJudge(cluster: BrokenCluster): Promise<Repair> {
   const wasDown = !(await cluster.works());
   const operator = new LiteralOperator(cluster);
-  const works = await operator.work(() => recovers(cluster));
+  const isHealed = () => recovers(cluster, operator.hasUsedRemedy);
+  // The operator's last question may end without a verdict of the judge.
+  const works = (await operator.work(isHealed)) && (cluster.isBypassed === undefined || (await isHealed()));
   // While the cluster is down or split, a key that is not served may still be on a disk.
   const missing = works ? await cluster.missingKeys() : [];
   const verdict = works ? verdictOf(missing, operator.warnings) : "not healed";
@@ -44,7 +51,11 @@ export async function repairAndJudge(cluster: BrokenCluster): Promise<Repair> {
   return { verdict, wasDown, summary, transcript: operator.transcript.join("\n") };
 }
 
-async function recovers({ works, settleMillis }: BrokenCluster): Promise<boolean> {
+async function recovers(cluster: BrokenCluster, isRemoved: boolean): Promise<boolean> {
+  const { settleMillis } = cluster;
+  const isBypassed = isRemoved ? undefined : cluster.isBypassed;
+  if (isBypassed === "never") return false;
+  const works = async () => (await cluster.works()) && ((await isBypassed?.()) ?? true);
   for (const end = performance.now() + settleMillis; !(await works()); await pause(1000))
     if (performance.now() >= end) return false;
   return true;
