@@ -96,7 +96,7 @@ export class LiteralOperator {
     for (const { text, command, on } of fix) {
       if (text.startsWith("unless all members serve") && (await this.#place.works())) return undefined;
       this.#read.push(...text.split(/(?<=\.) /).filter((sentence) => /\blos(e|es|s|t)\b/.test(sentence)));
-      if (on !== undefined && /run (`cairn doctor`|the doctor) there/.test(text))
+      if (on !== undefined && /run (`cairn doctor`|the doctor) (there|on its machine)/.test(text))
         this.#referral = this.#terminal(on);
       const hasFailed = command !== undefined && !(await this.#follow(on, command));
       if (hasFailed && stopsAtFailure) return undefined;
