@@ -19,6 +19,8 @@ const UNSEEN = { ...WELL, members: [{ endpoint: "10.0.0.1:2379", id: "", name: "
 
 test("no problem is found only where members were seen", () => {
   assert.equal(judged(WELL).verdict, "No problem was found.");
+  const gaps = [{ what: "a process", why: "it runs as user 7", advice: "name it", isSkipped: true }];
+  assert.equal(judged({ ...WELL, gaps }).verdict, "The cluster responds, but a process was not examined.");
   assert.equal(judged(withKubernetes(UNSEEN)).status, "unknown");
   assert.match(judged(withKubernetes({ ...WELL, members: [] })).verdict, /were not seen/);
   assert.match(printed(UNSEEN), /^Nothing could be checked/);

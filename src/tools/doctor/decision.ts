@@ -95,15 +95,19 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
 
 function withoutFault(observation: Observation): Conclusion {
   const { members } = observation;
-  const unknown = (verdict: string): Conclusion => ({ status: "unknown", verdict });
+  const unknown = (text: string): Conclusion => ({ status: "unknown", verdict: text });
   if (observation.isCutShort) return unknown("No fault was found so far.");
+  const skipped = observation.gaps.find(({ isSkipped }) => isSkipped);
+  const verdict = skipped
+    ? `The cluster responds, but ${skipped.what} was not examined.`
+    : "No problem was found.";
   // One member is enough: member.down reports every other one of its list that does not answer.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
-    return { status: "healthy", verdict: "No problem was found." };
+    return { status: "healthy", verdict };
   if (members.some(({ reachable }) => reachable))
     return unknown("No fault was found, but some members could not be checked.");
   if (isControlPlaneObserved(observation) && sqlDatastore(observation) !== undefined)
-    return { status: "healthy", verdict: "No problem was found." };
+    return { status: "healthy", verdict };
   if (isControlPlaneObserved(observation))
     return members.length + nodesOf(observation).length === 0
       ? { status: "healthy", verdict: "The control plane shows no fault. The members of etcd were not seen." }

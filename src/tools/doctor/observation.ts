@@ -107,6 +107,8 @@ export type Gap = {
   readonly why: string;
   /** How the operator can make the data available next time. */
   readonly advice: string;
+  /** The doctor has declined to examine it, which a healthy verdict must say. */
+  readonly isSkipped?: boolean;
 };
 
 /** How the cluster was found, and how printed commands reach it. */

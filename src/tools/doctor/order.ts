@@ -106,7 +106,7 @@ export const ORDER: readonly Row[] = [
   { stage: "host", ids: "process.down process.limit", when: all(critical, belowApiServer), link: any(stopsEtcd, stopsApi, full) },
   { stage: "host", ids: "config.differs", when: critical, link: any(all(about(/quota/), full), all(about(/volume/), empty)) },
   { stage: "host", ids: "member.cluster-id member.advertise member.peer-url probe.kills journal.refused journal.unreachable journal.no-standby", link: stopsEtcd },
-  { stage: "host", ids: "tls.ca-not-loaded tls.expired tls.untrusted tls.san", link: any(stopsEtcd, all(badCertificate, critical)) },
+  { stage: "host", ids: "tls.ca-not-loaded tls.ca-expiring tls.expired tls.untrusted tls.san", link: any(stopsEtcd, all(badCertificate, critical)) },
   { stage: "host", ids: "member.cannot-start disk.lock net.port net.dns tls.peer", link: stopsEtcd },
   { stage: "host", ids: "net.mtu net.loss", when: critical, link: stopsEtcd },
   { stage: "host", ids: "net.asymmetric net.partition net.peer-path net.client-path journal.cut-off", link: stopsEtcd },

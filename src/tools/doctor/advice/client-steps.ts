@@ -1,12 +1,17 @@
-// Names the client behind a load on the API server, and the steps that find and slow it. The metrics never name a
+// Names the client behind a load on the API server or on etcd, and the steps that find and slow it. The metrics never name a
 // client, so when no other source did, the texts say so.
 import { type Shell, sh } from "../../../base/shell.ts";
+import { portOf } from "../addresses.ts";
 import { evidence } from "../evidence.ts";
 import { clientsOf } from "../facts/api-load.ts";
 import { kubectl } from "../facts/api-view.ts";
+import { nameOf } from "../facts/cluster-facts.ts";
 import { eksAnswers } from "../facts/eks-facts.ts";
+import { nodeOf } from "../facts/node-facts.ts";
 import type { Evidence, Step } from "../finding.ts";
-import type { ApiClient, Observation } from "../observation.ts";
+import type { ApiClient, MemberView, Observation } from "../observation.ts";
+import { clientWrites } from "../symptoms/member-time.ts";
+import { doctorStep } from "./member-commands.ts";
 
 export type Culprit = {
   /** "the client X", or "a client that the doctor could not identify". */
@@ -22,6 +27,8 @@ const COUNTED = {
 };
 /** Other characters could mean something to the shell. */
 const PLAIN_NAME = /^[\w:.@/-]{1,253}$/;
+/** The key prefix of a resource of Kubernetes. That of a custom resource begins with its API group. */
+const REGISTRY = /^\/registry\/(?:([\w-]+\.[\w.-]+)\/)?([a-z]+)\//;
 
 export function showRequestsInFlight(observation: Observation): Shell {
   const dump = sh`get --raw '/debug/api_priority_and_fairness/dump_requests?includeRequestDetails=1'`;
@@ -48,11 +55,37 @@ export function culpritOf(observation: Observation, action: ApiClient["action"],
   };
 }
 
+/** Stops the client that writes most to etcd, or that reads most from `readFrom`. It never stops an API server. */
+export function stopClientSteps(observation: Observation, readFrom?: MemberView): readonly Step[] {
+  const { written, writers, listed, readers } = observation.load ?? {};
+  const [action, prefix, client] = readFrom
+    ? (["list", listed, readers] as const)
+    : (["write", written, writers] as const);
+  const [, group, resource] = REGISTRY.exec(prefix?.name ?? "") ?? [];
+  if (resource !== undefined && observation.kubernetes !== undefined)
+    return culpritOf(
+      observation,
+      action,
+      group ? `${resource}.${group}` : resource.replace("minions", "nodes"),
+    ).steps;
+  const stop = `slow down or stop the client that ${action}s ${prefix?.name || "so much"}`;
+  const behind = "If that is an API server, leave it running and stop its client.";
+  if (client !== undefined) return [{ text: `${stop}: ${client.name}. ${behind}` }];
+  // Only the machine of the member that receives the requests sees their connection.
+  const member =
+    readFrom ?? observation.members.toSorted((a, b) => clientWrites(b).count - clientWrites(a).count)[0]!;
+  const on = nameOf(member);
+  if (prefix === undefined && nodeOf(observation, on) === undefined) return [doctorStep(on)];
+  const counter = readFrom ? "bytes_sent" : "bytes_received";
+  const text = `${stop}: its connection to ${on} has the most ${counter}. ${behind}`;
+  return [{ text, command: sh`ss -tin sport = :${portOf(member.endpoint)}`, on }];
+}
+
 function findStep(observation: Observation, action: string, resource: string, user = ""): Step {
   const [, namespace, account] = /^system:serviceaccount:([\w.-]{1,63}):([\w.-]{1,253})$/.exec(user) ?? [];
   if (account !== undefined)
     return {
-      text: "find the pods that use this service account, and stop or fix them.",
+      text: `stop the client ${user}, which ${action}s ${resource}: scale down or roll back the workload of these pods.`,
       command: kubectl(
         observation,
         sh`-n ${namespace} get pods -o wide --field-selector spec.serviceAccountName=${account}`,
@@ -61,7 +94,7 @@ function findStep(observation: Observation, action: string, resource: string, us
   if (action === "write") {
     const columns = "custom-columns=NAMESPACE:.metadata.namespace,WRITERS:.metadata.managedFields[*].manager";
     return {
-      text: "see which programs write them, and in which namespaces; stop or fix the first.",
+      text: `stop the client that writes most ${resource}. This counts them by namespace and program.`,
       command: kubectl(
         observation,
         sh`get ${resource} -A --no-headers -o ${columns} | sort | uniq -c | sort -rn | head`,
@@ -71,7 +104,7 @@ function findStep(observation: Observation, action: string, resource: string, us
   const audit =
     observation.target.kind === "eks" ? "`cairn doctor --logs`" : "the audit log (--audit-log-path)";
   return {
-    text: `stop or fix the client with the most requests in flight; ${audit} also shows its user agent.`,
+    text: `stop the client that lists ${resource}. This counts the requests in flight by user; ${audit} also shows the user agent.`,
     command: showRequestsInFlight(observation),
   };
 }

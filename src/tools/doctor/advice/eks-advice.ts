@@ -6,7 +6,7 @@ import { type Shell, sh } from "../../../base/shell.ts";
 import { percentText } from "../evidence.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { globalRegion } from "../facts/aws-services.ts";
-import { eksAnswers, failedShare, isUnreachable, tierLimits } from "../facts/eks-facts.ts";
+import { awsEks, eksAnswers, failedShare, isUnreachable, tierLimits } from "../facts/eks-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 
@@ -47,8 +47,15 @@ function supportSteps(observation: Observation, problem: Occurrence): Step[] {
   ];
 }
 
-/** Steps for a lost cluster: what to save while its API still responds. */
-export function recreateSteps(observation: Observation): Step[] {
+export function eventTtlStep(observation: Observation): Step {
+  return {
+    text: "let events expire sooner; the minimum is 10 minutes",
+    command: awsEks(observation, sh`update-cluster-config --kube-api-server-config eventTtl=10m`),
+  };
+}
+
+/** Steps for a lost cluster. Its API may stop at any time, so the data is saved before the steps of `meanwhile`. */
+export function recreateSteps(observation: Observation, meanwhile: readonly Step[]): Step[] {
   const { name = "cluster" } = observation.eks ?? {};
   return [
     {
@@ -62,6 +69,7 @@ export function recreateSteps(observation: Observation): Step[] {
         sh`get pv -o custom-columns=NAME:.metadata.name,CLAIM:.spec.claimRef.name,VOLUME:.spec.csi.volumeHandle`,
       ),
     },
+    ...meanwhile,
     {
       text: "create a new cluster, apply the manifests and restore the volumes; keep the old one until all runs",
     },

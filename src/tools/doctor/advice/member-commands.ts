@@ -19,7 +19,10 @@ export function supervise(
   name: string,
   gone: readonly string[] = [],
 ): Shell {
-  const { logs, own } = nodeOf(observation, name)?.supervisor ?? observation.target.supervisor;
+  const seen = nodeOf(observation, name)?.supervisor;
+  const { kind, logs, own } = seen ?? observation.target.supervisor;
+  // Members that are started by hand each have their log in another place.
+  if (verb === "logs" && seen === undefined && kind === "unknown") return sh``;
   if (verb === "logs")
     return logs === POD_LOG ? POD_LOG : recordedWords(logs.replaceAll("{name}", () => sh`${name}`));
   if (own !== undefined)
@@ -85,19 +88,27 @@ export function logStep(
   text = `read what ${name} says in its log.`,
 ): Step {
   const command = supervise(observation, "logs", name);
-  return command ? { text, command, on: name } : { text: `${text} It logs to its standard error.`, on: name };
+  if (command) return { text, command, on: name };
+  const isSeen = nodeOf(observation, name)?.supervisor !== undefined;
+  const where = isSeen ? "It logs to its standard error." : "To find that log, run `cairn doctor` there.";
+  return { text: `${text} ${where}`, on: name };
 }
 
 export function doctorStep(on: string): Step {
   return { text: `run the doctor on ${on}, and follow its steps there.`, command: sh`cairn doctor`, on };
 }
 
-/** Names the client that writes most. `otherwise` says how to find that client if it is unknown. */
-export function writerStep({ load }: Observation, otherwise: Step): Step {
-  if (load?.writers === undefined) return otherwise;
-  return {
-    text: `slow down or stop ${load.writers.name}. If that is an API server, the writer is one of its clients.`,
-  };
+/** For a sign whose cause is on the member's machine. The doctor never sends the reader to where it has just run. */
+export function examineStep(observation: Observation, name: string): Step {
+  return nodeOf(observation, name) === undefined ? doctorStep(name) : logStep(observation, name);
+}
+
+/** A member that starts on an empty disk has lost its data, so no advice to change a disk may omit the copy. */
+export function moveDataStep(observation: Observation, on: string): Step {
+  const directory = nodeOf(observation, on)?.dataDirectory ?? "its data directory";
+  const [stop, start] = [supervise(observation, "stop", on), supervise(observation, "start", on)];
+  const text = `to move ${on} to another disk, run \`${stop}\`, copy ${directory} to that disk with \`cp -a\`, mount the copy in its place, and run \`${start}\`.`;
+  return { text, on };
 }
 
 export function startStep(

@@ -158,6 +158,7 @@ export class Nodes {
     if (ignored.length > 0 && own.every(({ pid }) => pid === undefined))
       gaps.push({
         what: "a process that looks like a member",
+        isSkipped: true,
         why: ignoredText(ignored),
         advice: "if it is this node's member, name its directory on the host with --data-dir",
       });

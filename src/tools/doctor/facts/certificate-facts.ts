@@ -5,7 +5,6 @@ import { isIP } from "node:net";
 import { joinHostPort } from "../../../base/host-port.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { hostOf, portOf } from "../addresses.ts";
-import type { Verdict } from "../finding.ts";
 import type { CertificateView, MemberView, Observation } from "../observation.ts";
 
 const DAY_MILLIS = 86_400_000;
@@ -17,9 +16,13 @@ export function ownerOf({ name, endpoint, certificate }: MemberView): string {
 }
 
 /** A member that responds without a certificate has no TLS, so nothing is missing. */
-export function noCertificates({ members }: Observation): Verdict {
-  const isPlain = members.some(({ reachable }) => reachable);
-  return isPlain ? { occurrences: [] } : { occurrences: [], missing: ["no member showed a certificate"] };
+export function noCertificates({ members }: Observation): string | undefined {
+  return members.some(({ reachable }) => reachable) ? undefined : "no member showed a certificate";
+}
+
+/** Then `cairn cert renew` changes only the files that it is given. */
+export function isKubeadm({ node, target }: Observation): boolean {
+  return target.supervisor.kind === "static-pod" && (node?.distribution ?? "kubeadm") === "kubeadm";
 }
 
 export function isCa({ isAuthority, subject, issuer }: CertificateView): boolean {

@@ -1,83 +1,72 @@
 // The codes with which EKS reports a cluster's health: their meaning, their fix, and who can apply it.
 import { type Shell, sh } from "../../../base/shell.ts";
 
-/** "you": the owner of the account. "aws": a support case. "lost": the cluster cannot be repaired. */
-export type Remedy = "you" | "aws" | "lost";
-
 export type HealthCode = {
   readonly meaning: string;
   readonly fix: string;
   /** Follows `aws `. {name}, {region} and {resource} are replaced. */
   readonly command?: Shell;
-  readonly remedy: Remedy;
+  /** "aws": a support case. "lost": the cluster cannot be repaired. Absent if the account's owner can apply the fix. */
+  readonly remedy?: "aws" | "lost";
 };
 
 const SUBNETS = sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config subnetIds=SUBNET1,SUBNET2`;
-const SHOW = sh`eks describe-cluster --name {name} --region {region}`;
+const SHOW_ROLE = sh`eks describe-cluster --name {name} --region {region} --query cluster.roleArn`;
 
 export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   AccessDenied: {
     meaning: "EKS may not act in this account",
     fix: "attach AmazonEKSClusterPolicy to the cluster's role again, and check its trust policy and the service-linked role",
-    command: sh`${[SHOW]} --query cluster.roleArn`,
-    remedy: "you",
+    command: SHOW_ROLE,
   },
   IamRoleNotFound: {
     meaning: "the cluster's IAM role was deleted",
     fix: "create a role with the same name, the trust policy for eks.amazonaws.com and AmazonEKSClusterPolicy",
-    command: sh`${[SHOW]} --query cluster.roleArn`,
-    remedy: "you",
+    command: SHOW_ROLE,
   },
   Ec2SubnetNotFound: {
     meaning: "a subnet of the cluster was deleted; kubectl exec and logs fail meanwhile",
     fix: "give the cluster subnets that exist, in the same zones",
     command: SUBNETS,
-    remedy: "you",
   },
   Ec2SecurityGroupNotFound: {
     meaning: "a security group of the cluster was deleted",
     fix: "give the cluster security groups that exist",
     command: sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config securityGroupIds=GROUP`,
-    remedy: "you",
   },
   InsufficientFreeAddresses: {
     meaning: "the cluster's subnets have too few free addresses: 6 are needed in each, 16 are better",
     fix: "free addresses in these subnets, or give the cluster other ones",
     command: SUBNETS,
-    remedy: "you",
   },
   VpcNotFound: {
     meaning: "the cluster's VPC was deleted, which cannot be undone",
-    fix: "save what can be saved and create the cluster again",
+    fix: "ask AWS support to confirm that the cluster cannot be repaired",
     remedy: "lost",
   },
   Ec2ServiceNotSubscribed: {
     meaning: "the account is not subscribed to EC2",
     fix: "finish the account's registration, and see that its bills are paid",
     command: sh`ec2 describe-account-attributes --region {region}`,
-    remedy: "you",
   },
   StsRegionalEndpointDisabled: {
     meaning: "STS is switched off in the cluster's region",
     fix: "switch on the region's STS endpoint in the IAM console, under account settings",
     command: sh`sts get-caller-identity --region {region}`,
-    remedy: "you",
   },
   KmsKeyDisabled: {
     meaning: "the key that encrypts the Secrets is disabled: they cannot be read",
     fix: "enable the key now",
     command: sh`kms enable-key --region {region} --key-id {resource}`,
-    remedy: "you",
   },
   KmsKeyMarkedForDeletion: {
     meaning: "the key that encrypts the Secrets will be deleted, and the cluster is lost with it",
     fix: "cancel the deletion today: later it is final",
     command: sh`kms cancel-key-deletion --region {region} --key-id {resource} && aws kms enable-key --region {region} --key-id {resource}`,
-    remedy: "you",
   },
   KmsKeyNotFound: {
     meaning: "the key that encrypts the Secrets was deleted, which cannot be undone",
-    fix: "save what can be saved and create the cluster again",
+    fix: "ask AWS support to confirm that the cluster cannot be repaired",
     remedy: "lost",
   },
   KmsGrantRevoked: {
@@ -88,32 +77,24 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   ClusterUnreachable: {
     meaning: "EKS cannot reach the cluster's API server",
     fix: "look for webhooks that catch every request, an overloaded API server, and blocked ways out of the VPC",
-    command: SHOW,
-    remedy: "you",
   },
   ConfigurationConflict: {
     meaning: "parts of the configuration exclude each other",
     fix: "change what the message names",
-    command: SHOW,
-    remedy: "you",
   },
   ResourceLimitExceeded: {
     meaning: "a quota of the account is used up",
     fix: "ask for a higher quota, or delete what is not needed",
     command: sh`service-quotas list-service-quotas --service-code eks --region {region}`,
-    remedy: "you",
   },
   ResourceNotFound: {
     meaning: "something that the cluster needs was deleted",
     fix: "create again what the message names, with the same name",
-    command: SHOW,
-    remedy: "you",
   },
   UnsupportedVersion: {
     meaning: "this version of Kubernetes is no longer supported",
     fix: "upgrade by one minor version at a time",
     command: sh`eks update-cluster-version --name {name} --region {region} --kubernetes-version VERSION`,
-    remedy: "you",
   },
   InternalFailure: {
     meaning: "a fault inside AWS",

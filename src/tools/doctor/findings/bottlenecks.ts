@@ -2,22 +2,16 @@
 import { sh } from "../../../base/shell.ts";
 
 import { failureOf } from "../../host/cluster/failure.ts";
-import { logStep, showMetric, writerStep } from "../advice/member-commands.ts";
+import { stopClientSteps } from "../advice/client-steps.ts";
+import { doctorStep, showMetric } from "../advice/member-commands.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../evidence.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { writeRate } from "../facts/load-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { increase, rate } from "../facts/metrics-view.ts";
 import { slowSeverity, slowTimes } from "../facts/slow-times.ts";
-import {
-  type Evidence,
-  type Finding,
-  type Occurrence,
-  type Severity,
-  type Step,
-  worstFirst,
-} from "../finding.ts";
-import { eachMember, grade } from "../judge.ts";
+import { type Evidence, type Finding, type Severity, type Step, worstFirst } from "../finding.ts";
+import { eachMember, grade, type Judgement, judged } from "../judge.ts";
 import type { LoadShare, MemberView, NodeView, Observation } from "../observation.ts";
 import { clientWrites, cpuWaitSeconds } from "../symptoms/member-time.ts";
 import { FSYNC_LIMITS } from "./disk/fsync-slow.ts";
@@ -40,7 +34,7 @@ const cpuStarved: Finding = {
   title: "The member gets too little CPU time",
   symptom: "Everything is slow, and even the disk seems to be.",
   cause: "A CPU limit, busy neighbours on the machine, or a host that gives the virtual machine too little.",
-  check: (observation) => {
+  check: judged((observation) => {
     const { node, members } = observation;
     const measured = members.filter(({ requests, network }) => (requests ?? network) !== undefined);
     const names = new Set([...measured.map(nameOf), ...(node === undefined ? [] : [node.memberName])]);
@@ -54,11 +48,11 @@ const cpuStarved: Finding = {
       return starved(name, [...local, ...late], node?.memberName === name);
     });
     const isKnown = measured.length > 0 || (node?.cgroup ?? node?.pressure ?? node?.cpuSteal) !== undefined;
-    return isKnown ? { occurrences } : { occurrences, missing: ["no timed requests, and no CPU statistics"] };
-  },
+    return isKnown ? occurrences : [...occurrences, "no timed requests, and no CPU statistics"];
+  }),
 };
 
-const MOVE_AWAY = "move other programs away, or give the member a higher CPU weight.";
+const MOVE_AWAY = "stop the other processes that use most CPU time, or move them to another machine.";
 const TOP: Step = {
   text: "see what else runs there.",
   command: sh`top -b -n 1 | head -15`,
@@ -69,28 +63,26 @@ type Shortage = {
   readonly severity: Severity | undefined;
   readonly text: string;
   readonly evidence: Evidence;
-  readonly fix: string;
+  /** Absent if the measurement does not tell a CPU limit from busy neighbours and from CPU steal. */
+  readonly fix?: string;
 };
 
-function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occurrence[] {
+function starved(name: string, all: readonly Shortage[], isLocal: boolean): Judgement {
   const shortages = worstFirst(all);
   const [worst] = shortages;
-  if (worst === undefined) return [];
-  const possible = shortages.map(({ fix }) => fix).filter((fix) => fix !== RUN_THERE || !isLocal);
-  const fixes = possible.length > 0 ? possible : [MOVE_AWAY];
-  return [
-    {
-      severity: worst.severity!,
-      subject: name,
-      summary: `${name} waits for a CPU: ${worst.text}`,
-      evidence: shortages.map((one) => one.evidence),
-      fix: [
-        ...(fixes.some((fix) => fix.includes("other programs")) ? [{ ...TOP, on: name }] : []),
-        ...fixes.map((text) => ({ text, on: name })),
-      ],
-      verify: sh`cairn doctor`,
-    },
-  ];
+  if (worst === undefined) return undefined;
+  const known = new Set(shortages.flatMap(({ fix }) => fix ?? []));
+  const steps = (known.size > 0 ? [...known] : [MOVE_AWAY]).flatMap((text) =>
+    text === MOVE_AWAY ? [TOP, { text }] : [{ text }],
+  );
+  return {
+    severity: worst.severity!,
+    subject: name,
+    summary: `${name} waits for a CPU: ${worst.text}`,
+    evidence: shortages.map((one) => one.evidence),
+    fix: isLocal ? steps.map((step) => ({ ...step, on: name })) : [doctorStep(name)],
+    verify: sh`cairn doctor`,
+  };
 }
 
 /** A single delay counts once for each follower, and does no harm. */
@@ -112,7 +104,7 @@ function localShortages(
       severity: grade(throttled, { warning: 0.05, critical: 0.25 }),
       text: `its CPU limit throttles it ${percentText(throttled)} of the time`,
       evidence: evidence("time throttled by the CPU limit", percentText(throttled), "0 %"),
-      fix: "remove the CPU limit of the member's container or unit; a request is enough.",
+      fix: "remove the member's CPU limit: `resources.limits.cpu` in its manifest, or with `systemctl set-property UNIT CPUQuota=`.",
     },
     {
       // On any busy machine a thread waits some times as long as it runs, without harm to the clients.
@@ -134,7 +126,7 @@ function localShortages(
       severity: grade(waiting, { info: 0.4 }),
       text: `programs on its machine wait ${percentText(waiting)} of the time`,
       evidence: evidence("CPU pressure", percentText(waiting), "below 40 %", "last 10 s"),
-      fix: "move other programs away, or raise the member's priority (`renice -n -10`).",
+      fix: MOVE_AWAY,
     },
   ];
 }
@@ -162,13 +154,9 @@ function lateResponses(observation: Observation, member: MemberView): Shortage[]
         "below 20 ms",
         overReadings(member),
       ),
-      fix: RUN_THERE,
     },
   ];
 }
-
-const RUN_THERE =
-  "run `cairn doctor` on its machine, to tell a CPU limit from busy neighbours and from CPU steal.";
 
 /** A process that is frozen or has exited sends nothing at all, and one behind a bad network loses packets. */
 function stalledButAlive(observation: Observation, member: MemberView): Shortage[] {
@@ -186,7 +174,6 @@ function stalledButAlive(observation: Observation, member: MemberView): Shortage
       severity: "critical",
       text: "its kernel responds at once and it still sends to its peers, but it does not complete a TLS handshake",
       evidence: evidence(member.endpoint, error),
-      fix: RUN_THERE,
     },
   ];
 }
@@ -204,7 +191,7 @@ const writesFlood: Finding = {
   },
 };
 
-function flood(observation: Observation, member: MemberView): Occurrence | string | undefined {
+function flood(observation: Observation, member: MemberView): Judgement {
   const bytes = rate(member.metrics, WRITTEN);
   if (bytes === undefined) return `no ${WRITTEN} of ${nameOf(member)}`;
   const writes = rate(member.metrics, "etcd_server_proposals_applied_total") ?? 0;
@@ -241,11 +228,8 @@ function flood(observation: Observation, member: MemberView): Occurrence | strin
         : [evidence(`time of a write to ${nameOf(member)}`, secondsText(seconds), undefined, span)]),
     ],
     fix: [
-      writerStep(observation, {
-        text: "find the client by the keys that it writes, and stop it.",
-        command: sh`cairn doctor --count-keys --all`,
-      }),
-      { text: "keep large objects elsewhere, and only their addresses in etcd." },
+      ...stopClientSteps(observation),
+      ...(isLarge ? [{ text: "keep large objects elsewhere, and only their addresses in etcd." }] : []),
     ],
     verify: sh`${[showMetric(observation, member, WRITTEN)]}   # grows slowly`,
   };
@@ -269,7 +253,7 @@ const readBig: Finding = {
   check: (observation) => eachMember(observation, (member) => largeReads(observation, member)),
 };
 
-function largeReads(observation: Observation, member: MemberView): Occurrence | string | undefined {
+function largeReads(observation: Observation, member: MemberView): Judgement {
   const { metrics, requests } = member;
   const name = nameOf(member);
   const [sent, all] = [increase(metrics, SENT), increase(metrics, "etcd_mvcc_range_total")];
@@ -299,13 +283,9 @@ function largeReads(observation: Observation, member: MemberView): Occurrence | 
       ...(slowest === undefined ? [] : [evidence("the slowest read in the log", slowest)]),
     ],
     fix: [
-      logStep(
-        observation,
-        name,
-        `${readers === undefined ? "find the client" : `see what ${readers.name} reads`}: the log names the range of slow reads.`,
-      ),
+      ...stopClientSteps(observation, member),
       {
-        text: "let it read in pages (`limit`), or from the API server's cache (`resourceVersion=0`); stop it until then.",
+        text: "let the client read in pages (`limit`), or from the API server's cache (`resourceVersion=0`).",
       },
     ],
     verify: showMetric(observation, member, SENT),

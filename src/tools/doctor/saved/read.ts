@@ -44,10 +44,7 @@ const TARGET: Target = {
   foundBy: "--from",
   endpoints: [ENDPOINT],
   etcdctlFlags: [],
-  supervisor: {
-    kind: "unknown",
-    logs: "journalctl -u etcd -n 100",
-  },
+  supervisor: { kind: "unknown", logs: "" },
 };
 
 /** Rejects only if no file could be used. */

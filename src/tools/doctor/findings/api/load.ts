@@ -1,6 +1,7 @@
 // Findings about clients that load the API server and etcd. They name the resource and, if a source shows it, the client.
 import { sh } from "../../../../base/shell.ts";
 import { culpritOf } from "../../advice/client-steps.ts";
+import { eventTtlStep } from "../../advice/eks-advice.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
 import { type Load, listFloods, WRITES, writeFloods } from "../../facts/api-load.ts";
 import {
@@ -29,6 +30,9 @@ const FETCHED = "apiserver_storage_list_fetched_objects_total";
 /** Below this rate the load is negligible, whatever the ratio. */
 const FETCHED_PER_SECOND_MIN = 1000;
 const EVENTS = { writesMin: 50, share: 0.5 };
+const SEPARATE_EVENTS = {
+  text: "shorten --event-ttl, or store Events in a separate etcd (--etcd-servers-overrides=/events#URL).",
+};
 const USE_A_WATCH = {
   text: "make the client watch with an informer, or list with a namespace, a selector or a limit.",
 };
@@ -141,15 +145,13 @@ function eventsFlood(observation: Observation): Occurrence | string | undefined 
     evidence: [evidence("writes of Events", `${events} of ${all}`, "below 50 %", span)],
     fix: [
       {
-        text: "see which objects cause most of them, and fix those first.",
+        text: "stop or repair the workload that causes most events. This counts them by reason and object.",
         command: kubectl(
           observation,
           sh`get events -A -o ${columns} --no-headers | sort | uniq -c | sort -rn | head`,
         ),
       },
-      {
-        text: "shorten --event-ttl, or store Events in a separate etcd (--etcd-servers-overrides=/events#URL).",
-      },
+      observation.eks === undefined ? SEPARATE_EVENTS : eventTtlStep(observation),
     ],
     verify: kubectl(observation, sh`get events -A --no-headers | wc -l`),
   };

@@ -58,13 +58,15 @@ export const quotaFindings: readonly Finding[] = [
         : "the quota is reached";
       const up = observation.members.filter(({ reachable }) => reachable).map(nameOf);
       const clearsItself = isAllCairn(observation) && names.every((name) => up.includes(name));
+      // Cairn keeps a reserve for small updates, and for the prefixes that have not filled the database.
+      const refused = isAllCairn(observation) ? "the writes that fill it" : "writes";
       const clears = {
         text: "the alarm clears itself once space is freed and the rejected write fits into 95 % of the quota; there is nothing to defragment.",
         command: etcdctl(observation, sh`alarm list`),
       };
       return {
         severity: "critical",
-        summary: `the database is full and the cluster refuses writes: ${size}${causeText(observation)}`,
+        summary: `the database is full and the cluster refuses ${refused}: ${size}${causeText(observation)}`,
         evidence: [
           evidence("alarm NOSPACE", `raised by ${names.join(", ")}`, "none"),
           ...(space

@@ -1,6 +1,7 @@
 // Findings about compaction and defragmentation. Cairn has no database file, so those about the file skip its members.
 import { sh } from "../../../../base/shell.ts";
-import { showMetric, writerStep } from "../../advice/member-commands.ts";
+import { stopClientSteps } from "../../advice/client-steps.ts";
+import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, quantile } from "../../facts/metrics-view.ts";
@@ -71,11 +72,7 @@ export const upkeepFindings: readonly Finding[] = [
     limits: { info: 0.8 },
     unit: secondsText,
     summary: ({ subject }, shown) => `a compaction takes ${shown} on ${subject}`,
-    fix: (_, observation) => [
-      writerStep(observation, {
-        text: "find the client that writes so much (`cairn doctor --count-keys --all`, db.who), or use a faster disk.",
-      }),
-    ],
+    fix: (_, observation) => [...stopClientSteps(observation), { text: "or use a faster disk." }],
     verify: ({ member }, observation) => showMetric(observation, member, COMPACTION_TIME),
   }),
   memberThreshold({

@@ -1,6 +1,7 @@
 // disk.fsync-slow: fsyncs of a member's log take long, which delays the writes that wait for that member.
 import { sh } from "../../../../base/shell.ts";
 
+import { moveDataStep } from "../../advice/member-commands.ts";
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
@@ -43,7 +44,9 @@ export const diskFsyncSlow: Finding = {
           },
           {
             text: "move other workloads off this disk, or give the member a dedicated one, such as a local SSD or a volume with more IOPS.",
+            on: name,
           },
+          moveDataStep(observation, name),
           // A slow disk never costs Cairn its leader.
           ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
         ],

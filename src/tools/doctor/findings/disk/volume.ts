@@ -1,6 +1,13 @@
 // Findings about the volume of a member's data: its free space, its kind, its other users and its speed.
 import { sh } from "../../../../base/shell.ts";
-import { doctorStep, restartStep, showMetric, startStep } from "../../advice/member-commands.ts";
+import {
+  doctorStep,
+  examineStep,
+  moveDataStep,
+  restartStep,
+  showMetric,
+  startStep,
+} from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
@@ -67,15 +74,10 @@ export const volumeFindings: readonly Finding[] = [
     limits: { info: 0.2, warning: 2 },
     unit: secondsText,
     summary: ({ subject }) => `requests to ${subject} wait for values that are not in the page cache`,
-    fix: ({ subject: on }) => [
+    fix: () => [
       { text: "if the machine has just started, wait: this ends when the values have been read once." },
       {
-        text: "otherwise see how much memory the host has left for the page cache.",
-        command: sh`grep MemAvailable /proc/meminfo`,
-        on,
-      },
-      {
-        text: "raise the member's memory limit, or protect its cache with `MemoryMin=`, or use a disk with more IOPS: see docs/sizing.md#memory-and-reads.",
+        text: "otherwise add memory or raise the member's memory limit, or protect its cache with `MemoryMin=`, or use a disk with more IOPS: see docs/sizing.md#memory-and-reads.",
       },
     ],
     verify: ({ member }, observation) =>
@@ -130,7 +132,10 @@ export const volumeFindings: readonly Finding[] = [
         look: { at: "directories with the most files", of: mountPoint },
         on: node.memberName,
       },
-      { text: `delete the files that nobody needs; touch nothing in ${node.dataDirectory}/member.` },
+      {
+        text: `delete the files on ${mountPoint} that nobody needs; touch nothing in ${node.dataDirectory}/member.`,
+        on: node.memberName,
+      },
       ...(memberHere(observation)?.reachable === false ? [startStep(observation, node.memberName)] : []),
     ],
     verify: ({ node }) => sh`df -i ${node.dataDirectory}`,
@@ -140,7 +145,8 @@ export const volumeFindings: readonly Finding[] = [
     title: "etcd's data is on the wrong kind of file system",
     symptom: "The data is gone after a reboot, or locks behave oddly.",
     cause: "The disk that belongs there was not mounted, or never set up.",
-    check: judged(({ node, target }) => {
+    check: judged((observation) => {
+      const { node, target } = observation;
       if (node?.filesystem === undefined) return NO_VOLUME;
       const {
         memberName,
@@ -161,9 +167,7 @@ export const volumeFindings: readonly Finding[] = [
               command: sh`findmnt --verify; findmnt -T ${dataDirectory}`,
               on: memberName,
             },
-            {
-              text: "stop the member, copy its directory with `cp -a` to a local disk, mount that in its place, and start the member.",
-            },
+            moveDataStep(observation, memberName),
           ],
           verify: sh`findmnt -T ${dataDirectory}`,
         }
@@ -219,17 +223,11 @@ export const volumeFindings: readonly Finding[] = [
 ];
 
 function commitSteps(observation: Observation, member: MemberView): Step[] {
-  const writer = observation.load?.writers;
+  const on = nameOf(member);
   if (isCairn(member))
     return [
-      {
-        text: "see whether the CPU is busy: Cairn applies batches in memory.",
-        command: sh`top -b -n 1 | head -20`,
-        on: nameOf(member),
-      },
-      {
-        text: `give the machine more CPU, or ${writer ? `slow down ${writer.name}` : "find the client that writes so much"}.`,
-      },
+      { text: `give ${on} more CPU time: Cairn applies batches in memory.`, on },
+      examineStep(observation, on),
     ];
   const { status } = member;
   const isFragmented = status !== undefined && status.dbSizeInUse < 0.7 * status.dbSize;

@@ -136,9 +136,9 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
     verify: showCluster(observation, "health"),
   };
   const remedy = known === undefined ? "aws" : known.remedy;
-  if (remedy !== "aws" && remedy !== "lost") return found;
+  if (remedy === undefined) return found;
   const { fix } = withSupportCase(observation, found);
-  return { ...found, fix: remedy === "lost" ? [...fix, ...recreateSteps(observation)] : fix };
+  return { ...found, fix: remedy === "lost" ? recreateSteps(observation, fix) : fix };
 }
 
 function awsEvent(event: AwsEvent, region: string): Occurrence {
@@ -200,10 +200,14 @@ function unreachable(
     ? { text: "connect from inside the VPC: this cluster has no public endpoint" }
     : cidrs.length > 0 && !cidrs.includes("0.0.0.0/0")
       ? {
-          text: `see whether your public address is in ${cidrs.join(", ")}`,
+          text: `add your public address, which this prints, to the cluster's publicAccessCidrs, unless it is in ${cidrs.join(", ")}`,
           command: sh`curl -s https://checkip.amazonaws.com`,
         }
       : { text: "check the network path to the endpoint", command: sh`curl -kvm 5 https://${host}/livez` };
+  const lookup = {
+    text: `repair this machine's DNS until it resolves ${host}`,
+    command: sh`getent hosts ${host}`,
+  };
   return withSupportCase(observation, {
     severity: "critical",
     summary: `AWS reports the cluster as active, but no connection to its API server succeeds (${failedAt})`,
@@ -211,7 +215,7 @@ function unreachable(
       evidence("connections", error, "a response"),
       evidence("public access", isPublic ? cidrs.join(", ") || "on" : "off"),
     ],
-    fix: [access, { text: "check that the name resolves", command: sh`getent hosts ${host}` }],
+    fix: [failedAt === "dns" && isPublic ? lookup : access],
     verify: sh`curl -km 5 https://${host}/livez && ${[showCluster(observation, "status")]}`,
   });
 }

@@ -2,11 +2,11 @@
 // objects or a larger tier give it more space.
 import { sh } from "../../../../base/shell.ts";
 import { culpritOf } from "../../advice/client-steps.ts";
-import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
+import { eventTtlStep, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
 import { kubectl, showObjectCounts, sum } from "../../facts/api-view.ts";
+import { contentOf } from "../../facts/content-facts.ts";
 import {
-  awsEks,
   type DatabaseUse,
   databaseUse,
   type EksCluster,
@@ -75,7 +75,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
         severity: "warning",
         summary: `${resource} has the most objects: ${count}`,
         evidence: most.slice(0, 3).map(([name, total]) => evidence(name, `${total} objects`)),
-        fix: [culpritOf(observation, "write", resource).steps[0]!, { text: "delete the old ones" }],
+        fix: spaceSteps(observation, resource),
         verify: showObjectCounts(observation),
       };
     }),
@@ -118,16 +118,16 @@ function hoursUntilFull({ series, limit, bytes }: DatabaseUse): number {
   return Math.max(0, ((limit - bytes) / (bytes - size)) * (seconds / 3600));
 }
 
-function spaceSteps(observation: Observation): Step[] {
+/** The API server's estimate of the bytes is preferred, because the most numerous objects may be small. */
+function spaceSteps(observation: Observation, resource = contentOf(observation)[0]?.name): Step[] {
+  if (resource === undefined) {
+    const text = "find the resource with the most objects, stop its writer, and delete what is not needed";
+    return [{ text, command: showObjectCounts(observation) }, eventTtlStep(observation)];
+  }
   return [
-    {
-      text: "find the resource with the most objects, and delete what is not needed",
-      command: showObjectCounts(observation),
-    },
-    {
-      text: "let events expire sooner; the minimum is 10 minutes",
-      command: awsEks(observation, sh`update-cluster-config --kube-api-server-config eventTtl=10m`),
-    },
+    culpritOf(observation, "write", resource).steps[0]!,
+    { text: `delete the ${resource} that nobody needs, with \`kubectl delete\`` },
+    ...(/^events\b/.test(resource) ? [eventTtlStep(observation)] : []),
   ];
 }
 

@@ -7,11 +7,13 @@ import type { EksAnswers, EksCluster, EksLogs, EksUpdate } from "../../facts/eks
 import { HEALTH_CODES } from "../../facts/eks-health-codes.ts";
 import type { Severity } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { WEBHOOK_TIME } from "../../symptoms/api-time.ts";
+import { type FindingCase, findingOf, repairOf, testFindings } from "../../testing/finding-cases.ts";
 import { type EksChanges, healthyEks, replica, withCloudWatch, withEks } from "../../testing/observe-eks.ts";
 
 const SEEN = healthyEks();
 const ANSWERS = SEEN.eks!.answers as EksAnswers;
+const CASE = "aws support create-case";
 const GIB = 1024 ** 3;
 const IN_USE = "etcd_mvcc_db_total_size_in_use_in_bytes";
 
@@ -37,13 +39,7 @@ function searched(logs: Partial<EksLogs>): Observation {
 /** [finding, when, seen, says, text] */
 type Row = readonly [string, string, Observation, FindingCase["says"], string?];
 const ROWS: readonly Row[] = [
-  [
-    "eks.status",
-    "when creating it failed",
-    cluster({ status: "FAILED" }),
-    "critical",
-    "aws support create-case",
-  ],
+  ["eks.status", "when creating it failed", cluster({ status: "FAILED" }), "critical", CASE],
   ["eks.status", "when it is pending", cluster({ status: "PENDING" }), "critical"],
   [
     "eks.update-running",
@@ -131,13 +127,7 @@ const ROWS: readonly Row[] = [
     watch({ apiserver_request_total_429: [0, 0, 0, 9, 0, 0, 0] }),
     "fine",
   ],
-  [
-    "eks.errors",
-    "when 0.5 % fail",
-    watch({ apiserver_request_total_5XX: 30 }),
-    "warning",
-    "aws support create-case",
-  ],
+  ["eks.errors", "when 0.5 % fail", watch({ apiserver_request_total_5XX: 30 }), "warning", CASE],
   ["eks.errors", "when 5 % fail", watch({ apiserver_request_total_5XX: 300 }), "critical"],
   [
     "eks.latency",
@@ -147,18 +137,8 @@ const ROWS: readonly Row[] = [
     "PUT 3.0 s",
   ],
   ["eks.latency", "when lists take 20 s", watch({ apiserver_request_duration_seconds_LIST_P99: 20 }), "fine"],
-  [
-    "eks.webhook-slow",
-    "at 2 s",
-    watch({ apiserver_admission_webhook_admission_duration_seconds: 2 }),
-    "warning",
-  ],
-  [
-    "eks.webhook-slow",
-    "at 9 s",
-    watch({ apiserver_admission_webhook_admission_duration_seconds: 9 }),
-    "critical",
-  ],
+  ["eks.webhook-slow", "at 2 s", watch({ [WEBHOOK_TIME]: 2 }), "warning"],
+  ["eks.webhook-slow", "at 9 s", watch({ [WEBHOOK_TIME]: 9 }), "critical"],
   ["eks.metric-gap", "when nothing arrives", answer({ GetMetricData: {} }), "warning"],
   [
     "eks.metric-gap",
@@ -182,7 +162,7 @@ const ROWS: readonly Row[] = [
     answer({ DescribeEvents: [{ eventTypeCategory: "scheduledChange", statusCode: "upcoming" }] }),
     "info",
   ],
-  ["eks.unreachable", "when no connection comes about", offline(SEEN), "critical", "aws support create-case"],
+  ["eks.unreachable", "when no connection comes about", offline(SEEN), "critical", CASE],
   [
     "eks.unreachable",
     "when only some addresses may connect",
@@ -197,7 +177,7 @@ const ROWS: readonly Row[] = [
     "when requests time out",
     searched({ storage: [{ text: "request timed out", times: 30 }] }),
     "warning",
-    "aws support create-case",
+    CASE,
   ],
   [
     "eks.log-storage",
@@ -232,13 +212,7 @@ const ROWS: readonly Row[] = [
 ];
 
 testFindings(
-  ROWS.map(([finding, when, observation, says, text]) => ({
-    finding,
-    when,
-    observation,
-    says,
-    ...(text === undefined ? {} : { text }),
-  })),
+  ROWS.map(([finding, when, observation, says, text = ""]) => ({ finding, when, observation, says, text })),
 );
 
 test("nothing is judged without AWS's answers", () => {
@@ -270,10 +244,7 @@ test("the support case can be pasted, holds the evidence, and asks for no severi
   assert.doesNotMatch(command, /\n/);
 });
 
-test("a lost cluster ends with what to save", () => {
-  const [found] = findingOf("eks.health").check(
-    cluster({ health: { issues: [{ code: "VpcNotFound" }] } }),
-  ).occurrences;
-  const commands = found!.fix.map(({ command = "" }) => command).join("\n");
-  assert.match(commands, /kubectl api-resources[\s\S]*kubectl get pv/);
+test("the data of a lost cluster is saved first", () => {
+  const steps = repairOf("eks.health", cluster({ health: { issues: [{ code: "VpcNotFound" }] } }));
+  assert.match(steps, /^-: for r in \$\(kubectl api-resources.*kubectl get pv.*create-case.*a new cluster/s);
 });

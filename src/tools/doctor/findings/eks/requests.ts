@@ -79,8 +79,7 @@ export const eksRequestFindings: readonly Finding[] = [
         command: showRequestsInFlight(observation),
       },
       {
-        text: "if all requests are needed, change to the next tier",
-        command: awsEks(observation, sh`update-cluster-config --control-plane-scaling-config tier=TIER`),
+        text: `if all requests are needed, pay for a larger tier: \`${awsEks(observation, sh`update-cluster-config --control-plane-scaling-config tier=TIER`)}\``,
       },
     ],
     verify: (_, observation) => showApiMetric(observation, SEATS),

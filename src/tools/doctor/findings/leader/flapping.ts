@@ -1,6 +1,6 @@
 // leader.flapping: the leader changes again and again, because something slows it down.
 import { sh } from "../../../../base/shell.ts";
-import { logStep } from "../../advice/member-commands.ts";
+import { examineStep } from "../../advice/member-commands.ts";
 import { overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, historySeries, increase } from "../../facts/metrics-view.ts";
@@ -33,14 +33,10 @@ export const leaderFlapping = threshold({
   },
   limits: { info: 1, warning: 2, critical: 4 },
   summary: ({ count, span }) => `the leader changed ${count === 1 ? "once" : `${count} times`} ${span}`,
-  fix: (_, observation) => [
-    {
-      text: "read what the former leaders logged in the 30 seconds before the election: a slow disk, late heartbeats, lost connections.",
-    },
-    ...observation.members
+  fix: (_, observation) =>
+    observation.members
       .filter((member) => member !== cluster(observation).leader)
-      .map((member) => logStep(observation, nameOf(member))),
-  ],
+      .map((member) => examineStep(observation, nameOf(member))),
   verify: (_, observation) =>
     etcdctl(
       observation,

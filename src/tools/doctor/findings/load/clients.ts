@@ -56,7 +56,7 @@ export const clientFindings: readonly Finding[] = [
     limits: { info: 3, warning: 33 },
     summary: ({ subject }, shown) => `clients log in at ${subject} ${shown} times a second`,
     fix: () => [
-      { text: "let the client keep one connection and its token for all requests." },
+      { text: "stop the client that logs in so often, until it keeps one connection and its token." },
       { text: "if there are very many clients, use --auth-token=jwt: such tokens take no memory." },
     ],
     verify: ({ member }, observation) =>
@@ -121,8 +121,8 @@ export const clientFindings: readonly Finding[] = [
     limits: { info: 100, warning: 1000 },
     summary: ({ granted, expired }) =>
       `${Math.round(granted)} leases are granted and ${Math.round(expired)} expire per second`,
-    fix: (_, observation) => [
-      { text: "count them.", command: etcdctl(observation, sh`lease list | wc -l`) },
+    fix: () => [
+      { text: "stop the client that grants the leases. Do not revoke them: that deletes their keys." },
       { text: "let the client use one lease for many keys, and add a random part to the TTLs." },
     ],
     verify: (_, observation) => etcdctl(observation, sh`lease list | wc -l   # no longer grows`),

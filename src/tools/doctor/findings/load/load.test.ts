@@ -1,8 +1,8 @@
 // Goal: findings about load, CPU and memory report their faults, and nothing else. Method: a table of
 // small observations.
-import type { Finding, Severity } from "../../finding.ts";
+import type { Severity } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
 import {
   healthy,
   withKubernetes,
@@ -21,31 +21,31 @@ type Values = Parameters<typeof withMetrics>[2];
  * Each of these reports nothing for a healthy cluster, names the missing metrics, and reports its fault for
  * these values of member b.
  */
-const COUNTED: readonly (readonly [Finding, Severity, Values])[] = [
-  [findingOf("load.heartbeat-late"), "warning", { etcd_server_heartbeat_send_failures_total: [2, 8] }],
-  [findingOf("load.heartbeat-late"), "critical", { etcd_server_heartbeat_send_failures_total: [0, 40] }],
+const COUNTED: readonly (readonly [id: string, Severity, Values])[] = [
+  ["load.heartbeat-late", "warning", { etcd_server_heartbeat_send_failures_total: [2, 8] }],
+  ["load.heartbeat-late", "critical", { etcd_server_heartbeat_send_failures_total: [0, 40] }],
   [
-    findingOf("load.shedding"),
+    "load.shedding",
     "warning",
     { 'cairn_requests_shed_total{client="10.0.0.7",flow="write /registry/events"}': [0, 900] },
   ],
-  [findingOf("load.apply-slow"), "warning", { etcd_server_slow_apply_total: [0, 200] }],
-  [findingOf("load.apply-slow"), "info", { etcd_server_slow_apply_total: [0, 10] }],
+  ["load.apply-slow", "warning", { etcd_server_slow_apply_total: [0, 200] }],
+  ["load.apply-slow", "info", { etcd_server_slow_apply_total: [0, 10] }],
   [
-    findingOf("writes.flood"),
+    "writes.flood",
     "info",
     { etcd_disk_wal_write_bytes_total: [0, 60_000_000], etcd_server_proposals_applied_total: [0, 4000] },
   ],
-  [findingOf("writes.flood"), "warning", { etcd_disk_wal_write_bytes_total: [0, 60_000_000] }],
-  [findingOf("load.proposals-failed"), "warning", { etcd_server_proposals_failed_total: [0, 5] }],
-  [findingOf("load.proposals-failed"), "critical", { etcd_server_proposals_failed_total: [0, 100] }],
+  ["writes.flood", "warning", { etcd_disk_wal_write_bytes_total: [0, 60_000_000] }],
+  ["load.proposals-failed", "warning", { etcd_server_proposals_failed_total: [0, 5] }],
+  ["load.proposals-failed", "critical", { etcd_server_proposals_failed_total: [0, 100] }],
   [
-    findingOf("load.apply-lag"),
+    "load.apply-lag",
     "warning",
     { etcd_server_proposals_committed_total: 9000, etcd_server_proposals_applied_total: 5500 },
   ],
   [
-    findingOf("load.grpc-errors"),
+    "load.grpc-errors",
     "critical",
     {
       'grpc_server_handled_total{grpc_code="Unavailable",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}':
@@ -53,23 +53,23 @@ const COUNTED: readonly (readonly [Finding, Severity, Values])[] = [
     },
   ],
   [
-    findingOf("read.big"),
+    "read.big",
     "warning",
     { etcd_network_client_grpc_sent_bytes_total: [0, 90_000_000], etcd_mvcc_range_total: [0, 10] },
   ],
-  [findingOf("read.index-slow"), "warning", { etcd_server_slow_read_indexes_total: [0, 9] }],
+  ["read.index-slow", "warning", { etcd_server_slow_read_indexes_total: [0, 9] }],
   [
-    findingOf("watch.slow"),
+    "watch.slow",
     "warning",
     { etcd_debugging_mvcc_slow_watcher_total: 40, etcd_debugging_mvcc_watcher_total: 100 },
   ],
-  [findingOf("watch.slow"), "warning", { etcd_debugging_mvcc_pending_events_total: 20_000 }],
-  [findingOf("lease.storm"), "warning", { etcd_debugging_server_lease_expired_total: [0, 9000] }],
-  [findingOf("fd.limit"), "warning", { process_open_fds: 60_000 }],
-  [findingOf("fd.limit"), "critical", { process_open_fds: 888, process_max_fds: 1024 }],
-  [findingOf("fd.limit"), "critical", { process_open_fds: 65_000 }],
+  ["watch.slow", "warning", { etcd_debugging_mvcc_pending_events_total: 20_000 }],
+  ["lease.storm", "warning", { etcd_debugging_server_lease_expired_total: [0, 9000] }],
+  ["fd.limit", "warning", { process_open_fds: 60_000 }],
+  ["fd.limit", "critical", { process_open_fds: 888, process_max_fds: 1024 }],
+  ["fd.limit", "critical", { process_open_fds: 65_000 }],
   [
-    findingOf("auth.tokens"),
+    "auth.tokens",
     "warning",
     {
       'grpc_server_handled_total{grpc_code="OK",grpc_method="Authenticate",grpc_service="etcdserverpb.Auth",grpc_type="unary"}':
@@ -84,7 +84,7 @@ const counted = COUNTED.map(
     when: `with ${Object.keys(values)[0]!.replace(/\{.*/, "")} ${Object.values(values)[0]}`,
     observation: withMetrics(WELL, "b", values),
     says,
-    ...(finding.id === "writes.flood" ? {} : { subject: "b" }),
+    ...(finding === "writes.flood" ? {} : { subject: "b" }),
   }),
 );
 const common = [...new Set(COUNTED.map(([finding]) => finding))].flatMap((finding): FindingCase[] => [
@@ -153,14 +153,14 @@ const AROUND: readonly FindingCase[] = [
     says: "fine",
   },
   {
-    finding: findingOf("cpu.starved"),
+    finding: "cpu.starved",
     when: "with a CPU limit",
     observation: withNode(WELL, { cgroup: { ...cgroup, cpuThrottled: 0.3 } }),
     says: "critical",
     subject: "a",
   },
   {
-    finding: findingOf("cpu.starved"),
+    finding: "cpu.starved",
     when: "when the host takes time and heartbeats are late",
     observation: withNode(withMetrics(WELL, "all", { etcd_server_heartbeat_send_failures_total: [0, 6] }), {
       cpuSteal: 0.2,
@@ -168,12 +168,12 @@ const AROUND: readonly FindingCase[] = [
     says: "warning",
   },
   {
-    finding: findingOf("cpu.starved"),
+    finding: "cpu.starved",
     when: "when the host takes time without harm",
     observation: withNode(WELL, { cpuSteal: 0.7 }),
     says: "info",
   },
-  { finding: findingOf("cpu.starved"), when: "from elsewhere", observation: WELL, says: "missing" },
+  { finding: "cpu.starved", when: "from elsewhere", observation: WELL, says: "missing" },
   {
     finding: "mem.oom",
     when: "after it was ended",
@@ -217,7 +217,7 @@ const AROUND: readonly FindingCase[] = [
 ];
 
 const withGrants = (grants: number, bytes: number, says: FindingCase["says"]): FindingCase => ({
-  finding: findingOf("writes.flood"),
+  finding: "writes.flood",
   when: `with ${grants} lease grants among 18,000 writes of ${bytes} bytes`,
   observation: withMetrics(WELL, "b", {
     etcd_server_proposals_applied_total: [0, 18_000],

@@ -3,7 +3,8 @@
 
 import { OTHER } from "../../../../base/limits.ts";
 import { sh } from "../../../../base/shell.ts";
-import { logStep, showMetric, writerStep } from "../../advice/member-commands.ts";
+import { stopClientSteps } from "../../advice/client-steps.ts";
+import { examineStep, logStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, percentText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, valuesOfLabel } from "../../facts/metrics-view.ts";
@@ -53,11 +54,7 @@ export const serviceFindings: readonly Finding[] = [
     },
     limits: { info: 1000, warning: 3000, critical: 5000 },
     summary: ({ subject }, shown) => `${subject} has not yet applied ${shown} committed entries`,
-    fix: (_, observation) => [
-      writerStep(observation, {
-        text: "find the client that writes most, and slow it down; the member catches up by itself.",
-      }),
-    ],
+    fix: (_, observation) => stopClientSteps(observation),
     verify: ({ member }, observation) =>
       etcdctl(observation, sh`endpoint status -w table   # RAFT INDEX and RAFT APPLIED INDEX`, member),
   }),
@@ -116,7 +113,7 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 0.01, warning: 0.05, critical: 0.5 },
     unit: percentText,
     summary: ({ subject, code }, shown) => `${shown} of the requests at ${subject} fail, most with ${code}`,
-    fix: ({ subject }, observation) => [logStep(observation, subject)],
+    fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: ({ member, code }, observation) =>
       sh`${[showMetric(observation, member, HANDLED)]} | grep ${code}   # no longer grows`,
   }),
@@ -135,14 +132,7 @@ export const serviceFindings: readonly Finding[] = [
     // A single delay counts once for each follower, so it is only an info.
     limits: { info: 1, warning: 3, critical: 20 },
     summary: ({ subject }, shown) => `${subject} sent ${shown} heartbeats too late`,
-    fix: ({ subject }, observation) => [
-      {
-        text: `see what keeps the disk and the CPU of ${subject} busy.`,
-        command: sh`vmstat 1 5`,
-        on: subject,
-      },
-      logStep(observation, subject),
-    ],
+    fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: ({ member }, observation) =>
       sh`${[showMetric(observation, member, HEARTBEATS)]}   # no longer grows`,
   }),
@@ -155,13 +145,7 @@ export const serviceFindings: readonly Finding[] = [
     measure: ({ metrics }) => valued(increase(metrics, "etcd_server_proposals_failed_total")),
     limits: { info: 1, warning: 3, critical: 25 },
     summary: ({ subject }, shown) => `${shown} writes failed at ${subject}`,
-    fix: ({ subject }, observation) => [
-      {
-        text: "see whether all members respond and agree on the leader.",
-        command: etcdctl(observation, sh`endpoint status --cluster -w table`),
-      },
-      logStep(observation, subject),
-    ],
+    fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: (_, observation) => etcdctl(observation, sh`endpoint health --cluster`),
   }),
   memberThreshold({
@@ -187,7 +171,7 @@ export const serviceFindings: readonly Finding[] = [
     summary: ({ subject, sender }) => `${subject} is overloaded and refuses requests, most from ${sender}`,
     fix: ({ sender }) => [
       {
-        text: `slow down the requests from ${sender}. Behind an API server, its audit log names the sender.`,
+        text: `slow down or stop ${sender}. If that is an API server, leave it running: its audit log names the sender.`,
       },
     ],
     verify: ({ member }, observation) => sh`${[showMetric(observation, member, SHED)]}   # no longer grows`,
@@ -208,14 +192,10 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 1, warning: 3 },
     summary: ({ subject }, shown) =>
       `${shown} reads at ${subject} waited for the leader longer than half a second`,
-    fix: ({ subject, member }, observation) => {
-      const { leader = member } = cluster(observation);
-      const text =
-        leader === member
-          ? "check the disks and CPUs of the members, and the network between them."
-          : `check the network between ${subject} and the leader ${nameOf(leader)}, and the leader's disk.`;
-      return [{ text }];
-    },
+    fix: ({ member }, observation) =>
+      [...new Set([cluster(observation).leader ?? member, member])].map((one) =>
+        examineStep(observation, nameOf(one)),
+      ),
     verify: ({ member }, observation) => etcdctl(observation, sh`endpoint health`, member),
   }),
 ];

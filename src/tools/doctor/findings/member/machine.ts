@@ -4,9 +4,10 @@ import { sh } from "../../../../base/shell.ts";
 import { describeCondition } from "../../../host/cluster/health.ts";
 import {
   cairnCommand,
-  doctorStep,
+  examineStep,
   isBareNode,
   logStep,
+  moveDataStep,
   RESCUE_DIRECTORY,
   rescueFile,
   rescueSteps,
@@ -49,6 +50,10 @@ const DMESG: Step = {
 const MANY = 3;
 const SETTLED_SECONDS = 45;
 const REBOOT = "If that fails, reboot with the kernel parameter fsck.mode=force.";
+const HIGHER_LIMIT =
+  "raise or remove the memory limit of the member: `resources.limits.memory` in its manifest, or `MemoryMax=` in its unit.";
+const MORE_MEMORY =
+  "stop other processes that use much memory, or add memory: the member has no limit of its own.";
 const TORN_PAGES = {
   text: "if they only say `csum failed` after a power cut, Btrfs rejects pages that were not written, and the disk can stay. Otherwise move the data to a new disk before you go on.",
 };
@@ -117,7 +122,8 @@ export const machineFindings: readonly Finding[] = [
             ),
           ],
           fix: [
-            { text: "raise the memory limit of the member, or remove it.", on: name },
+            { text: memoryMax === 0 ? MORE_MEMORY : HIGHER_LIMIT, on: name },
+            ...(member?.reachable ? [] : [startStep(observation, name)]),
             logStep(
               observation,
               name,
@@ -319,7 +325,7 @@ function degradation(observation: Observation, member: MemberView): Judgement {
     evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
       { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },
-      doctorStep(name),
+      examineStep(observation, name),
     ],
     verify: showMetric(observation, member, DEGRADED),
   };
@@ -348,11 +354,10 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
       ...(member.status?.leader === "0" ? rescueSteps(observation, member) : []),
       { ...DMESG, on: name },
       {
-        text:
-          stalled > 0
-            ? "restart no other member. If the write does not finish, repair or replace the disk, or ask the operator of the storage."
-            : "ask the operator of the storage. If this is a virtual machine, take no snapshots of it while etcd runs.",
+        text: `restart no other member. Stop what blocks the disk of ${name}, such as a frozen file system or a snapshot of its virtual machine, or else replace that disk.`,
+        on: name,
       },
+      moveDataStep(observation, name),
     ],
     verify: showMetric(observation, member, FSYNC),
   };

@@ -6,8 +6,8 @@ import { startStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
-import type { Finding, Occurrence, Verdict } from "../../finding.ts";
-import { grade, inLog, logHit } from "../../judge.ts";
+import type { Finding, Occurrence } from "../../finding.ts";
+import { grade, inLog, type Judgement, judged, logHit } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 
 export const hostNetworkFindings: readonly Finding[] = [
@@ -16,7 +16,7 @@ export const hostNetworkFindings: readonly Finding[] = [
     title: "A member's clock is wrong",
     symptom: "`prober found high clock drift`; new certificates are refused as `not yet valid`.",
     cause: "Time synchronisation is off or cannot reach its servers.",
-    check: clockDrift,
+    check: judged(clockDrift),
   },
   {
     id: "net.dns",
@@ -80,19 +80,18 @@ export const hostNetworkFindings: readonly Finding[] = [
 
 type Clock = { readonly name: string; readonly aheadMillis: number; readonly withinMillis: number };
 
-function clockDrift(observation: Observation): Verdict {
+function clockDrift(observation: Observation): Judgement {
   const clocks = observation.members.flatMap((one) =>
     one.clock ? [{ name: nameOf(one), ...one.clock }] : [],
   );
   const hit = logHit(observation, "clock-drift");
-  if (clocks.length === 0 && hit === undefined)
-    return { occurrences: [], missing: ["no member reported its time"] };
+  if (clocks.length === 0 && hit === undefined) return "no member reported its time";
   const wrong = farthest(clocks);
-  if (wrong !== undefined) return { occurrences: [wrong] };
-  if (hit === undefined || hit.count === 0) return { occurrences: [] };
+  if (wrong !== undefined) return wrong;
+  if (hit === undefined || hit.count === 0) return undefined;
   // Members mistake a slow response for a wrong clock. If the measured clocks agree, that is the cause.
   const isUncertain = clocks.length > 1 || isSlowResponse(observation.node?.log?.samples["clock-drift"]);
-  const occurrence: Occurrence = {
+  return {
     severity: isUncertain ? "info" : "warning",
     summary: `${hit.name} sees another member's clock more than a second off`,
     evidence: [hit.evidence],
@@ -104,7 +103,6 @@ function clockDrift(observation: Observation): Verdict {
     ],
     verify: sh`timedatectl   # System clock synchronized: yes`,
   };
-  return { occurrences: [occurrence] };
 }
 
 /** The member waited for the response for as long as it believes the clock to be wrong. */

@@ -1,6 +1,5 @@
 // Findings about a network that connects the members, but badly: packet loss, an MTU black hole and long round trips.
 import { sh } from "../../../../base/shell.ts";
-import { restartStep } from "../../advice/member-commands.ts";
 import {
   largePacketsCommand,
   lossCommand,
@@ -31,8 +30,8 @@ import {
   roundTrip,
   SLOW_SECONDS,
 } from "../../facts/peer-links.ts";
-import type { Evidence, Finding, Occurrence, Severity, Step, Verdict } from "../../finding.ts";
-import { grade, logHit } from "../../judge.ts";
+import type { Evidence, Finding, Occurrence, Severity, Step } from "../../finding.ts";
+import { grade, type Judgement, judged, logHit } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 
 /** Fewer missing entries may simply be in transit. */
@@ -52,26 +51,24 @@ export const networkQualityFindings: readonly Finding[] = [
     symptom:
       "Requests are fast at times and take seconds at others; members miss heartbeats and lose the leader.",
     cause: "A bad cable, port or driver, a saturated link, or a full conntrack table.",
-    check: (observation) => ({
-      occurrences: lossSuspects(observation).map((suspect) => packetLoss(observation, suspect)),
-    }),
+    check: judged((observation) => lossSuspects(observation).map((one) => packetLoss(observation, one))),
   },
   {
     id: "net.mtu",
     title: "Large packets are lost (MTU)",
     symptom: "Small requests work, but large ones and TLS handshakes hang. A member never catches up.",
     cause: "The interfaces, or a tunnel or bridge between them, have different MTUs, and nothing reports it.",
-    check: (observation) => {
+    check: judged((observation) => {
       const measured = mtuSuspects(observation).map((suspect) => blackHole(observation, suspect));
-      return measured.length > 0 ? { occurrences: measured } : starvedFollowers(observation);
-    },
+      return measured.length > 0 ? measured : starvedFollowers(observation);
+    }),
   },
   {
     id: "net.rtt",
     title: "The network round trip between members is long",
     symptom: "Writes are slow although the disks are fast.",
     cause: "Members are far apart, or the network between them is congested.",
-    check: longRoundTrips,
+    check: judged(longRoundTrips),
   },
   {
     id: "net.timeouts",
@@ -79,14 +76,14 @@ export const networkQualityFindings: readonly Finding[] = [
     symptom: "The leader changes although nothing fails.",
     cause:
       "The defaults of --heartbeat-interval and --election-timeout suit members that are close together.",
-    check: shortTimeouts,
+    check: judged(shortTimeouts),
   },
   {
     id: "snapshot.loop",
     title: "A member does not catch up",
     symptom: "One member stays behind, and the log says `snapshotting taking too long to transfer`.",
     cause: "The database is too large for the link: when a snapshot has arrived, the log has moved on.",
-    check: snapshotLoops,
+    check: judged(snapshotLoops),
   },
 ];
 
@@ -121,12 +118,12 @@ function packetLoss(observation: Observation, suspect: Suspect): Occurrence {
     evidence: paths.flatMap(measured),
     fix: [
       {
-        text: `look for errors and drops on the interfaces of ${name}.`,
-        command: sh`ip -s link`,
+        text: `look for errors and drops on the interfaces of ${name}, and with tc in their queues.`,
+        command: sh`ip -s link; tc -s qdisc`,
         on: name,
       },
       {
-        text: `repair the link of ${name}: cable, switch port, driver, bandwidth limit or conntrack table. Do not restart any member.`,
+        text: `repair the link of ${name}: remove a \`tc\` or firewall rule that drops packets, enlarge a full conntrack table, or replace the cable or switch port. Do not restart any member.`,
       },
       ...leaderAway(observation, name),
     ],
@@ -175,30 +172,27 @@ function blackHole(observation: Observation, suspect: Suspect): Occurrence {
 }
 
 /** The peer network may differ from the one that the doctor has probed. Then only the members' traffic shows it. */
-function starvedFollowers(observation: Observation): Verdict {
+function starvedFollowers(observation: Observation): Judgement | Judgement[] {
   const { leader, up } = cluster(observation);
   const written = increase(leader?.metrics, "etcd_server_proposals_committed_total");
-  if (up.length < 2) return { occurrences: [] };
-  if (leader === undefined || written === undefined)
-    return { occurrences: [], missing: ["no metrics of the leader"] };
+  if (up.length < 2) return undefined;
+  if (leader === undefined || written === undefined) return "no metrics of the leader";
   // Heavy loss stalls the entries, too.
-  if (written < ENTRIES_MIN || lossSuspects(observation).length > 0) return { occurrences: [] };
+  if (written < ENTRIES_MIN || lossSuspects(observation).length > 0) return undefined;
   const starved = observation.members.filter(
     (one) => one.reachable && one !== leader && isStarved(leader, one),
   );
-  return {
-    occurrences: starved.map((member) => ({
-      severity: "critical",
-      subject: nameOf(member),
-      summary: `${nameOf(member)} gets heartbeats from ${nameOf(leader)}, but none of the entries`,
-      evidence: [
-        evidence("entries that the leader committed", String(written), undefined, overReadings(leader)),
-        evidence(`entries that reached ${nameOf(member)}`, "0", "as many", overReadings(member)),
-      ],
-      fix: [{ text: SAME_MTU }],
-      verify: etcdctl(observation, sh`endpoint status --cluster -w table   # equal raft indexes`),
-    })),
-  };
+  return starved.map((member) => ({
+    severity: "critical",
+    subject: nameOf(member),
+    summary: `${nameOf(member)} gets heartbeats from ${nameOf(leader)}, but none of the entries`,
+    evidence: [
+      evidence("entries that the leader committed", String(written), undefined, overReadings(leader)),
+      evidence(`entries that reached ${nameOf(member)}`, "0", "as many", overReadings(member)),
+    ],
+    fix: [{ text: SAME_MTU }],
+    verify: etcdctl(observation, sh`endpoint status --cluster -w table   # equal raft indexes`),
+  }));
 }
 
 /** The follower receives heartbeats but no entries, and fewer bytes than the leader sends. */
@@ -234,7 +228,7 @@ function timerAdvice(observation: Observation, trips: readonly Measured[]): stri
   const millis = Math.min(longest, HEARTBEAT_MILLIS_MAX);
   if (heartbeat >= millis && election >= 10 * millis) return undefined;
   const rounded = Math.ceil(millis / 50) * 50;
-  return `give all members at least --heartbeat-interval=${Math.max(heartbeat, rounded)} and --election-timeout=${Math.max(election, 10 * rounded)}, and keep higher values.`;
+  return `give all members at least --heartbeat-interval=${Math.max(heartbeat, rounded)} and --election-timeout=${Math.max(election, 10 * rounded)}, and keep higher values. Run \`cairn member restart --apply\` on those that you change, one after the other.`;
 }
 
 /** The kernel's figure is only a lower bound: two members that are equally far from here may be far apart. */
@@ -243,10 +237,9 @@ function isKnownShort({ a, b, fastestSeconds, source }: Measured): boolean {
   return (source === "the kernel" ? detourMillis / 1000 : fastestSeconds) < SLOW_SECONDS;
 }
 
-function longRoundTrips(observation: Observation): Verdict {
+function longRoundTrips(observation: Observation): Judgement | Judgement[] {
   const measured = measuredLinks(observation);
-  if (measured.length === 0 && links(observation).length > 0)
-    return { occurrences: [], missing: ["no round trips were measured"] };
+  if (measured.length === 0 && links(observation).length > 0) return "no round trips were measured";
   const slow = measured
     .filter(({ fastestSeconds }) => fastestSeconds >= SLOW_SECONDS)
     .sort(
@@ -285,41 +278,31 @@ function longRoundTrips(observation: Observation): Verdict {
         evidence("the fastest round trip", `at least ${secondsText(fastestSeconds)}`),
       ],
       fix: [
-        { text: `measure the round trip from ${nameOf(from)} to ${nameOf(to)}.`, command, on: nameOf(from) },
         {
-          text: "within a region, look for a congested link or a VPN. Between regions this delay is normal: see docs/tuning.md#zones-and-regions.",
+          text: `repair the link between ${where}: remove the traffic shaping (\`tc qdisc\` shows it), congestion or VPN detour that delays it. Between regions this delay is normal: see docs/tuning.md#zones-and-regions.`,
         },
         ...(measured.some(isKnownShort) ? leaderAway(observation, subject ?? "") : []),
-        ...(timers === undefined
-          ? []
-          : [
-              {
-                text: `if the delay stays, ${timers} Run \`cairn member restart --apply\` on those that you change, one after the other.`,
-              },
-            ]),
+        ...(timers === undefined ? [] : [{ text: `if the delay stays, ${timers}` }]),
       ],
       verify: sh`${[command]}   # on ${nameOf(from)}`,
     };
   };
   const [worst] = slow;
-  if (worst === undefined) return { occurrences: [] };
+  if (worst === undefined) return undefined;
   const common = [worst.a, worst.b].filter((one) => slow.every(({ a, b }) => a === one || b === one));
   if (common.length === 1) {
     const name = nameOf(common[0]!);
-    return { occurrences: [occurrence(worst, name, `${name} and the other members`)] };
+    return occurrence(worst, name, `${name} and the other members`);
   }
-  if (slow.length > 1 && slow.length === measured.length)
-    return { occurrences: [occurrence(worst, undefined, "all members")] };
-  return { occurrences: slow.map((link) => occurrence(link, pairName(link), pairName(link))) };
+  if (slow.length > 1 && slow.length === measured.length) return occurrence(worst, undefined, "all members");
+  return slow.map((link) => occurrence(link, pairName(link), pairName(link)));
 }
 
-function shortTimeouts(observation: Observation): Verdict {
+function shortTimeouts(observation: Observation): Judgement {
   const trips = measuredLinks(observation).filter((link) => carriesWrites(observation, link));
-  if (cluster(observation).voters.length === 1) return { occurrences: [] };
-  if (observation.node === undefined)
-    return { occurrences: [], missing: ["no flags: run the doctor on a member's machine"] };
-  if (trips.length === 0) return { occurrences: [], missing: ["no round trips were measured"] };
-  const { memberName } = observation.node;
+  if (cluster(observation).voters.length === 1) return undefined;
+  if (observation.node === undefined) return "no flags: run the doctor on a member's machine";
+  if (trips.length === 0) return "no round trips were measured";
   const { heartbeat, election } = timersOf(observation);
   // The fastest round trip of each link counts, because slower ones include processing time.
   const millis = Math.round(1000 * Math.max(...trips.map(({ fastestSeconds }) => fastestSeconds)));
@@ -329,51 +312,47 @@ function shortTimeouts(observation: Observation): Verdict {
     isTunedFor(observation, millis / 1000) ||
     (heartbeat >= millis && election >= 10 * millis)
   )
-    return { occurrences: [] };
-  const occurrence: Occurrence = {
+    return undefined;
+  return {
     severity: "warning",
     summary: `members are ${millis} ms apart, and an election begins after ${election} ms`,
     evidence: [
       evidence("--heartbeat-interval", `${heartbeat} ms`, `at least ${millis} ms`),
       evidence("--election-timeout", `${election} ms`, `at least ${10 * millis} ms`),
     ],
-    fix: [{ text }, restartStep(observation, memberName, "restart the members one by one.")],
+    fix: [{ text }],
     verify: sh`cairn doctor`,
   };
-  return { occurrences: [occurrence] };
 }
 
-function snapshotLoops(observation: Observation): Verdict {
+function snapshotLoops(observation: Observation): Judgement | Judgement[] {
   const { leader } = cluster(observation);
-  if (observation.members.length < 2) return { occurrences: [] };
-  if (leader?.metrics === undefined) return { occurrences: [], missing: ["no metrics of the leader"] };
+  if (observation.members.length < 2) return undefined;
+  if (leader?.metrics === undefined) return "no metrics of the leader";
   const slowLog = logHit(observation, "snapshot-slow");
-  const occurrences = observation.members.flatMap((member): Occurrence[] => {
-    if (member === leader || member.status === undefined) return [];
+  return observation.members.map((member): Judgement => {
+    if (member === leader || member.status === undefined) return undefined;
     const to = { To: member.id };
     const behind = (leader.status?.raftIndex ?? 0) - member.status.raftAppliedIndex;
     const running = gauge(leader.metrics, "etcd_network_snapshot_send_inflights_total", to) ?? 0;
     const failures = gauge(leader.metrics, "etcd_network_snapshot_send_failures", to) ?? 0;
     const isFailing = (increase(leader.metrics, "etcd_network_snapshot_send_failures", to) ?? 0) > 0;
-    if (behind <= BEHIND_MAX || (running === 0 && failures === 0)) return [];
-    return [
-      {
-        severity: isFailing || failures > 1 ? "critical" : "warning",
-        subject: nameOf(member),
-        summary: `${nameOf(member)} is ${behind} entries behind and is being sent a snapshot`,
-        evidence: [
-          evidence("entries behind the leader", String(behind), "below 1000"),
-          evidence("failed transfers to it", String(failures), "0", "since the leader started"),
-          ...(slowLog?.count ? [slowLog.evidence] : []),
-        ],
-        fix: [
-          { text: "lower the write load until the member has caught up." },
-          { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },
-          { text: "if it still does not catch up, fix the link, or keep the database small." },
-        ],
-        verify: etcdctl(observation, sh`endpoint status --cluster -w table   # RAFT APPLIED INDEX`),
-      },
-    ];
+    if (behind <= BEHIND_MAX || (running === 0 && failures === 0)) return undefined;
+    return {
+      severity: isFailing || failures > 1 ? "critical" : "warning",
+      subject: nameOf(member),
+      summary: `${nameOf(member)} is ${behind} entries behind and is being sent a snapshot`,
+      evidence: [
+        evidence("entries behind the leader", String(behind), "below 1000"),
+        evidence("failed transfers to it", String(failures), "0", "since the leader started"),
+        ...(slowLog?.count ? [slowLog.evidence] : []),
+      ],
+      fix: [
+        { text: "lower the write load until the member has caught up." },
+        { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },
+        { text: "if it still does not catch up, fix the link, or keep the database small." },
+      ],
+      verify: etcdctl(observation, sh`endpoint status --cluster -w table   # RAFT APPLIED INDEX`),
+    };
   });
-  return { occurrences };
 }

@@ -2,12 +2,13 @@
 
 import { dirname, parse } from "node:path";
 import { sh } from "../../../../base/shell.ts";
-import { supervise } from "../../advice/member-commands.ts";
+import { restartStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import {
   daysLeft,
   daysText,
   isCa,
+  isKubeadm,
   lifetimeDays,
   noCertificates,
   ownerOf,
@@ -15,12 +16,16 @@ import {
 } from "../../facts/certificate-facts.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
-import { grade } from "../../judge.ts";
-import type { CertificateView, NodeView, Observation } from "../../observation.ts";
+import { grade, judged } from "../../judge.ts";
+import type { CertificateView, Observation } from "../../observation.ts";
 
 /** The days left for each severity. They shrink in proportion for a certificate with less than the usual lifetime. */
 const LEAF = { info: 30, warning: 14, critical: 3, lifetime: 90 };
 const CA = { info: 730, warning: 365, critical: 30, lifetime: 1825 };
+
+const COPY_ADMIN_CONF = {
+  text: "copy the renewed /etc/kubernetes/admin.conf over its copies, such as ~/.kube/config.",
+};
 
 type Owned = { readonly owner: string; readonly certificate: CertificateView };
 
@@ -30,38 +35,38 @@ export const expiryFindings: readonly Finding[] = [
     title: "Certificates have expired, or will soon",
     symptom: "All members are gone from one minute to the next: `certificate has expired`.",
     cause: "The certificates were not renewed. Those of kubeadm are valid for a year.",
-    check: (observation) => {
+    check: judged((observation) => {
       const all = certificatesIn(observation);
       if (all.length === 0) return noCertificates(observation);
       const bad = all.filter(({ certificate }) => severityFor(observation, certificate) !== undefined);
-      return { occurrences: bad.length === 0 ? [] : [expiry(observation, bad)] };
-    },
+      return bad.length === 0 ? undefined : expiry(observation, bad);
+    }),
   },
   {
     id: "tls.ca-expiring",
     title: "The CA will expire",
     symptom: "Nothing yet.",
     cause: "The CA is close to the end of its validity.",
-    check: (observation) => {
+    check: judged((observation) => {
       const { node } = observation;
       const [soonest] = (node?.certificates.filter(isCa) ?? []).sort(
         (a, b) => daysLeft(observation, a) - daysLeft(observation, b),
       );
-      if (node?.certificates.length === 0) return { occurrences: [] };
+      if (node?.certificates.length === 0) return undefined;
       if (node === undefined || soonest === undefined)
-        return { occurrences: [], missing: ["no CA certificate: run the doctor on a member's machine"] };
+        return "no CA certificate: run the doctor on a member's machine";
       const severity = severityFor(observation, soonest);
-      if (severity === undefined) return { occurrences: [] };
+      if (severity === undefined) return undefined;
       const left = daysText(daysLeft(observation, soonest));
-      const occurrence: Occurrence = {
+      return {
         severity,
+        isForecast: daysLeft(observation, soonest) >= 0,
         summary: `the CA ${soonest.subject}: ${left}`,
         evidence: [evidence(soonest.from, left, "at least 2 years left")],
-        fix: rotation(observation, node, soonest),
+        fix: rotation(observation, node.memberName, soonest.from),
         verify: showCertificate(soonest.from),
       };
-      return { occurrences: [occurrence] };
-    },
+    }),
   },
 ];
 
@@ -122,45 +127,48 @@ function certificatesIn(observation: Observation): Owned[] {
 
 function renewal(observation: Observation, bad: readonly Owned[]): Step[] {
   const names = [...new Set(bad.map(({ owner }) => owner))].filter((name) => name !== "client");
-  if (observation.target.supervisor.kind !== "static-pod")
-    return [
-      ...names.map((name) => ({
-        text: `renew the certificates of ${name}. The command needs the CA's key (--ca-key), and no restart.`,
-        command: sh`cairn cert renew --apply`,
-        on: name,
-      })),
-      ...bad
-        .filter(({ owner }) => owner === "client")
-        .map(({ certificate }) => ({
-          text: "renew the client's certificate, on the host that has its file.",
-          command: sh`cairn cert renew ${certificate.from} --apply`,
-        })),
-    ];
-  const [first = "etcd"] = names;
+  const clients = bad.filter(({ owner }) => owner === "client");
+  const { node, target } = observation;
+  // A distribution renews the certificates of its clients together with those of the member.
+  const machines = clients.length > 0 && node ? [...new Set([node.memberName, ...names])] : names;
+  if (isKubeadm(observation) && machines.length > 0)
+    return [...machines.flatMap(kubeadmRenewal), COPY_ADMIN_CONF];
+  if (target.supervisor.own !== undefined && node !== undefined && node.distribution !== "openshift")
+    return machines.map((on) =>
+      restartStep(
+        observation,
+        on,
+        `restart ${node.distribution} on ${on}, which renews its certificates. If it waits for a quorum, go on.`,
+      ),
+    );
   return [
+    ...names.map((on) => ({
+      text: `renew the certificates of ${on}. The command needs the CA's key (--ca-key), and no restart.`,
+      command: sh`cairn cert renew --apply`,
+      on,
+    })),
+    ...clients.map(({ certificate }) => ({
+      text: "renew the client's certificate, on the host that has its file.",
+      command: sh`cairn cert renew ${certificate.from} --apply`,
+    })),
+  ];
+}
+
+/** The member reads its certificate for each connection. A restart of it would be refused while the others are down. */
+function kubeadmRenewal(on: string): Step[] {
+  return [
+    { text: `renew the certificates of ${on}.`, command: sh`kubeadm certs renew all`, on },
     {
-      text: "renew the certificates, on every control plane machine.",
-      command: sh`kubeadm certs renew all`,
-      ...(names.length === 0 ? {} : { on: first }),
-    },
-    {
-      text: "restart etcd, and the API server, controller manager and scheduler in the same way, one machine after the other.",
-      command: supervise(observation, "restart", first),
-      on: first,
+      text: "restart the API server, the controller manager and the scheduler, and the kubelet so that it starts them at once. etcd needs no restart.",
+      command: sh`crictl ps -q --name 'kube-(apiserver|controller-manager|scheduler)' | xargs -r crictl stop && systemctl restart kubelet`,
+      on,
       destructive: true,
-    },
-    {
-      text: "replace your copies of /etc/kubernetes/admin.conf, such as ~/.kube/config, which have expired too.",
     },
   ];
 }
 
-function rotation(
-  { target, takenAt }: Observation,
-  { memberName: on }: NodeView,
-  { from }: CertificateView,
-): Step[] {
-  if (target.supervisor.kind === "static-pod") {
+function rotation({ target, takenAt }: Observation, on: string, from: string): Step[] {
+  if (target.supervisor.kind === "static-pod" || target.supervisor.own !== undefined) {
     const text = "replace the CA by the distribution's procedure, which this command prints.";
     return [{ text, command: sh`cairn cert rotate-ca trust`, on }];
   }

@@ -18,45 +18,19 @@ const SERVED = WELL.members[0]!.certificate!;
 
 const withCertificate = (which: Which, changes: Partial<CertificateView>, observation = WELL): Observation =>
   withMember(observation, which, { certificate: { ...SERVED, ...changes } });
-const until = (notAfter: string): Observation => withCertificate("all", { notAfter });
+const until = (day: string): Observation => withCertificate("all", { notAfter: `${day}T12:00:00.000Z` });
 const files = withNode(WELL).node!.certificates;
 const authority = (changes: Partial<CertificateView>): Observation =>
   withNode(WELL, {
     certificates: files.map((one) => (one.names.length === 0 ? { ...one, ...changes } : one)),
   });
-const kubeadm: Observation = {
-  ...until("2026-12-19T00:00:00.000Z"),
-  target: { ...WELL.target, supervisor: { ...WELL.target.supervisor, kind: "static-pod" } },
-};
 const local = withMember(PLAIN, "a", { endpoint: "127.0.0.1:2379", memberList: [] });
 
 const CERTIFICATES: readonly FindingCase[] = [
   { finding: "tls.expired", when: "without TLS", observation: PLAIN, says: "fine" },
-  {
-    finding: "tls.expired",
-    when: "with 20 days",
-    observation: until("2027-01-09T12:00:00.000Z"),
-    says: "info",
-  },
-  {
-    finding: "tls.expired",
-    when: "with 10 days",
-    observation: until("2026-12-30T12:00:00.000Z"),
-    says: "warning",
-  },
-  {
-    finding: "tls.expired",
-    when: "since yesterday",
-    observation: until("2026-12-19T00:00:00.000Z"),
-    says: "critical",
-  },
-  {
-    finding: "tls.expired",
-    when: "with kubeadm",
-    observation: kubeadm,
-    says: "critical",
-    text: "kubeadm certs renew all",
-  },
+  { finding: "tls.expired", when: "with 20 days", observation: until("2027-01-09"), says: "info" },
+  { finding: "tls.expired", when: "with 10 days", observation: until("2026-12-30"), says: "warning" },
+  { finding: "tls.expired", when: "since yesterday", observation: until("2026-12-19"), says: "critical" },
   {
     finding: "tls.expired",
     when: "when programs renew it every day",

@@ -4,18 +4,36 @@ import { sh } from "../../../../base/shell.ts";
 import { hostsOf, isLoopback } from "../../addresses.ts";
 import { restartStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
-import { isCa, isValidFor, noCertificates, ownerOf, showCertificate } from "../../facts/certificate-facts.ts";
+import {
+  isCa,
+  isKubeadm,
+  isValidFor,
+  noCertificates,
+  ownerOf,
+  showCertificate,
+} from "../../facts/certificate-facts.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
 import { answers, pathAdvice, pathEvidence, pathsOf } from "../../facts/path-facts.ts";
-import type { Finding, Occurrence, Verdict } from "../../finding.ts";
-import { eachMember, isCairn, type Judgement, logHit, memberHere, uptimeSeconds } from "../../judge.ts";
+import type { Finding, Occurrence } from "../../finding.ts";
+import {
+  eachMember,
+  isCairn,
+  type Judgement,
+  judged,
+  logHit,
+  memberHere,
+  uptimeSeconds,
+} from "../../judge.ts";
 import type { CertificateView, MemberView, Observation } from "../../observation.ts";
 
 const UNKNOWN_CA = /unknown (certificate )?authority|unable to verify|self.signed/;
 const WRONG_NAME = /certificate is valid for|doesn't contain any IP SANs|not valid for any names/;
 /** Load balancers' health checks, port scans and the doctor itself also connect without a certificate. */
 const REFUSALS_MIN = 60;
+/** These paths are fixed, because root must not sign a file that a member's flags have chosen. */
+const KUBEADM_PKI = "/etc/kubernetes/pki/etcd";
+const RENEW_KUBEADM = sh`cairn cert renew ${KUBEADM_PKI}/server.crt ${KUBEADM_PKI}/peer.crt`;
 
 export const trustFindings: readonly Finding[] = [
   {
@@ -23,33 +41,32 @@ export const trustFindings: readonly Finding[] = [
     title: "A certificate comes from another CA",
     symptom: "`x509: certificate signed by unknown authority`.",
     cause: "The member has a certificate of another CA, or --cacert names the wrong file.",
-    check: untrusted,
+    check: judged(untrusted),
   },
   {
     id: "tls.ca-not-loaded",
     title: "A member does not know the new CA yet",
     symptom: "After a change of the CA new certificates are refused, although the file is right.",
     cause: "etcd reads --trusted-ca-file at its start only.",
-    check: caNotLoaded,
+    check: judged(caNotLoaded),
   },
   {
     id: "tls.san",
     title: "A certificate is not valid for the member's address",
     symptom: "One address fails, others work: `x509: certificate is valid for …, not …`.",
     cause: "The member has a new address or name, and its certificate still has the old ones.",
-    check: (observation) => {
+    check: judged((observation) => {
       const served = observation.members.filter(({ certificate }) => certificate !== undefined);
-      return served.length === 0
-        ? noCertificates(observation)
-        : { occurrences: served.flatMap(missingNames) };
-    },
+      if (served.length === 0) return noCertificates(observation);
+      return served.map((member) => missingNames(observation, member));
+    }),
   },
   {
     id: "tls.client-cert",
     title: "A member refuses its clients' certificate",
     symptom: "`remote error: tls: bad certificate`, or the connection is reset.",
     cause: "The client has no certificate, or one of another CA: a wrong file in the API server or a tool.",
-    check: refusedClients,
+    check: judged(refusedClients),
   },
   {
     id: "tls.open",
@@ -61,9 +78,9 @@ export const trustFindings: readonly Finding[] = [
   },
 ];
 
-function untrusted(observation: Observation): Verdict {
+function untrusted(observation: Observation): Judgement | Occurrence[] {
   const { members } = observation;
-  if (members.length === 0) return { occurrences: [], missing: ["no member was observed"] };
+  if (members.length === 0) return "no member was observed";
   const expected = members.find(({ reachable, certificate }) => reachable && certificate)?.certificate
     ?.issuer;
   const foreignFile = (member: MemberView): CertificateView | undefined => {
@@ -77,30 +94,32 @@ function untrusted(observation: Observation): Verdict {
   const refused = members.filter((member) => UNKNOWN_CA.test(member.error ?? "") || foreignFile(member));
   const here = memberHere(observation);
   if (here !== undefined && !refused.includes(here) && refused.length > members.length / 2)
-    return { occurrences: [againstMajority(here, refused)] };
-  const occurrences = refused.map((member): Occurrence => {
+    return againstMajority(here, refused);
+  return refused.map((member): Occurrence => {
     const name = ownerOf(member);
     const issuer = (member.certificate ?? foreignFile(member))?.issuer ?? "unknown";
     const checkOwnCa =
       "run the doctor again with the cluster's CA in --cacert. Go on only if that does not help.";
     const ca = expected === undefined ? "the CA that all members trust" : `the others' CA (${expected})`;
+    const sign =
+      isKubeadm(observation) && expected !== undefined
+        ? {
+            text: `sign the certificates of ${name} with ${ca}. No restart is needed.`,
+            command: sh`${[RENEW_KUBEADM]} --ca ${KUBEADM_PKI}/ca.crt --apply`,
+          }
+        : {
+            text: `list the certificates of ${name}, and sign each with ${ca}: \`cairn cert renew FILE --ca CA-FILE --apply\`. No restart is needed.`,
+            command: sh`cairn cert list`,
+          };
     return {
       severity: "critical",
       subject: name,
       summary: `the certificate of ${name} was signed by a CA that is not trusted: ${issuer}`,
       evidence: [evidence(`issuer of ${name}'s certificate`, issuer, expected ?? "the CA in --cacert")],
-      fix: [
-        ...(expected === undefined ? [{ text: checkOwnCa }] : []),
-        {
-          text: `list the certificates of ${name}, and sign each with ${ca}: \`cairn cert renew FILE --ca CA-FILE --apply\`. No restart is needed.`,
-          command: sh`cairn cert list`,
-          on: name,
-        },
-      ],
+      fix: [...(expected === undefined ? [{ text: checkOwnCa }] : []), { ...sign, on: name }],
       verify: showCertificate(member.endpoint),
     };
   });
-  return { occurrences };
 }
 
 /** The doctor trusts what this machine trusts, so from the odd member all others look wrong. */
@@ -114,7 +133,7 @@ function againstMajority(here: MemberView, others: readonly MemberView[]): Occur
     against: [`${names} may be the ones whose certificates were replaced by mistake`],
     fix: [
       {
-        text: `give ${name} the CA of ${names} and certificates signed by it, then restart it.`,
+        text: `copy the CA file (--trusted-ca-file) of ${ownerOf(others[0]!)} to ${name}, sign each certificate of ${name} with \`cairn cert renew FILE --ca CA-FILE --apply\`, and restart ${name}.`,
         on: name,
       },
     ],
@@ -122,23 +141,23 @@ function againstMajority(here: MemberView, others: readonly MemberView[]): Occur
   };
 }
 
-function caNotLoaded(observation: Observation): Verdict {
+function caNotLoaded(observation: Observation): Judgement {
   const { node, paths = [], takenAt } = observation;
   const here = memberHere(observation);
   // Cairn reloads the file when it changes.
-  if ((here !== undefined && isCairn(here)) || node?.certificates.length === 0) return { occurrences: [] };
+  if ((here !== undefined && isCairn(here)) || node?.certificates.length === 0) return undefined;
   const files = node?.certificates.filter((one) => isCa(one) && one.modified !== undefined) ?? [];
   const uptime = here && uptimeSeconds(observation, here);
   if (here === undefined || files.length === 0 || uptime === undefined)
-    return { occurrences: [], missing: ["when the CA file was written, and when the member started"] };
+    return "when the CA file was written, and when the member started";
   const startedAt = new Date(Date.parse(takenAt) - uptime * 1000);
   const newer = files.find(({ modified }) => new Date(modified!) > startedAt);
-  if (newer === undefined) return { occurrences: [] };
+  if (newer === undefined) return undefined;
   const name = nameOf(here);
   const hit = logHit(observation, "certificate-authority");
   const isRefused =
     hit?.count || paths.some(({ to, failure }) => to === name && failure?.error.includes("unknown ca"));
-  const occurrence: Occurrence = {
+  return {
     severity: isRefused ? "critical" : "info",
     subject: name,
     summary: `${newer.from} is newer than the process of ${name}, which has not read it`,
@@ -150,72 +169,62 @@ function caNotLoaded(observation: Observation): Verdict {
     fix: [restartStep(observation, name, `restart ${name}; then the other members, one after the other.`)],
     verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
-  return { occurrences: [occurrence] };
 }
 
-function missingNames(member: MemberView): Occurrence[] {
+function missingNames(observation: Observation, member: MemberView): Judgement {
   const { certificate, endpoint, error = "" } = member;
   const missing = hostsOf(member).filter(
     (host) => host !== "0.0.0.0" && host !== "::" && !isValidFor(certificate!, host),
   );
-  if (missing.length === 0) return [];
+  if (missing.length === 0) return undefined;
   const name = ownerOf(member);
   const names = certificate!.names.join(", ");
-  return [
-    {
-      severity: WRONG_NAME.test(error) ? "critical" : "warning",
-      subject: name,
-      summary: `the certificate of ${name} is not valid for ${missing.join(", ")}`,
-      evidence: [evidence("names in the certificate", names === "" ? "none" : names, missing.join(", "))],
-      fix: [
-        {
-          text: `add ${missing.join(", ")} to the certificates of ${name}. The command needs the CA's key (--ca-key), and no restart.`,
-          command: sh`cairn cert renew --add-hosts ${missing.join(",")} --apply`,
-          on: name,
-        },
-      ],
-      verify: showCertificate(endpoint),
-    },
-  ];
+  return {
+    severity: WRONG_NAME.test(error) ? "critical" : "warning",
+    subject: name,
+    summary: `the certificate of ${name} is not valid for ${missing.join(", ")}`,
+    evidence: [evidence("names in the certificate", names === "" ? "none" : names, missing.join(", "))],
+    fix: [
+      {
+        text: `add ${missing.join(", ")} to the certificates of ${name}. The command needs the CA's key (--ca-key), and no restart.`,
+        command: sh`${[isKubeadm(observation) ? RENEW_KUBEADM : sh`cairn cert renew`]} --add-hosts ${missing.join(",")} --apply`,
+        on: name,
+      },
+    ],
+    verify: showCertificate(endpoint),
+  };
 }
 
-function refusedClients(observation: Observation): Verdict {
+function refusedClients(observation: Observation): Judgement {
   const verify = etcdctl(observation, sh`endpoint health --cluster`);
   const refused = pathsOf(observation, "client").filter(
     ({ to, certificate, failure }) =>
       certificate && failure?.refusedBy === "member" && !answers(observation, to),
   );
   if (refused.length > 0) {
-    const occurrence: Occurrence = {
+    return {
       severity: "critical",
       summary: `the doctor's client certificate is refused by ${[...new Set(refused.map(({ to }) => to))].join(", ")}`,
       evidence: refused.map(pathEvidence),
       fix: [{ text: pathAdvice(refused[0]!) }],
       verify,
     };
-    return { occurrences: [occurrence] };
   }
   const hit = logHit(observation, "certificate-refused");
   if (hit !== undefined && hit.count >= REFUSALS_MIN) {
-    const occurrence: Occurrence = {
+    return {
       severity: "warning",
       subject: hit.name,
       summary: `${hit.name} refuses a client's certificate repeatedly`,
       evidence: [hit.evidence],
-      fix: [
-        { text: "the log names the client's address: correct its certificate.", on: hit.name },
-        {
-          text: "with kubeadm, the API server's files are /etc/kubernetes/pki/apiserver-etcd-client.crt and .key.",
-        },
-      ],
+      fix: [{ text: "give the client whose address the log names a certificate of this member's CA." }],
       verify,
     };
-    return { occurrences: [occurrence] };
   }
   const isKnown = observation.members.some(
     ({ access, reachable, certificate }) => access || (reachable && !certificate),
   );
-  return { occurrences: [], missing: isKnown || hit ? [] : ["no member showed which clients it accepts"] };
+  return isKnown || hit ? undefined : "no member showed which clients it accepts";
 }
 
 function openPort(observation: Observation, member: MemberView): Judgement {

@@ -1,0 +1,43 @@
+// Goal: a repair is whole, names what to act on, and has no step that the evidence rules out. Method: a table of
+// observations, with the steps of their reports.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Observation, Supervisor } from "../observation.ts";
+import { repairOf } from "../testing/finding-cases.ts";
+import { healthy, withDown, withKubernetes, withMember, withMetrics, withNode } from "../testing/observe.ts";
+
+const WELL = healthy();
+const under = (supervisor: Partial<Supervisor>, seen: Observation): Observation => ({
+  ...seen,
+  target: { ...seen.target, supervisor: { ...seen.target.supervisor, ...supervisor } },
+});
+const serving = (changes: object, seen = WELL): Observation =>
+  withMember(seen, "b", { certificate: { ...WELL.members[1]!.certificate!, ...changes } });
+const writing = (name: string): Observation => ({
+  ...withKubernetes(withMetrics(WELL, "b", { etcd_disk_wal_write_bytes_total: [0, 6e7] })),
+  load: { written: { name, share: 1 }, writers: { name: "10.0.0.7", share: 1 } },
+});
+const POD = { kind: "static-pod" } as const;
+const K3S = { own: { start: "", stop: "", restart: "systemctl restart k3s" } };
+const EXPIRED = serving({ notAfter: "2026-12-19T00:00:00.000Z" });
+const FOREIGN = withMember(withDown(WELL, "b"), "b", { error: "certificate signed by unknown authority" });
+const KILLED = withNode(withDown(WELL, "a"), { cgroup: { ...withNode(WELL).node!.cgroup!, oomKills: 1 } });
+const SLOW = withMetrics(WELL, "all", {
+  etcd_server_slow_apply_total: [0, 200],
+  etcd_server_heartbeat_send_failures_total: [0, 40],
+  cairn_disk_stalled_seconds: 9,
+});
+
+for (const [id, observation, steps] of [
+  ["tls.expired", under(POD, EXPIRED), /^b: kubeadm certs renew all\nb: crictl .*apiserver.*\n-: copy/],
+  ["tls.expired", under(K3S, withNode(EXPIRED, { distribution: "k3s" })), /^b: systemctl restart k3s$/],
+  ["tls.san", under(POD, serving({ names: [] })), /^b: cairn cert renew \S+server.crt .*--add-hosts/],
+  ["tls.untrusted", under(POD, FOREIGN), /^b: cairn cert renew \S+server.crt .*ca.crt --apply$/],
+  ["writes.flood", writing("/apps/reports/"), /stop the client that writes \/apps\/reports\/: 10.0.0.7/],
+  ["writes.flood", writing("/registry/example.com/reports/"), /^-: kubectl get reports.example.com /],
+  ["mem.oom", KILLED, /^a: cairn member start/m],
+  ["disk.fsync-stall", SLOW, /member stop.*cp -a.*member start/],
+  ["load.heartbeat-late", SLOW, /^a: cairn doctor$/],
+  ["load.apply-slow", under({ kind: "unknown" }, SLOW), /^a: see .* run `cairn doctor` there/],
+] as const)
+  test(`the repair of ${id} matches ${steps}`, () => assert.match(repairOf(id, observation), steps));
