@@ -221,11 +221,12 @@ async function restoreByHand(site: Site, at: number, cluster: readonly Machine[]
     await mustRun(["chown", "-R", `${USERS.member}:${USERS.member}`, ...dataOf(site.machines[at]!)]);
 }
 
-/** Each leaves the keys a, b and c spread over the copies. `lost` are those that the first choice lacks. */
+/** Each leaves the keys a, b and c spread over the copies. `lost` are those that the copy `keep` lacks. */
 const WRONG_RESTORES = {
   "one node was restored": {
     report:
       /split: cp1 .*right copy: cp2 [^;]* and cp3 [^;]*on 2 of 3 members; or cp1 [^;]*on 1 of 3 members, restored/,
+    keep: "cp2",
     lost: "c",
     async strike(site: Site): Promise<void> {
       const first = site.machines[0]!;
@@ -240,7 +241,8 @@ const WRONG_RESTORES = {
     },
   },
   "each node was restored from its own snapshot": {
-    report: /right copy: cp1 [^;]*on 1 of 3 members[^;]*; or cp2 [^;]*; or cp3 /,
+    report: /right copy: cp3 [^;]*on 1 of 3 members[^;]*; or cp2 [^;]*; or cp1 /,
+    keep: "cp1",
     lost: "bc",
     async strike(site: Site, isEtcd: boolean): Promise<void> {
       const { machines } = site;
@@ -259,8 +261,8 @@ const WRONG_RESTORES = {
   },
 };
 
-/** Takes the doctor's first choice, follows each dry run, and then brings the lost keys back as printed. */
-async function chooseCopy(site: Site, report: RegExp, lost: string): Promise<void> {
+/** Chooses a copy that lacks keys, follows each dry run, and then brings the lost keys back as printed. */
+async function chooseCopy(site: Site, report: RegExp, keep: string, lost: string): Promise<void> {
   const { machines } = site;
   const ask = async (...flags: string[]): Promise<Finding> => {
     const { stdout } = await doctor([
@@ -276,8 +278,8 @@ async function chooseCopy(site: Site, report: RegExp, lost: string): Promise<voi
     equal(code, 0, command);
     return output;
   };
-  const [choice] = match(JSON.stringify(await ask()), report, "the choice");
-  const { fix } = await ask(`--keep=${/right copy: (\w+)/.exec(choice!)![1]}`);
+  match(JSON.stringify(await ask()), report, "the choice");
+  const { fix } = await ask(`--keep=${keep}`);
   match(JSON.stringify(fix.at(-1)), /restore-keys --set-aside/, "the last step");
   const waysBack = new Map<number, string>();
   let listed = "";
@@ -305,7 +307,7 @@ async function chooseCopy(site: Site, report: RegExp, lost: string): Promise<voi
 }
 
 const choiceCases: readonly Case[] = Object.entries(WRONG_RESTORES).flatMap(
-  ([name, { strike, report, lost }], at) =>
+  ([name, { strike, report, keep, lost }], at) =>
     ["etcd", "Cairn"].map((server) => ({
       name: `plans: a choice on ${server}: ${name}`,
       longOnly: at > 0 || server === "etcd",
@@ -317,7 +319,7 @@ const choiceCases: readonly Case[] = Object.entries(WRONG_RESTORES).flatMap(
             bePatient(site);
             await strike(site, server === "etcd");
             await caughtUp(site);
-            await chooseCopy(site, report, lost);
+            await chooseCopy(site, report, keep, lost);
           },
         ),
     })),

@@ -7,7 +7,7 @@ import { projectFile } from "../../../node/testing/project-files.ts";
 import type { DirectoryView, Observation } from "../observation.ts";
 import { callsOf, usageError } from "../testing/command-lines.ts";
 import { healthy, IDS, withDown, withMember, withNode } from "../testing/observe.ts";
-import { type Action, type Copy, plan } from "./plan.ts";
+import { type Action, type Copy, choose, plan } from "./plan.ts";
 import { recoverySteps } from "./recovery-steps.ts";
 
 type Disk = { cluster: string; revision: number; voters: string[]; isDamaged?: boolean };
@@ -191,6 +191,23 @@ test("the operator chooses between two clusters that both have data", () => {
   assert.deepEqual([joined(), joined("a"), joined("c").sort()], [[], ["c"], ["a", "b"]]);
 });
 
+test("the first choice loses least, in whatever order and at whatever moment the members were read", () => {
+  const serving = (name: string, revision: number, index: number, keys: number, clusterId = 1n): Copy => {
+    const history = name.toLowerCase();
+    return { name, state: "serving", condition: "whole", history, revision, index, keys, clusterId };
+  };
+  for (const copies of [
+    [serving("a", 130, 40, 5), serving("z", 110, 10, 5)],
+    [serving("a", 130, 40, 6, 2n), serving("z", 110, 10, 5)],
+    [serving("a", 5, 9, 1, 2n), serving("z", 4, 9, 3)],
+    [serving("a", 100, 10, 4), serving("A", 100, 10, 4), serving("z", 110, 10, 5)],
+    [serving("a", 1e9, 10, 9), serving("z", 50, 60, 5, 2n), serving("Z", 50, 60, 5, 2n)],
+    [serving("a", 51, 60, 5), serving("z", 50, 60, 5), serving("Z", 50, 60, 5)],
+  ])
+    for (const action of [choose(copies), choose(copies.toReversed())])
+      assert.equal(action.do === "choose" && action.groups[0]![0]!.history, "z");
+});
+
 test("a member that was not seen is given up only when it is known to be gone", () => {
   const a: Copy = { name: "a", state: "waiting", condition: "whole", history: "x", voters: ["a", "b", "c"] };
   const restores = (...states: Copy["state"][]) => {
@@ -243,7 +260,7 @@ test("a majority that was rolled back does not outvote the member with the data"
   assert.deepEqual(commands(outvoted(3)), []);
   assert.match(
     recoverySteps(outvoted(3), { kind: "unusable", member: "c" })[0]!.text,
-    /: a .* and b .*on 2 of 3 members; or c .*loses.* 4 to 32.*--keep/,
+    /: c .revision 32.*; or a .* and b .*on 2 of 3 members.*--keep/,
   );
   assert.deepEqual(commands(outvoted(3, "a")), ["c: cairn member stop --apply", "c: cairn member join"]);
   assert.ok(commands(outvoted(3, "c")).includes("c: cairn restore --from-member --apply"));

@@ -129,20 +129,36 @@ export function planBump(situation: Situation): Action[] {
   return [...stop(others), { do: "restore", on: best.name, gone: goneIn(situation) }, ...joins];
 }
 
-/** Leaves the decision to the operator, with what each history would lose to the first: the intact majority, if any. */
+/** Leaves the decision to the operator, with what each history would lose to the first. */
 export function choose(copies: readonly Copy[]): Action {
   // The revisions of running members change between two runs, and so does their leader.
   const byName = copies.toSorted((a, b) => a.name.localeCompare(b.name));
-  const whole = [
-    ...byName.filter(isServing),
-    ...bestFirst(byName.filter((one) => isWhole(one) && !isServing(one))),
-  ];
-  const weight = (group: Copy[]): number =>
-    group.every(isEmpty) ? 0 : 2 * group.length - Number(group.some(wasRestored));
-  const groups = byHistory(whole).sort((a, b) => weight(b) - weight(a));
-  groups.push(...bestFirst(inState("damaged", byName)).map((one) => [one]));
+  const sorted = [...byName.filter(isServing), ...bestFirst(byName.filter((one) => !isServing(one)))];
+  const damaged = inState("damaged", sorted).map((one) => [one]);
+  const groups = [...byHistory(sorted.filter(isWhole)), ...damaged].sort(leastLossFirst);
   const reasons = groups.slice(1).map(([one]) => compareKnownParts(one!, groups[0]![0]!).text);
   return { do: "choose", groups: groups.length === 1 ? groups[0]!.map((one) => [one]) : groups, reasons };
+}
+
+/** The intact majority comes first, unless it was rolled back. Among equals, the newest data does (decision 165). */
+function leastLossFirst(first: readonly Copy[], second: readonly Copy[]): number {
+  const [a, b] = [first[0]!, second[0]!];
+  const more = (measure: (copy: Copy) => number | boolean | undefined): number =>
+    Number(measure(b)) - Number(measure(a)) || 0;
+  const isRelated = a.clusterId === b.clusterId;
+  const isInStep = isRelated ? a.voters?.join() === b.voters?.join() : [a, b].every(wasRestored);
+  // A write raises both the revision and the index, so their difference does not depend on when a member was read.
+  const later = more(revisionOf) - (isInStep && [a, b].every(isServing) ? more((one) => one.index) : 0);
+  const keys = more((one) => one.keys);
+  const isNewer = isRelated && (later * keys > 0 || !([a, b].every(isServing) || more(wasRestored)));
+  return (
+    more((one) => !isEmpty(one)) ||
+    more((one) => one.condition === "whole") ||
+    (isNewer ? later : 0) ||
+    second.length - first.length ||
+    // The revisions of unrelated clusters cannot be compared, but the copy with more keys loses fewer.
+    (isRelated || isInStep ? later || keys : -more(wasRestored) || keys || later)
+  );
 }
 
 /** A log entry makes at most one revision, and a restore begins a new log. False proves nothing. */
