@@ -220,8 +220,10 @@ export const journalMoveCases: readonly Case[] = [
     run: (settings) =>
       laggingStandby(
         settings,
-        async (flags) =>
-          void (await cairnJournal(["recover", "--accept-loss", ...flags], 0, /3 to 3 are discarded/)),
+        async (flags) => {
+          await cairnJournal(["recover", ...flags], 1, /has revisions 3 to 3.* --accept-loss/);
+          await cairnJournal(["recover", "--accept-loss", ...flags], 0, /3 to 3 are discarded/);
+        },
         async (replica) => {
           equal(await etcdctl(replica, "get", "k"), "k\nreplicated\n", "the standby's value");
           match(

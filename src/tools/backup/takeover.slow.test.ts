@@ -65,6 +65,7 @@ test("a restored copy does not take over the store after the original went on", 
     rig.once(copy.cairn),
     /loses revision 4, with changes to 1 key: "later"\. .* --accept-loss/,
   );
+  await rig.line(/^ {4}"later"$/);
   assert.deepEqual(await rig.store.list(), before);
   await rig.once(original);
   await rig.once(copy.cairn, { acceptLoss: true });

@@ -23,6 +23,7 @@ import { exportFile } from "./snapshot-files.ts";
 import { chunksOf, DIGEST_BYTES, writeState } from "./state.ts";
 
 const root = temporaryDirectory();
+const accepted = (savePath: string) => ({ acceptLoss: true, savePath });
 // The timers of nodeClock do not keep the process alive.
 let alive: NodeJS.Timeout;
 beforeEach(() => {
@@ -127,25 +128,48 @@ test("a write or an alarm during a replacement stops it", async () => {
     const journal = await journalWith("a");
     const begin = (id: number) => disturb(journal).then(() => journal.snapshots.begin(id));
     const disturbed = { ...journal, snapshots: { ...journal.snapshots, begin } };
-    await assert.rejects(recoverFromJournal(disturbed, newPath(), task), /modified concurrently/);
+    await assert.rejects(recoverFromJournal(disturbed, accepted(newPath()), task), /modified concurrently/);
     assert.deepEqual((await readHead(journal))?.identity, identity);
   }
 });
 
 test("content that cannot be saved is not replaced, and a lost replacement is reported as a failure", async () => {
   const journal = await journalWith("a");
-  await assert.rejects(recoverFromJournal(journal, join(root, "absent/db"), task), /no such file/);
+  await assert.rejects(recoverFromJournal(journal, accepted(join(root, "absent/db")), task), /no such file/);
   assert.deepEqual((await readHead(journal))?.identity, identity);
   const forgetful = { ...journal, initialize: async () => true };
-  await assert.rejects(recoverFromJournal(forgetful, newPath(), task), /does not contain what was written/);
+  await assert.rejects(
+    recoverFromJournal(forgetful, accepted(newPath()), task),
+    /does not contain what was written/,
+  );
+});
+
+test("a recovery says what would be lost before it names --accept-loss", async () => {
+  const journal = await journalWith("abcdefg");
+  await assert.rejects(
+    recoverFromJournal(journal, { acceptLoss: false, savePath: newPath() }, task),
+    /writes after revision 8 would be lost.* --accept-loss/,
+  );
+  assert.deepEqual((await readHead(journal))?.identity, identity);
+  const lines: string[] = [];
+  const recording = { ...task, print: (line: string) => void lines.push(line.trim()) };
+  await read(await journalWith("ab"), async ({ state }) => {
+    const copy = { state: state!, origin: identity, memberId: 1n };
+    await assert.rejects(
+      read(journal, (old) => judge(copy, old, false, recording)),
+      /loses revisions 4 to 8.* --accept-loss/,
+    );
+  });
+  assert.match(lines.join(" "), /^Lost: .* "c" "d" "e" "f" "g"$/);
 });
 
 test("a directory keeps its revision only if it continues the journal and all replicas have reported", async () => {
   await read(await journalWith("abc"), async ({ state }) => {
     const copy = { state: state!, origin: identity, memberId: 1n };
     const verdict = async (letters: string, change: Partial<Copy> = {}, acceptLoss = false) =>
-      (await read(await journalWith(letters), (old) => judge({ ...copy, ...change }, old, acceptLoss))) ??
-      "kept";
+      (await read(await journalWith(letters), (old) =>
+        judge({ ...copy, ...change }, old, acceptLoss, task),
+      )) ?? "kept";
     for (const letters of ["", "ab", "abc"]) assert.equal(await verdict(letters), "kept");
     for (const letters of ["x", "xb", "abx"]) {
       await assert.rejects(verdict(letters), /contain different writes: .* add --accept-loss/);

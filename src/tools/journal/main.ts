@@ -74,13 +74,13 @@ It then reads the journal back to verify it. Stop all replicas first.`,
 };
 
 const RECOVER: CommandSpec = {
-  use: "recover (--data-dir DIR | --accept-loss)",
+  use: "recover [--data-dir DIR]",
   short: "Clears the alarm after the database has lost or damaged rows",
   long: `Clears the alarm after the database has lost or damaged rows, or was emptied. Stop all replicas first.
 
 With --data-dir the cluster continues from that replica's data; cairn journal status names the most
-up-to-date replica. With --accept-loss it continues from the data in the database. With both, it
-continues from the directory even if a newer copy is known.
+up-to-date replica. Without it, the cluster continues from the data in the database. In that case, or
+if a newer copy is known, the command says what would be lost, and changes nothing without --accept-loss.
 
 The journal's content is saved to a file first, and the directory is not modified. If writes may be
 lost, the revision is raised and marked compacted, so that watchers list again.`,
@@ -100,8 +100,7 @@ lost, the revision is raised and marked compacted, so that watchers list again.`
       return await recoverFromDirectory(journal, { ...place, acceptLoss, savePath }, task);
     // Reject an empty --data-dir: an unset shell variable must not select the recovery that loses more data.
     if (flags.changed("data-dir")) fail(Exit.BadArgs, "--data-dir must not be an empty string");
-    if (!acceptLoss) fail(Exit.BadArgs, "--data-dir or --accept-loss is required: see cairn journal status");
-    await recoverFromJournal(journal, savePath, task);
+    await recoverFromJournal(journal, { acceptLoss, savePath }, task);
   }),
 };
 

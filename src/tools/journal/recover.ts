@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compareBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
+import { printable } from "../../base/printable.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { readJournalFile } from "../../member/journal/directory.ts";
@@ -17,6 +18,8 @@ import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { keyRows } from "../backup/rebuild.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { exportSnapshot } from "../datafile/export.ts";
+import type { Comparison } from "../host/copies/compare.ts";
+import { fullLines } from "../host/copies/lost-keys.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import type { DataPlace } from "../host/data-directory/facts.ts";
@@ -36,13 +39,22 @@ export type Copy = {
   readonly memberId: bigint | undefined;
 };
 
-export async function recoverFromJournal(journal: Journal, savePath: string, task: Task): Promise<void> {
+export async function recoverFromJournal(
+  journal: Journal,
+  { acceptLoss, savePath }: Omit<RecoverOptions, keyof DataPlace>,
+  task: Task,
+): Promise<void> {
   await withContent(journal, task, async (old) => {
     if (old?.state === undefined)
       refuse(
         `the database has no state to continue from (${old?.damage ?? "no journal"}): specify a replica's --data-dir, or load a backup with cairn journal import --replace --raise-revision`,
       );
     const { state } = old;
+    if (!acceptLoss)
+      refuse(
+        `the database has ${stateText(state)}. Any writes after revision ${state.revision} would be lost, and it cannot name their keys. ${reportedLoss(old, state)}` +
+          "To keep them, specify a replica's --data-dir; to continue without them, add --accept-loss",
+      );
     await startGeneration(journal, { state, old, savePath, raiseBecause: "writes may be lost" }, task);
     const alarm = newestAlarm(old.head.alarms);
     if (alarm !== undefined && alarm.revision > state.revision)
@@ -52,6 +64,17 @@ export async function recoverFromJournal(journal: Journal, savePath: string, tas
   });
 }
 
+/** Sentences about the replicas that have reported more than `kept` has. Only their directories have those keys. */
+function reportedLoss({ head }: Content, kept: State): string {
+  return head.alarms
+    .filter(({ revision }) => revision > kept.revision)
+    .map(
+      ({ replica, revision }) =>
+        `Replica ${printable(replica)} has revisions ${kept.revision + 1} to ${revision}. `,
+    )
+    .join("");
+}
+
 export async function recoverFromDirectory(
   journal: Journal,
   options: RecoverOptions,
@@ -59,7 +82,7 @@ export async function recoverFromDirectory(
 ): Promise<void> {
   await withCopy(options, task, (copy) =>
     withContent(journal, task, async (old) => {
-      const raiseBecause = await judge(copy, old, options.acceptLoss);
+      const raiseBecause = await judge(copy, old, options.acceptLoss, task);
       await startGeneration(journal, { ...copy, old, savePath: options.savePath, raiseBecause }, task);
     }),
   );
@@ -99,6 +122,7 @@ export async function judge(
   copy: Copy,
   old: Content | undefined,
   acceptLoss: boolean,
+  task: Task,
 ): Promise<string | undefined> {
   if (old === undefined)
     return "the database is empty, so there is no way to check that this replica has the latest writes";
@@ -111,21 +135,16 @@ export async function judge(
   const newer = newerThan(copy, old);
   if (newer !== undefined) {
     if (acceptLoss) return newer;
+    const loss = await listLoss(copy, old, task);
     refuse(
-      `the directory is not the newest copy: ${newer}. See cairn journal status; to discard the newer writes, add --accept-loss`,
+      `the directory is not the newest copy: ${newer}. ${loss === undefined ? "" : `${loss.text} `}${reportedLoss(old, state)}` +
+        "Keys that only another replica has cannot be listed here. See cairn journal status; to discard the newer writes, add --accept-loss",
     );
   }
   // A later recovery may have deliberately discarded the writes of an older generation.
   if (origin.generation !== identity.generation) return "the database was rolled back to an older generation";
   const relation = old.state === undefined ? "unknown" : relationOf(state, old.state);
-  const { clusterId } = identity;
-  const comparison =
-    old.state &&
-    (await readAndCompare(
-      databaseCopy(old.state.source, { name: "the journal", clusterId }),
-      databaseCopy(state.source, { name: "the directory", clusterId }),
-    ));
-  const loss = comparison?.isContained === false ? comparison : undefined;
+  const loss = await listLoss(copy, old, task);
   if (relation === "forked" || loss !== undefined) {
     const fork = `the journal and the directory ${relation !== "forked" && loss?.relation === "unknown" ? "may " : ""}contain different writes`;
     if (acceptLoss) return fork;
@@ -140,6 +159,20 @@ export async function judge(
     ({ id, name }) => id !== copy.memberId && !alarms.some(({ replica }) => replica === name),
   );
   return silent && `replica ${silent.name} has not reported its last entry`;
+}
+
+/** Prints every key whose changes only the journal has. Returns the comparison, unless it shows that nothing is lost. */
+async function listLoss({ state }: Copy, old: Content, task: Task): Promise<Comparison | undefined> {
+  if (old.state === undefined) return undefined;
+  const { clusterId } = old.head.identity;
+  const comparison = await readAndCompare(
+    databaseCopy(old.state.source, { name: "the journal", clusterId }),
+    databaseCopy(state.source, { name: "the directory", clusterId }),
+  );
+  const { isContained, lostKeys = [] } = comparison;
+  if (lostKeys.length > 0) task.print("Lost: the journal's changes to these keys.");
+  for (const line of fullLines(lostKeys)) task.print(line);
+  return isContained ? undefined : comparison;
 }
 
 function newerThan({ state, origin }: Copy, old: Content): string | undefined {

@@ -64,7 +64,9 @@ export async function exportFile(
     if (state === undefined) refuse(`the journal cannot be read: ${damage}. ${otherWay}`);
     const loss = damage ?? (head.alarms.length > 0 ? "it has an alarm, see cairn journal status" : undefined);
     if (loss !== undefined && !acceptLoss)
-      refuse(`the journal may be missing acknowledged writes: ${loss}. ${otherWay}, or add --accept-loss`);
+      refuse(
+        `the journal may be missing acknowledged writes: ${loss}. It ends at revision ${state.revision}, and cannot name later keys. ${otherWay}, or add --accept-loss`,
+      );
     const newest = (await readHead(journal))?.newest;
     await saveSnapshot(state, path);
     task.print(`Snapshot saved at ${path}. It matches the journal's state: ${stateText(state)}.`);

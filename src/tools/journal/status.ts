@@ -56,7 +56,7 @@ export async function printStatus(journal: PostgresJournal, asJson: boolean, { p
     `${best ? "an alarm has stopped the cluster" : "the last row is missing or damaged"}. Keep every data directory.
 Start each replica that is not listed, so that it reports its state. Then stop all replicas, and run one of:
   cairn journal recover --data-dir DIR   keeps the writes of the most up-to-date replica${best ? `, so far ${printable(best.replica)}` : ""}
-  cairn journal recover --accept-loss    continues from the data in the database
+  cairn journal recover                  shows what is lost if the cluster continues from the database
 The first command fails if the database has writes that the replica does not have.`,
   );
 }

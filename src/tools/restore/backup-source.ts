@@ -105,7 +105,7 @@ async function noteRestore(
   } catch (error) {
     if (!isExpected(error)) throw error;
     print(
-      `Warning: this restore could not be recorded in the store (${error.message}). The backup may need --accept-loss once.`,
+      `Warning: this restore could not be recorded in the store (${error.message}). If cairn backup run then refuses to continue, it says how to go on.`,
     );
   }
 }

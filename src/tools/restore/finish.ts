@@ -152,7 +152,7 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
     );
   if (receipt.isBehindBackup)
     print(
-      "\nThe backup has writes that this cluster lacks. If it refuses to continue in the same store, start cairn backup run once with --accept-loss.",
+      "\nThe backup has writes that this cluster lacks. If cairn backup run refuses to continue in the same store, it lists them, and says how to go on.",
     );
   const stopped = receipt.stopped.filter((name) => !joined.includes(name));
   // The loss that was accepted here says nothing about what another copy still has.

@@ -262,7 +262,7 @@ test("an earlier point names the backup's later writes and users, and needs --ac
   );
   assert.match(
     (await rig.command(...apply, "--accept-loss")).text,
-    /Restored to.*backup run once with --accept-loss/s,
+    /Restored to.*If cairn backup run refuses/s,
   );
 });
 

@@ -46,7 +46,7 @@ export class Backup {
     this.#repository = repository;
     this.#source = source;
     this.#settings = settings;
-    this.#takeover = new Takeover(source);
+    this.#takeover = new Takeover(source, settings.print);
     this.health = new Health(settings);
   }
 

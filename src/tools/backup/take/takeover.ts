@@ -1,11 +1,13 @@
 // Decides whether a cluster with another id may continue a backup store (decision 220). Retention then deletes the old
 // cluster's backup over time, and that cluster is no longer backed up. A restored test copy must never do this unasked.
+
 import { systemClock } from "../../../client/clock.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { clusterCopy } from "../../host/copies/cluster.ts";
 import type { Comparison } from "../../host/copies/compare.ts";
+import { fullLines } from "../../host/copies/lost-keys.ts";
 import { readAndCompare } from "../../host/copies/sources.ts";
 import type { Catalog } from "../catalog.ts";
 import { backupCopy } from "../copy.ts";
@@ -40,9 +42,13 @@ export async function compareEnd(
 
 export class Takeover {
   readonly #source: Source;
+  readonly #print: (line: string) => void;
+  /** The cluster whose missing keys were listed, so that a backup which keeps retrying does not fill its log. */
+  #listed: string | undefined;
   #refused: { readonly about: string; readonly at: number; readonly loss: string } | undefined;
 
-  constructor(source: Source) {
+  constructor(source: Source, print: (line: string) => void) {
+    this.#print = print;
     this.#source = source;
   }
 
@@ -56,16 +62,26 @@ export class Takeover {
     return loss;
   }
 
+  #list(clusterId: string, keys: readonly string[]): void {
+    if (keys.length === 0 || clusterId === this.#listed) return;
+    this.#listed = clusterId;
+    this.#print("the backup has changes to these keys that the cluster may lack:");
+    for (const line of fullLines(keys)) this.#print(line);
+  }
+
   async #findLoss(catalog: Catalog, clusterId: string, signal: AbortSignal): Promise<string | undefined> {
     const comparison = await compareEnd(catalog, this.#source, signal);
     if (comparison === undefined)
       return "The backup has no readable restore point to compare with the cluster.";
-    const { isContained, text, point, members } = comparison;
+    const { isContained, text, point, members, lostKeys = [] } = comparison;
     const isAccepted = catalog.records.restores.some(
       ({ clusterId: id, end }) =>
         id === clusterId && end?.timeline === point.full.timeline && end.revision === point.revision,
     );
-    if (!isContained && !isAccepted) return text;
+    if (!isContained && !isAccepted) {
+      this.#list(clusterId, lostKeys);
+      return text;
+    }
     // The store cannot show writes that the original has made since its last backup. Its address shows that it is gone.
     const oldUrls = members.flatMap(({ peerUrls }) => peerUrls);
     const listed = await this.#source.member.cluster.memberList({ signal });
