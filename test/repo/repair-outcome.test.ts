@@ -7,9 +7,16 @@ import {
   repairAndJudge,
   tally,
 } from "../../interop/incidents/repair/outcome.ts";
+import { fullLines, summaryLines } from "../../src/tools/host/copies/lost-keys.ts";
 
 const CURE = "cairn member join --accept-loss --apply";
+const SECRETS = [..."abcdef"].map((name) => `/registry/secrets/shop/${name}`);
+const listing = (lines: Iterable<string>): string =>
+  ["Lost: 6 keys.", ...lines, "This was a dry run.", `Next, on cp2: ${CURE}`].join("\n");
 const OUTPUTS: Readonly<Record<string, string>> = {
+  "cairn summary": listing(summaryLines(SECRETS, "cairn prints nothing")),
+  "cairn offer": listing(summaryLines(SECRETS, "cairn all")),
+  "cairn all": listing(fullLines(SECRETS)),
   "cairn member join": `Lost: the key "b".\n\nThis was a dry run.\nNext, on cp2: ${CURE}`,
   [CURE]: 'Lost: the key "b".\n\n[1/1] Join.',
 };
@@ -48,6 +55,15 @@ test("a loss counts as named only if a dry run has named that key", async () => 
   assert.equal((await play([DRY_RUN], [{ key: "b" }])).verdict, "healed with a named loss");
   assert.equal((await play([DRY_RUN], [{ key: "b" }, { key: "c" }])).verdict, "UNNAMED LOSS");
   assert.equal((await play([{ ...DRY_RUN, command: CURE }], [{ key: "b" }])).verdict, "UNNAMED LOSS");
+});
+
+test("a Kubernetes key is named by its kind, namespace and name, and not by a count", async () => {
+  const verdict = async (command: string, key: string) =>
+    (await play([{ ...DRY_RUN, command }], [{ key }])).verdict;
+  assert.equal(await verdict("cairn summary", SECRETS[4]!), "healed with a named loss");
+  assert.equal(await verdict("cairn offer", SECRETS[5]!), "healed with a named loss");
+  for (const key of [SECRETS[5]!, "a", "/registry/secrets/bank/a", "/registry/secrets/shop/"])
+    assert.equal(await verdict("cairn summary", key), "UNNAMED LOSS", key);
 });
 
 test("a range of revisions names only the keys of which no copy is left", async () => {

@@ -68,8 +68,11 @@ function wrongUrl(name: string, flag: string, wrong: (site: Site) => string): Da
   };
 }
 
-/** Restores each of these nodes with etcd's own tools, as a cluster of one, from a snapshot that lacks the later keys. */
-async function restoreAlone(site: Site, nodes: readonly number[]): Promise<void> {
+/**
+ * Restores each of these nodes with etcd's own tools, from a snapshot that lacks the later keys. Without `cluster`, each
+ * becomes a cluster of one.
+ */
+async function restore(site: Site, nodes: readonly number[], cluster?: Site["machines"]): Promise<void> {
   for (const at of nodes) {
     await succeed(
       site,
@@ -81,7 +84,7 @@ async function restoreAlone(site: Site, nodes: readonly number[]): Promise<void>
   for (const at of nodes) {
     const machine = site.machines[at]!;
     await wipe(machine);
-    const identity = `--name ${machine.name} --initial-cluster ${initialCluster([machine])} --initial-advertise-peer-urls ${machine.peerUrl}`;
+    const identity = `--name ${machine.name} --initial-cluster ${initialCluster(cluster ?? [machine])} --initial-advertise-peer-urls ${machine.peerUrl}`;
     await succeed(
       site,
       at,
@@ -97,8 +100,11 @@ function signal({ runs }: Site, name: NodeJS.Signals): void {
 
 export const DATA_FAULTS: readonly DataFault[] = [
   ...accidents,
-  state("one node restored", (site) => restoreAlone(site, [0])),
-  state("each node restored", (site) => restoreAlone(site, [0, 1, 2])),
+  state("one node restored", (site) => restore(site, [0])),
+  state("each node restored", (site) => restore(site, [0, 1, 2])),
+  // etcd then serves different data as one cluster, whereas members of Cairn exit.
+  state("one cluster from three snapshots", (site) => restore(site, [0, 1, 2], site.machines)),
+  { ...state("two of five nodes restored", (site) => restore(site, [0, 1])), size: 5 },
   state("a stopped member", ({ machines }) => machines[2]!.stop("SIGKILL")),
   state("no quorum", ({ machines }) =>
     Promise.all(machines.slice(1).map((machine) => machine.stop("SIGKILL"))),

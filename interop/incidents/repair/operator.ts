@@ -152,7 +152,7 @@ export class LiteralOperator {
       if (!isSuccess) refusals.add(JSON.stringify(step));
       const named: typeof queue = [];
       for (const next of nextLines(output)) {
-        if (!/^(cairn|etcdctl|etcdutl|kubectl|systemctl) /.test(next.command))
+        if (!/^(cairn|etcdctl|etcdutl|kubectl|mkdir|systemctl) /.test(next.command))
           await this.#doByHand(next.command, next.on);
         else if (!PLACEHOLDER.test(next.command)) named.push(next);
       }
@@ -171,6 +171,9 @@ export class LiteralOperator {
     if (/This was a dry run|needs --accept-loss/.test(output))
       this.#read.push(...(output.match(/^(Lost|May be lost):.*(\n[ \t].*)*/gm) ?? []));
     else this.warnings = this.#read.join("\n");
+    const fullList = /^To see every key, run: (.*)/m.exec(output)?.[1];
+    if (fullList !== undefined && fullList !== command && !command.includes("--accept-loss"))
+      await this.#type(terminal, fullList);
     const file = /^cairn doctor collect (\S+)$/.exec(command)?.[1];
     if (file !== undefined && code === 0 && terminal !== this.#home) await this.#fetch(terminal, file);
     return { code: code ?? null, output };

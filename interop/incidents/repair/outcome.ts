@@ -64,9 +64,16 @@ async function recovers(cluster: BrokenCluster, isRemoved: boolean): Promise<boo
 function verdictOf(missing: readonly AcknowledgedKey[], warnings: string): Verdict {
   if (missing.length === 0) return "healed";
   const bounds = [...warnings.matchAll(/after revision (\d+)/g)].map(([, revision]) => Number(revision));
+  const named = new Set(warnings.split("\n").flatMap(keysIn));
   const isNamed = ({ key, destroyedAt = 0 }: AcknowledgedKey): boolean =>
-    warnings.includes(`"${key}"`) || bounds.some((bound) => bound < destroyedAt);
+    named.has(key) || bounds.some((bound) => bound < destroyedAt);
   return missing.every(isNamed) ? "healed with a named loss" : "UNNAMED LOSS";
+}
+
+/** A line that begins with a kind and a namespace gives the rest of each key. A mere count names none. */
+function keysIn(line: string): string[] {
+  const quoted = line.split('"').filter((_, at) => at % 2 === 1);
+  return /^ +\d+ keys? in "/.test(line) ? quoted.slice(1).map((name) => quoted[0] + name) : quoted;
 }
 
 /** A campaign meets its goal if no loss is unnamed, and nine repairs in ten heal. */
