@@ -115,7 +115,9 @@ for (const members of [1, 3]) {
     for (const machine of cluster.machines) await cluster.finish("a deletion", remove(machine, /./));
     await cluster.fails(leader, "KV/Put", PUT);
     await cluster.pass(60_000);
-    assert.ok(cluster.lines.some((line) => line.includes("has lost its data directory")));
+    assert.ok(
+      cluster.lines.some((line) => /has lost its data directory.*\/var\/backups\/rescued-\d+\.db/.test(line)),
+    );
     for (const { disk } of cluster.machines) disk.place("/data/REWRITE", new Uint8Array());
     await cluster.pass(4000);
     assert.equal(await leader.disk.exists("/data/REWRITE"), false);

@@ -21,24 +21,14 @@ export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (st
     const { size } = stats;
     if (size < SHA256_BYTES) fail(Exit.Error, `seek ${path}: invalid argument`);
     if (skipHashCheck) return;
-    if (size % SECTOR_BYTES !== SHA256_BYTES) {
+    if (!hasChecksum(size)) {
       advise(
         "The file is truncated, or is a copy of member/snap/db: use another snapshot, or --skip-hash-check",
       );
       fail(Exit.Error, "snapshot missing hash but --skip-hash-check=false");
     }
-    const hash = createHash("sha256");
-    const end = size - SHA256_BYTES;
-    const buffer = new Uint8Array(READ_BYTES);
-    for (let at = 0; at < end; ) {
-      const got = fs.readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at);
-      if (got === 0) fail(Exit.Error, `${path} was truncated while it was being read`);
-      hash.update(buffer.subarray(0, got));
-      at += got;
-    }
-    const expected = Buffer.alloc(SHA256_BYTES);
-    fs.readSync(fd, expected, 0, SHA256_BYTES, end);
-    const actual = hash.digest();
+    const { expected, actual } =
+      checksumsOf(fd, size) ?? fail(Exit.Error, `${path} was truncated while it was being read`);
     if (!expected.equals(actual)) {
       advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
       fail(Exit.Error, `expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
@@ -46,4 +36,24 @@ export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (st
   } finally {
     fs.closeSync(fd);
   }
+}
+
+export function hasChecksum(fileBytes: number): boolean {
+  return fileBytes % SECTOR_BYTES === SHA256_BYTES;
+}
+
+/** Returns the stored and the computed checksum, or undefined if the file ends before `size`. */
+export function checksumsOf(fd: number, size: number): { expected: Buffer; actual: Buffer } | undefined {
+  const hash = createHash("sha256");
+  const end = size - SHA256_BYTES;
+  const buffer = new Uint8Array(READ_BYTES);
+  for (let at = 0; at < end; ) {
+    const got = fs.readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at);
+    if (got === 0) return undefined;
+    hash.update(buffer.subarray(0, got));
+    at += got;
+  }
+  const expected = Buffer.alloc(SHA256_BYTES);
+  fs.readSync(fd, expected, 0, SHA256_BYTES, end);
+  return { expected, actual: hash.digest() };
 }

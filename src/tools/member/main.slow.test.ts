@@ -109,7 +109,10 @@ test("a member whose files were deleted while it runs is not stopped before its 
   // This process stands for the member, so no command may act.
   for (const words of ["stop", "restart", "switch cairn --accept-loss", "set-address 127.0.0.2"]) {
     const { code, text } = await member(`${words} --config-file=${file}`, "127.0.0.1:1");
-    assert.match(text, /were deleted while it ran.*Next, on new: etcdctl .* snapshot save.*--accept-loss/s);
+    assert.match(
+      text,
+      /were deleted while it ran.*Next, on new: mkdir .* snapshot save \/var\/backups\/rescued-\d+\.db.*--accept-loss/s,
+    );
     assert.equal(code, 1);
   }
   assert.match((await member(`stop --accept-loss --config-file=${file}`, "127.0.0.1:1")).text, /dry run/);

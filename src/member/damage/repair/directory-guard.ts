@@ -3,6 +3,7 @@
 // never fills an emptied directory unless an operator asks for that: `kubeadm reset` deletes first, and stops later.
 
 import { errorText } from "../../../base/error-text.ts";
+import { rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { sh } from "../../../base/shell.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { LogSource } from "../../../storage/log/contract.ts";
@@ -203,13 +204,15 @@ export class DirectoryGuard implements FlushGate {
   #report(why: string, remedy: string): void {
     if (why === this.#reported) return;
     this.#reported = why;
-    const { logger, options } = this.#replica;
+    const { logger, options, clock } = this.#replica;
+    const file = rescueFile(new Date(clock.wall()).toISOString());
+    const save = saveCommand(sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save`, file);
     logger.error(
       "this member has lost its data directory and acknowledges no writes",
       advice(why, [
         remedy,
-        `otherwise save its data before any restart, with your usual TLS flags: "${sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db`}"`,
-        `then stop it, and run "cairn member join" in a cluster, or "${salvageCommand(options, sh`rescue.db`)}" for a single member`,
+        `otherwise save its data before any restart, with your usual TLS flags: "${save}"`,
+        `then stop it, and run "cairn member join" in a cluster, or "${salvageCommand(options, sh`${file}`)}" for a single member`,
       ]),
     );
   }

@@ -1,4 +1,5 @@
 // Commands for one member that are ready to paste, and the steps that many findings advise.
+import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
@@ -9,7 +10,6 @@ import { nodeOf } from "../facts/node-facts.ts";
 import type { Step } from "../finding.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 
-export const RESCUE_DIRECTORY = "/var/backups";
 export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;
 
 /** The command that starts, stops or restarts a member, or shows its log. */
@@ -125,14 +125,9 @@ export function stopStep(observation: Observation, name: string, text = `stop ${
   return { text, command: supervise(observation, "stop", name), on: name, destructive: true };
 }
 
-/** Later runs search this directory, and prefer the file to older backups. The time keeps it from replacing another. */
-export function rescueFile({ takenAt }: Observation): string {
-  return `${RESCUE_DIRECTORY}/rescued-${takenAt.replace(/\D/g, "")}.db`;
-}
-
 /** `save` writes a snapshot to the file that is appended to it. */
 export function saveStep(observation: Observation, on: string, text: string, save: Shell): Step {
-  return { text, command: sh`mkdir -p ${RESCUE_DIRECTORY} && ${[save]} ${rescueFile(observation)}`, on };
+  return { text, command: saveCommand(save, rescueFile(observation.takenAt)), on };
 }
 
 /** Saves the data of a member that cannot flush. Its newest writes are lost when it stops, unless another member has them. */

@@ -1,12 +1,14 @@
 // Finds backups on this machine: files of `etcdctl snapshot save`, k3s and RKE2 in the usual directories.
-import { createHash } from "node:crypto";
-import { closeSync, readdirSync, readSync, statSync } from "node:fs";
+import { closeSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { isRescueFile, RESCUE_DIRECTORY } from "../../../base/rescue-file.ts";
 import * as guarded from "../../../node/guarded/files.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
-import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
-import { RESCUE_DIRECTORY } from "../advice/member-commands.ts";
+import { FileSource } from "../../../storage/etcdfile/file-source.ts";
+import { lastRowRevision } from "../../../storage/etcdfile/key-cursor.ts";
+import { readOnlyFile } from "../../datafile/database.ts";
+import { checksumsOf, hasChecksum } from "../../datafile/verify-snapshot.ts";
 import type { NodeView } from "../observation.ts";
 
 export const USUAL_PLACES: readonly string[] = [
@@ -25,9 +27,6 @@ export const USUAL_PLACES: readonly string[] = [
 const FILES_MAX = 50;
 /** Larger files are only checked by their length, because reading them would load the observed disk. */
 const HASHED_BYTES_MAX = 256 << 20;
-const PAGE_BYTES = 512;
-const HASH_BYTES = 32;
-const CHUNK_BYTES = 1 << 20;
 
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
 export function findSnapshots(
@@ -46,17 +45,13 @@ export function findSnapshots(
     })
     .sort((a, b) => b.stat.mtimeMs - a.stat.mtimeMs)
     .slice(0, FILES_MAX);
-  return newestFirst.map(({ path, stat }, at) => {
-    const intact = unlessRefused(() => isIntact(path, stat.size, at === 0));
-    return {
-      path,
-      modified: stat.mtime.toISOString(),
-      bytes: stat.size,
-      sameDevice: stat.dev === device,
-      ...(intact === undefined ? {} : { intact }),
-      ...(intact === true ? revisionOf(path, stat.size) : {}),
-    };
-  });
+  return newestFirst.map(({ path, stat }, at) => ({
+    path,
+    modified: stat.mtime.toISOString(),
+    bytes: stat.size,
+    sameDevice: stat.dev === device,
+    ...unlessRefused(() => examine(path, stat.size, at === 0 || isRescueFile(path))),
+  }));
 }
 
 function snapshotFiles(directory: string): string[] {
@@ -65,45 +60,22 @@ function snapshotFiles(directory: string): string[] {
     .map((name) => join(directory, name));
 }
 
-/** A snapshot consists of a database in whole pages and its SHA-256. Undefined if the file was not read. */
-function isIntact(path: string, bytes: number, isNewest: boolean): boolean | undefined {
-  if (path.endsWith(".part") || bytes % PAGE_BYTES !== HASH_BYTES) return false;
-  if (!isNewest || bytes > HASHED_BYTES_MAX) return undefined;
+/** The revision lets the planner compare a backup with the others, and with a member that was behind. */
+function examine(path: string, size: number, isHashed: boolean): { intact?: boolean; revision?: number } {
+  if (path.endsWith(".part") || !hasChecksum(size)) return { intact: false };
   const file = guarded.openSync(path, "r");
   try {
-    const hash = createHash("sha256");
-    const chunk = Buffer.alloc(CHUNK_BYTES);
-    const end = bytes - HASH_BYTES;
-    for (let at = 0; at < end; ) {
-      const read = readSync(file, chunk, 0, Math.min(CHUNK_BYTES, end - at), at);
-      if (read === 0) return false;
-      hash.update(chunk.subarray(0, read));
-      at += read;
-    }
-    const trailer = Buffer.alloc(HASH_BYTES);
-    readSync(file, trailer, 0, HASH_BYTES, end);
-    return hash.digest().equals(trailer);
+    const sums = isHashed && size <= HASHED_BYTES_MAX ? checksumsOf(file, size) : undefined;
+    return { ...(sums && { intact: sums.actual.equals(sums.expected) }), ...revisionOf(path, file) };
   } finally {
     closeSync(file);
   }
 }
 
-/** Lets the planner compare a backup with a member that was behind. */
-function revisionOf(path: string, size: number): { revision?: number } {
-  let file: number | undefined;
+function revisionOf(path: string, file: number): { revision?: number } {
   try {
-    file = guarded.openSync(path, "r");
-    const read = (offset: number, length: number): Uint8Array => {
-      const bytes = Buffer.alloc(length);
-      return bytes.subarray(0, readSync(file!, bytes, 0, length, offset));
-    };
-    const rows = new KeyCursor(new BoltFile({ size: size - HASH_BYTES, read }));
-    let revision = 1;
-    while (rows.next()) revision = rows.revision.main;
-    return { revision };
+    return { revision: lastRowRevision(new BoltFile(new FileSource(readOnlyFile(path, file)))) };
   } catch {
     return {};
-  } finally {
-    if (file !== undefined) closeSync(file);
   }
 }

@@ -1,7 +1,7 @@
 // The one place from which findings get advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
 
-import { recordedWords, sh, shellWords } from "../../../base/shell.ts";
+import { recordedWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
 
 import { ownProcedure } from "../../host/procedure/distributions.ts";
@@ -15,7 +15,7 @@ import type { Step } from "../finding.ts";
 import type { NodeView, Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
 import { FIND_BACKUP, render } from "./render.ts";
-import { machinesOf, situationOf } from "./situation.ts";
+import { bestBackup, machinesOf, situationOf } from "./situation.ts";
 
 /** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
 export type Concern =
@@ -55,8 +55,9 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
  * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
  * backup is older than the loss, so these steps change nothing.
  */
-export function emptiedSteps({ memberName: on, dataDirectory, snapshots = [] }: NodeView): Step[] {
-  const backup = snapshots.find(({ intact }) => intact !== false);
+export function emptiedSteps(node: NodeView): Step[] {
+  const { memberName: on, dataDirectory } = node;
+  const backup = bestBackup([{ name: on, node }]);
   const restore =
     "only if this was the only member, and its data is gone, restore a backup from before the loss.";
   return [
@@ -69,13 +70,11 @@ export function emptiedSteps({ memberName: on, dataDirectory, snapshots = [] }: 
     },
     backup === undefined
       ? { text: `${restore} ${FIND_BACKUP}`, on }
-      : {
-          text: `${restore} This shows the plan for the newest one here, of ${backup.modified}.`,
-          command: sh`cairn restore ${backup.path}`,
-          destructive: true,
-          losesData: true,
+      : dryRun(
           on,
-        },
+          `${restore} This dry run is for the one of ${backup.modified}.`,
+          sh`cairn restore ${backup.path}`,
+        ),
   ];
 }
 
@@ -118,13 +117,14 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
 function unnamedStep(observation: Observation): Step {
   const { memberName: on = "", directory } = observation.node ?? {};
   if (directory?.salvage === undefined) return WITHOUT_MEMBERSHIP;
-  return {
-    text: "if there is no other member, salvage this one. This dry run asks for its name and peer URL, which are lost.",
-    command: cairnCommand(observation, on, sh`restore --from-member`),
-    on,
-    destructive: true,
-    losesData: true,
-  };
+  const text =
+    "if there is no other member, salvage this one. This dry run asks for its name and peer URL, which are lost.";
+  return dryRun(on, text, cairnCommand(observation, on, sh`restore --from-member`));
+}
+
+/** A dry run of a restore is marked like the command to which it leads. */
+function dryRun(on: string, text: string, command: Shell): Step {
+  return { text, command, on, destructive: true, losesData: true };
 }
 
 /** The waiting members have compared all their logs, so the doctor does not need to see the other machines. */
@@ -135,16 +135,9 @@ function agreedSteps(
 ): Step[] {
   const other = backup === undefined ? "" : ` Compare with the backup ${backup.path} of ${backup.modified}.`;
   const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.${other}`;
-  return [
-    ...copies.map((copy) => stopStep(observation, copy.name)),
-    {
-      text,
-      command: reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`),
-      on: name,
-      destructive: true,
-      losesData: true,
-    },
-  ];
+  const restore =
+    reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`);
+  return [...copies.map((copy) => stopStep(observation, copy.name)), dryRun(name, text, restore)];
 }
 
 /** The procedure of a distribution that manages etcd itself. Undefined if our commands work, or none is needed. */

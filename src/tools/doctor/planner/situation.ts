@@ -1,6 +1,7 @@
 // Reads the planner's input from an observation. Machines are told apart by their peer URLs, because a member that
 // was replaced has another id, and sometimes another name.
 
+import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
@@ -82,7 +83,7 @@ export function situationOf(
     const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
     return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
   });
-  return { copies, backup: newestBackup(machines), keep };
+  return { copies, backup: bestBackup(machines), keep };
 }
 
 /**
@@ -174,9 +175,12 @@ function idOf(hex: string | undefined): bigint | undefined {
   return /^[0-9a-f]{1,16}$/.test(hex ?? "") ? BigInt(`0x${hex}`) : undefined;
 }
 
-function newestBackup(machines: readonly Machine[]): Backup | undefined {
-  return machines
+/** The newest one, unless that was taken of a store that had started empty: it has no data, or less than was rescued. */
+export function bestBackup(machines: readonly Pick<Machine, "name" | "node">[]): Backup | undefined {
+  const files = machines
     .flatMap(({ name, node }) => (node?.snapshots ?? []).map((file) => ({ ...file, on: name })))
     .filter(({ intact }) => intact !== false)
-    .sort((a, b) => Date.parse(b.modified) - Date.parse(a.modified))[0];
+    .sort((a, b) => Date.parse(b.modified) - Date.parse(a.modified));
+  const rescued = Math.max(...files.map(({ path, revision = 0 }) => (isRescueFile(path) ? revision : 0)));
+  return files.find(({ revision = 0 }) => revision !== 1 && revision >= rescued) ?? files[0];
 }

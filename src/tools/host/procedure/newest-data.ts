@@ -1,5 +1,6 @@
 // A member that cannot flush still applies what the others commit (decision 381). If they are then lost, the newest data
 // exists only in its memory, and no command may stop it before a snapshot is saved.
+import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { sh } from "../../../base/shell.ts";
 import type { Access } from "../cluster/ask.ts";
 import { withConditions } from "../cluster/ask-health.ts";
@@ -15,13 +16,14 @@ import { isRunning } from "./service.ts";
 
 type Stopping = Run & Pick<Caller, "here"> & { readonly local: LocalMember; readonly access: Access };
 
-export const RESCUE_FILE = "rescued.db";
+/** All lines that one command prints name the same file. */
+export const RESCUE_FILE: string = rescueFile(new Date(performance.timeOrigin).toISOString());
 
 /** The command that saves a snapshot of the local member. It needs no quorum. */
 export function rescueCommand(local: LocalMember, { endpoint = local.clientUrls[0] }: Peer): Next {
   const files = Object.entries(clientFilesOf(local.settings, "")).filter(([, path]) => path !== "");
   const flags = [["endpoints", endpoint], ...files].map(([name, value]) => sh`--${name}=${value ?? ""}`);
-  return { on: local.name, command: sh`etcdctl ${flags} snapshot save ${RESCUE_FILE}` };
+  return { on: local.name, command: saveCommand(sh`etcdctl ${flags} snapshot save`, RESCUE_FILE) };
 }
 
 /**
@@ -48,7 +50,7 @@ export async function keepNewestData(
   const risk = `${impairmentOf(own)}, so its newest writes${status ? `, up to revision ${revision},` : ""} may exist only in its memory. No other member was seen to have them`;
   if (acceptsLoss) return print(`Warning: ${risk}.`);
   throw new Refusal(
-    `${risk}. Before ${local.name} stops, save a snapshot in a directory on another disk`,
+    `${risk}. Before ${local.name} stops, save a snapshot. If ${RESCUE_DIRECTORY} is on the failing disk, choose a directory on another one`,
     rescueCommand(local, own),
     here(sh`member stop --accept-loss --apply`),
     ...then,

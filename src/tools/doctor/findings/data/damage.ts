@@ -3,16 +3,10 @@
 // be the only sound copy of other values.
 
 import { countOf } from "../../../../base/count-of.ts";
+import { rescueFile } from "../../../../base/rescue-file.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
 import { REWRITE_REQUEST } from "../../../../member/directory/layout.ts";
-import {
-  cairnCommand,
-  doctorStep,
-  logStep,
-  rescueFile,
-  saveStep,
-  showMetric,
-} from "../../advice/member-commands.ts";
+import { cairnCommand, doctorStep, logStep, saveStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
@@ -147,7 +141,8 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
   const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
   if (error === undefined) return undefined;
   const node = nodeOf(observation, name);
-  const wayBack = observation.members.length > 1 ? sh`member join` : sh`restore ${rescueFile(observation)}`;
+  const wayBack =
+    observation.members.length > 1 ? sh`member join` : sh`restore ${rescueFile(observation.takenAt)}`;
   return {
     severity: "critical",
     subject: name,

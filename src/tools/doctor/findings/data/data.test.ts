@@ -187,11 +187,12 @@ const OTHERS: readonly FindingCase[] = [
   },
   {
     finding: "data.emptied",
-    when: "without them, and the newest backup is damaged",
+    when: "without them, and the newest backups are damaged or empty",
     observation: withNode(ALONE, {
       hasKubeadmObjects: false,
       snapshots: [
         { ...BACKUP, path: "/backup/new.db", intact: false },
+        { ...BACKUP, path: "/backup/empty.db", revision: 1 },
         { ...BACKUP, path: "/backup/old.db" },
       ],
     }),

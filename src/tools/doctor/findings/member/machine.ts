@@ -1,4 +1,5 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
+import { RESCUE_DIRECTORY, rescueFile } from "../../../../base/rescue-file.ts";
 import { sh } from "../../../../base/shell.ts";
 
 import { describeCondition } from "../../../host/cluster/health.ts";
@@ -8,8 +9,6 @@ import {
   isBareNode,
   logStep,
   moveDataStep,
-  RESCUE_DIRECTORY,
-  rescueFile,
   rescueSteps,
   saveStep,
   showMetric,
@@ -259,7 +258,7 @@ function volumeSteps(observation: Observation, node: NodeView): Step[] {
           command: sh`${[check]} && { mount -w ${mountPoint} 2>/dev/null || mount ${device} ${mountPoint}; }`,
           on,
         };
-  const restore = cairnCommand(observation, on, sh`restore ${rescueFile(observation)}`);
+  const restore = cairnCommand(observation, on, sh`restore ${rescueFile(observation.takenAt)}`);
   const putBack = canExport ? `run \`${restore}\`` : `put the copy back at ${dataDirectory}`;
   const replace = `only if the disk still fails: keep ${on} stopped, mount a new disk at ${mountPoint}, ${isElsewhere ? "" : `${putBack}, `}and run the doctor again.`;
   const rescue = isElsewhere ? [] : rescueSteps(observation, memberHere(observation));

@@ -1,5 +1,6 @@
 // Why the member of this machine does not run: its start blockers, its exit reason, and damage that its log shows.
 
+import { isRescueFile } from "../../../../base/rescue-file.ts";
 import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
 import { KEEP_STEP } from "../../../../storage/log/errors.ts";
 import { wayToCairn } from "../../../host/procedure/preconditions.ts";
@@ -217,7 +218,7 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
-  const isRescued = node.hasData === false && node.snapshots?.some(({ path }) => path.includes("/rescued"));
+  const isRescued = node.hasData === false && node.snapshots?.some(({ path }) => isRescueFile(path));
   if (reason === "waiting" || (kind === "symptom" && isRescued))
     return [first, ...recoverySteps(observation, { kind: "quorum" })];
   // `cairn member set-address` and `cairn member switch` start the member themselves.
