@@ -13,11 +13,23 @@ export function compareHashes({ members }: Observation): Comparison {
   const compared = largestGroup(members, ({ hash }) =>
     hash === undefined ? undefined : `${hash.revision} ${hash.compactRevision}`,
   );
-  const agreeing = largestGroup(compared, ({ hash }) => String(hash!.hash));
+  const endsCount = areAtOneIndex(compared);
+  const agreeing = largestGroup(compared, ({ hash }) => `${hash!.hash} ${endsCount && hash!.lastRevision}`);
   const hasMajority = agreeing.length * 2 > compared.length;
-  const isEqual = agreeing.length === compared.length;
-  const odd = isEqual ? [] : hasMajority ? compared.filter((one) => !agreeing.includes(one)) : compared;
+  const odd = hasMajority ? compared.filter((one) => !agreeing.includes(one)) : compared;
   return { compared, odd, hasMajority };
+}
+
+/**
+ * True if all have applied the same entries, and no write has followed. Their revisions must then be equal. The hashes
+ * end at the lowest revision, so until the next write they hide that a member was restored from an older snapshot.
+ */
+export function areAtOneIndex(members: readonly MemberView[]): boolean {
+  const positions = members.flatMap(({ status: own }) =>
+    [own?.raftIndex, own?.raftAppliedIndex].map((index) => `${own?.clusterId} ${index}`),
+  );
+  const isIdle = members.every(({ status, hash }) => hash?.lastRevision === status?.revision);
+  return isIdle && new Set(positions).size === 1;
 }
 
 function largestGroup(

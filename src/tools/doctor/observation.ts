@@ -150,7 +150,13 @@ export type MemberView = {
   /** The member list that this member returned. */
   readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
-  readonly hash?: { readonly revision: number; readonly hash: number; readonly compactRevision: number };
+  /** `lastRevision` is where the member was when it responded. */
+  readonly hash?: Readonly<{
+    revision: number;
+    hash: number;
+    compactRevision: number;
+    lastRevision?: number;
+  }>;
   readonly http?: HealthPages;
   readonly metrics?: MetricsView;
   /** The certificate that the client port serves. */

@@ -112,10 +112,10 @@ export class MemberCalls {
 
   async hash(revision: number): Promise<MemberView["hash"]> {
     try {
-      const { hash, compactRevision } = await this.#ask((client, options) =>
+      const { hash, compactRevision, header } = await this.#ask((client, options) =>
         client.maintenance.hashKv(revision, options),
       );
-      return { revision, hash, compactRevision };
+      return { revision, hash, compactRevision, lastRevision: header.revision };
     } catch (error) {
       this.#gaps.push(gapOf(`hash of ${this.#endpoint}`, error));
       return undefined;

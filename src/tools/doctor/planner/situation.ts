@@ -4,6 +4,7 @@
 import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
+import { areAtOneIndex } from "../corrupt-member.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
@@ -29,8 +30,6 @@ export function machinesOf(observation: Observation): Machine[] {
     machines.push({ name: namesake ? `${name}@${peerUrls[0]}` : name, peerUrls, listed: [] });
     return machines.at(-1)!;
   };
-  const withId = (id = ""): Machine | undefined =>
-    machines.find(({ listed }) => listed.some((one) => one.id === id));
   const nodes = nodesOf(observation);
   const entries = [
     ...observation.members.flatMap(({ memberList = [] }) => memberList),
@@ -47,13 +46,15 @@ export function machinesOf(observation: Observation): Machine[] {
     for (const [, name, url] of (flags["initial-cluster"] ?? "").matchAll(/(?:^|,)([^,=]+)=([^,]+)/g))
       if (!machines.some((one) => one.name === name)) at(name!, [url!]);
   for (const view of observation.members) {
-    const machine = withId(view.id) ?? (view.status && at(nameOf(view), []));
+    const known = machines.find(({ listed }) => listed.some(({ id }) => id === view.id));
+    const machine = known ?? (view.status && at(nameOf(view), []));
     if (machine !== undefined && machine.view?.status === undefined) machine.view = view;
   }
   // Of equal members the planner asks the first.
-  const leads = ({ view }: Machine): number => Number(view !== undefined && view.status?.leader === view.id);
-  return machines.sort((a, b) => leads(b) - leads(a));
+  return machines.sort((a, b) => Number(leads(b)) - Number(leads(a)));
 }
+
+const leads = ({ view }: Machine): boolean => view !== undefined && view.status?.leader === view.id;
 
 /** `unusable` names the members that cannot continue with their data, whatever their files look like. */
 export function situationOf(
@@ -113,9 +114,7 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
       : machines
           .filter(({ listed }) => list.some((one) => !one.isLearner && listed.includes(one)))
           .map((one) => one.name);
-  const leaders = machines.flatMap((one) =>
-    one.view && one.view.status?.leader === one.view.id ? [one.view] : [],
-  );
+  const leaders = machines.filter(leads).map((one) => one.view!);
   // A member that has set its log aside reports the empty store that replaces it.
   if (view?.status !== undefined && node?.directory?.waiting === undefined) {
     const { clusterId, leader, revision, raftTerm, raftIndex } = view.status;
@@ -126,13 +125,16 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
         leader !== "0" &&
         view.memberList?.every(({ id }) => id !== other.id),
     );
+    const endsElsewhere = leaders.some(
+      (other) => areAtOneIndex([view, other]) && other.status!.revision !== revision,
+    );
     const isWaiting = leader === "0" || (view.readError !== undefined && view.alarms?.length === 0);
     return {
       name,
       state: isWaiting ? "waiting" : "serving",
       condition: "whole",
       clusterId: idOf(clusterId),
-      history: isForked ? `${clusterId}/${leader}` : clusterId,
+      history: isForked ? `${clusterId}/${leader}` : endsElsewhere ? `${clusterId}@${revision}` : clusterId,
       voters: votersIn(view.memberList),
       term: isWaiting ? undefined : raftTerm,
       index: raftIndex,

@@ -147,7 +147,6 @@ function disagreements(observation: Observation): Symptom[] {
   const summaries = Object.entries(counts)
     .filter(([, count]) => count > 1)
     .map(([what, count]) => `the members report ${count} different ${what}`);
-  const { odd } = compareHashes(observation);
-  if (odd.length > 0) summaries.push(`the members have different data at revision ${odd[0]!.hash!.revision}`);
+  if (compareHashes(observation).odd.length > 0) summaries.push("the members have different data");
   return summaries.map((summary) => ({ kind: "split", summary, aspects: ["split"], portions: [] }));
 }

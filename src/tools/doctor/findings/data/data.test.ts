@@ -20,6 +20,9 @@ const ALONE = { ...WELL, members: WELL.members.slice(0, 1) };
 const BACKUP = { modified: TAKEN_AT, bytes: 4128, sameDevice: false };
 const HASH = WELL.members[0]!.hash!;
 const OTHER = { ...HASH, hash: 1 };
+const IDLE = withMember(WELL, "all", { hash: { ...HASH, lastRevision: WELL.members[0]!.status!.revision } });
+const olderOnC = (lastRevision: number) =>
+  withMember(withStatus(IDLE, "c", { revision: 7 }), "c", { hash: { ...HASH, lastRevision } });
 const ALARM = [{ memberId: IDS.c, alarm: "CORRUPT" as const }];
 const FLAGS = withNode(WELL).node!.flags;
 const cacheAt = (revision: number) =>
@@ -94,6 +97,8 @@ const HASHES: readonly FindingCase[] = [
     subject: "a",
     text: "cairn member join --endpoints=https://10.0.0.2:2379",
   },
+  { finding: "data.hash-differs", when: "when c ends earlier", observation: olderOnC(7), says: "critical" },
+  { finding: "data.hash-differs", when: "when c was read earlier", observation: olderOnC(8), says: "fine" },
   {
     finding: "data.hash-differs",
     when: "when two differ",

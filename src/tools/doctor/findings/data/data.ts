@@ -3,7 +3,7 @@
 import { sh } from "../../../../base/shell.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
-import { compareHashes } from "../../corrupt-member.ts";
+import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, rate } from "../../facts/metrics-view.ts";
@@ -166,7 +166,7 @@ function differentHashes(observation: Observation): Judgement[] {
     evidence: compared.map((one) =>
       evidence(
         `hash of ${nameOf(one)} at revision ${one.hash!.revision}`,
-        `${one.hash!.hash}`,
+        `${one.hash!.hash}${areAtOneIndex(compared) ? `, and it ends at revision ${one.status?.revision}` : ""}`,
         "equal on all",
       ),
     ),
