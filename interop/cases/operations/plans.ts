@@ -194,12 +194,11 @@ function recover(plan: string, beginsOnEtcd: boolean, hasWal: boolean): Promise<
         (await follow(site, machines, states)),
       "the cluster was not recovered after two plans",
     );
-    for (const machine of machines)
-      equal(
-        (await until(() => machine.view(), `a read on ${machine.name}`, LIMIT_MS)).keys,
-        wanted,
-        machine.name,
-      );
+    for (const machine of machines) {
+      const { keys } = await until(() => machine.view(), `a read on ${machine.name}`, LIMIT_MS);
+      // A salvage may get further than the backup, depending on the pages that the damage has hit.
+      equal(plan === "damaged +backup" ? keys.slice(0, 1) : keys, wanted, machine.name);
+    }
     const { output } = await machines[0]!.run({
       command: `etcdctl --endpoints ${machines[0]!.url} member list`,
     });

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { projectFile } from "../../../node/testing/project-files.ts";
 import type { DirectoryView, Observation } from "../observation.ts";
 import { callsOf, usageError } from "../testing/command-lines.ts";
-import { healthy, IDS, withDown, withMember, withNode } from "../testing/observe.ts";
+import { healthy, IDS, withDown, withMember, withNode, withStatus } from "../testing/observe.ts";
 import { type Action, type Copy, choose, plan } from "./plan.ts";
 import { recoverySteps } from "./recovery-steps.ts";
 
@@ -234,13 +234,9 @@ test("beside a machine that is cut off, a start waits until it is known to be go
 function outvoted(revision: number, keep?: string): Observation {
   let observation = withDown(healthy(), "c");
   const { status, memberList } = observation.members[0]!;
-  for (const [at, name] of (["a", "b"] as const).entries()) {
-    const hash = { revision, hash: 7, compactRevision: 0 };
-    observation = withMember(observation, name, {
-      hash,
-      status: { ...observation.members[at]!.status!, revision, raftIndex: 10 },
-    });
-  }
+  const hash = { revision, hash: 7, compactRevision: 0 };
+  for (const name of ["a", "b"] as const)
+    observation = withMember(withStatus(observation, name, { revision, raftIndex: 10 }), name, { hash });
   const directory: DirectoryView = {
     ...{ dataDirectory: "/var/lib/etcd", walDirectory: "", condition: "whole", format: "cairn" },
     ...{ clusterId: status!.clusterId, memberId: IDS.c, members: memberList! },
@@ -298,39 +294,30 @@ test("only the planner writes steps that touch data or membership", () => {
     assert.equal(step.exec(readFileSync(`${doctor}${name}`, "utf8"))?.[0], undefined, name);
 });
 
+const salvaged = (name: string, revision: number, mayLackKeys = false): Copy => ({
+  name,
+  state: "damaged",
+  condition: "partial",
+  history: "x",
+  clusterId: 7n,
+  revision,
+  index: revision + 5,
+  commitIndex: 90,
+  hasDatabase: true,
+  mayLackKeys,
+});
+
 test("a salvage is advised only if it reaches further than the backup", () => {
-  const copies: Copy[] = [
-    {
-      name: "a",
-      state: "damaged",
-      condition: "partial",
-      history: "x",
-      revision: 9,
-      hasDatabase: true,
-      mayLackKeys: true,
-    },
-  ];
-  const sources = [8, 9].flatMap((revision) =>
-    plan({ copies, backup: { on: "a", path: "file", modified: "", revision } }).map(
-      (one) => one.do === "restore" && (one.backup?.path ?? "own"),
-    ),
-  );
-  assert.deepEqual(sources, ["own", "file"]);
+  for (const history of ["x", undefined]) {
+    const copies = [{ ...salvaged("a", 9, true), history }];
+    const sources = [8, 9]
+      .flatMap((revision) => plan({ copies, backup: { on: "a", path: "file", modified: "", revision } }))
+      .map((one) => one.do === "restore" && (one.backup?.path ?? "own"));
+    assert.deepEqual(sources, ["own", "file"]);
+  }
 });
 
 test("of damaged copies the best salvage is restored, although the others know of entries that all have lost", () => {
-  const salvaged = (name: string, revision: number, mayLackKeys = false): Copy => ({
-    name,
-    state: "damaged",
-    condition: "partial",
-    history: "x",
-    clusterId: 7n,
-    revision,
-    index: revision + 5,
-    commitIndex: 90,
-    hasDatabase: true,
-    mayLackKeys,
-  });
   const decision = (best: Copy) =>
     plan({ copies: [salvaged("a", 20), best, salvaged("c", 30)] }).find((one) => one.do !== "stop");
   assert.deepEqual(decision(salvaged("b", 40)), { do: "restore", on: "b", gone: [] });

@@ -44,6 +44,8 @@ export type Situation = {
 /** What an action may give up. Even if the operator has chosen that, only its dry run offers to accept it. */
 export type Loss = { readonly text: string; readonly isChosen: boolean };
 
+type FromBackup = { readonly backup?: Backup; readonly loss?: Loss | undefined };
+
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
   | { readonly do: "stop"; readonly on: string }
@@ -59,20 +61,10 @@ export type Action =
       readonly gone?: readonly string[];
     }
   /** Without a backup, from the node's own data. */
-  | {
-      readonly do: "restore";
-      readonly on: string;
-      readonly gone: readonly string[];
-      readonly backup?: Backup | undefined;
-      readonly loss?: Loss | undefined;
-    }
+  | ({ readonly do: "restore"; readonly on: string; readonly gone: readonly string[] } & FromBackup)
   /** These end a plan that lacks a fact or a decision. */
   | { readonly do: "look" | "collect" | "offer-rebuild" | "find-backup"; readonly names: readonly string[] }
-  | {
-      readonly do: "choose";
-      readonly groups: readonly (readonly Copy[])[];
-      readonly reasons: readonly string[];
-    };
+  | { readonly do: "choose"; readonly groups: readonly (readonly Copy[])[] };
 
 /** The copies, sorted by their use to the history that is kept. */
 type Parts = {
@@ -129,15 +121,14 @@ export function planBump(situation: Situation): Action[] {
   return [...stop(others), { do: "restore", on: best.name, gone: goneIn(situation) }, ...joins];
 }
 
-/** Leaves the decision to the operator, with what each history would lose to the first. */
+/** Leaves the decision to the operator. */
 export function choose(copies: readonly Copy[]): Action {
   // The revisions of running members change between two runs, and so does their leader.
   const byName = copies.toSorted((a, b) => a.name.localeCompare(b.name));
   const sorted = [...byName.filter(isServing), ...bestFirst(byName.filter((one) => !isServing(one)))];
   const damaged = inState("damaged", sorted).map((one) => [one]);
   const groups = [...byHistory(sorted.filter(isWhole)), ...damaged].sort(leastLossFirst);
-  const reasons = groups.slice(1).map(([one]) => compareKnownParts(one!, groups[0]![0]!).text);
-  return { do: "choose", groups: groups.length === 1 ? groups[0]!.map((one) => [one]) : groups, reasons };
+  return { do: "choose", groups: groups.length === 1 ? groups[0]!.map((one) => [one]) : groups };
 }
 
 /** The intact majority comes first, unless it was rolled back. Among equals, the newest data does (decision 165). */
@@ -243,25 +234,29 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
     const restart = look.length > 0 ? look : start([...whole, ...unseen], situation);
     return [...stop(foreign), ...restart, ...askFor(unseen)];
   }
-  const usable = own.filter((one) => isWhole(one) || one.hasDatabase);
+  // A salvage may have lost even the id of its cluster.
+  const usable = (own.length > 0 ? own : bestFirst(inState("damaged", copies))).filter(
+    (one) => isWhole(one) || one.hasDatabase,
+  );
   const best = usable.find(({ name }) => name === keep) ?? usable[0];
   const present = [...whole, ...bad];
+  const restore = (on: string, stays: Contents, source?: FromBackup): Action[] => {
+    const others = present.filter(({ name }) => name !== on);
+    const action = { do: "restore", on, gone: goneIn(situation), ...source } as const;
+    return [...stop(others), action, ...join(others, on, stays, situation)];
+  };
   const lead = revisionOf(backup) - revisionOf(best);
-  if (
-    backup !== undefined &&
-    (lead > 0 || (lead === 0 && best?.mayLackKeys)) &&
-    (best === undefined || !keep)
-  ) {
+  const isBackupBetter = lead > 0 || (lead === 0 && best?.mayLackKeys);
+  if (backup !== undefined && isBackupBetter && (best === undefined || !keep)) {
     const stays: Contents = { name: backup.path, condition: "whole", revision: backup.revision };
     const host = present.find(({ name }) => name === backup.on);
-    const restore = { do: "restore", on: backup.on, backup, gone: goneIn(situation) } as const;
-    return refound({ ...restore, loss: host && lossOf(host, stays, situation) }, present, stays, situation);
+    return restore(backup.on, stays, { backup, loss: host && lossOf(host, stays, situation) });
   }
   if (best === undefined) return [{ do: "find-backup", names: names(copies) }];
   if (keep === undefined && best.mayLackKeys && whole.length > 0) return [choose(copies)];
   if (keep === undefined && !bad.every((one) => one === best || yields(recoverable(one, best), best)))
     return [choose(copies)];
-  return refound({ do: "restore", on: best.name, gone: goneIn(situation) }, present, best, situation);
+  return restore(best.name, best);
 }
 
 /**
@@ -271,16 +266,6 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
 function recoverable(copy: Copy, best: Copy): Copy {
   const isSalvaged = copy.mayLackKeys !== undefined;
   return isSalvaged && (copy.mayLackKeys || !best.mayLackKeys) ? { ...copy, commitIndex: undefined } : copy;
-}
-
-function refound(
-  restore: Extract<Action, { do: "restore" }>,
-  present: readonly Copy[],
-  stays: Contents,
-  situation: Situation,
-): Action[] {
-  const others = present.filter(({ name }) => name !== restore.on);
-  return [...stop(others), restore, ...join(others, restore.on, stays, situation)];
 }
 
 function join(copies: readonly Copy[], via: string, stays: Contents, situation: Situation): Action[] {

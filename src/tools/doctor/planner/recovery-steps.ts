@@ -1,14 +1,14 @@
 // The one place from which findings get advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
 
-import { recordedWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
+import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
 
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
 import { compareHashes } from "../corrupt-member.ts";
-import { nameOf } from "../facts/cluster-facts.ts";
+import { clientCommand, nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
@@ -243,17 +243,9 @@ function kubernetesSteps({ kubernetes, node }: Observation, hasOtherHistory: boo
 }
 
 /** For a member with damaged values. `others` are the members that do not report such values themselves. */
-export function lostValueStep({ target }: Observation, name: string, others: readonly string[]): Step {
-  const endpoints = target.variables?.["ETCDCTL_ENDPOINTS"]
-    ? []
-    : [`--endpoints=${target.endpoints.join(",")}`];
-  const restore = shellWords([
-    "cairn",
-    "restore-keys",
-    "--lost-values",
-    ...endpoints,
-    ...target.etcdctlFlags,
-  ]);
+export function lostValueStep(observation: Observation, name: string, others: readonly string[]): Step {
+  const { endpoints } = observation.target;
+  const restore = clientCommand(observation, sh`cairn restore-keys`, endpoints, sh`--lost-values`);
   const text =
     others.length > 0
       ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`

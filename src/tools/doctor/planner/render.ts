@@ -1,6 +1,7 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
+import { compareKnownParts } from "../../host/copies/compare.ts";
 import {
   cairnCommand,
   goneFlag,
@@ -118,7 +119,9 @@ function question(action: Exclude<Action, { on: string }>, { machines }: Scene):
       const restored = wasRestored(group[0]!) ? `, restored ${group[0]!.index} log entries ago` : "";
       return `${group.map(described).join(" and ")}, on ${group.length} of ${machines.length} members${restored}`;
     });
-    const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${action.reasons.map((reason) => `${reason} `).join("")}Compare keys that you know (\`etcdctl get --consistency=s\`), then run the doctor with \`--keep NAME\`.`;
+    const [first, ...others] = action.groups.map((group) => group[0]!);
+    const losses = others.map((one) => `${compareKnownParts(one, first!).text} `).join("");
+    const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${losses}Compare keys that you know (\`etcdctl get --consistency=s\`), then run the doctor with \`--keep NAME\`.`;
     return [{ text }];
   }
   const { names } = action;

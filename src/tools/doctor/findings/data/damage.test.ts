@@ -108,7 +108,7 @@ test("a stopped member with a damaged value is started, also after too many repa
 test("a restore of lost values is not advised while a member that is down may have them", () => {
   const advice = (seen: Observation) => JSON.stringify(findingOf("data.values-lost").check(seen));
   const everywhere = withMetrics(WELL, "all", LOST);
-  assert.match(advice(everywhere), /cairn restore-keys --lost-values/);
+  assert.match(advice(everywhere), /cairn restore-keys .*--lost-values/);
   assert.match(advice(withDown(everywhere, "c")), /c may have a sound copy/);
   assert.doesNotMatch(advice(withDown(everywhere, "c")), /cairn restore/);
 });
