@@ -108,7 +108,7 @@ function describe({ kind, from, to, url, certificate, failure }: PathView): [rea
     case "port":
       return [
         `port ${port} of ${host} refuses connections`,
-        `check that ${url} is right and in the member's ${listen}, and that no firewall rejects it`,
+        `if ${url} is the right address, add it to ${listen} of ${to} and restart that member; if it is already there, remove the firewall rule that rejects it`,
       ];
     default:
       if (failure?.isSilent === true)

@@ -139,6 +139,8 @@ test("on a new disk, the saved data is preferred to an older backup, and to a ne
     members: [],
   };
   assert.match(repairOf("quorum.not-serving", empty), /restore \S+rescued/);
+  const node = { ...empty.node!, snapshots: [old] };
+  assert.match(repairOf("quorum.not-serving", { ...empty, node }), /cairn restore/);
   assert.match(repairOf("disk.read-only", withLog(empty, { "disk-error": 1 })), /restore \S+rescued/);
 });
 

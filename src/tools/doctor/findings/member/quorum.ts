@@ -343,7 +343,7 @@ function allRefuse(observation: Observation): Judgement {
     return NO_LIST;
   return {
     severity: "critical",
-    summary: `none of the ${members.length} members answers`,
+    summary: `none of the ${members.length} endpoints answers`,
     evidence: members.map(({ endpoint, error }) => evidence(endpoint, error!)),
     against: ["the endpoints may be wrong: nothing confirms that members run there"],
     fix: recoverySteps(observation, { kind: "quorum" }),
@@ -376,7 +376,7 @@ function memberDown(
       ],
       fix: [
         {
-          text: `check that --listen-client-urls of ${name} covers ${clientUrls.join(", ")}, and that no firewall rejects connections there.`,
+          text: `add ${clientUrls.join(",")} to --listen-client-urls of ${name}, and restart it. If that flag already covers the address, remove the firewall rule that rejects connections there.`,
           on: name,
         },
         logStep(observation, name),

@@ -1,13 +1,13 @@
 // Why the member of this machine does not run: its start blockers, its exit reason, and damage that its log shows.
 
-import { isRescueFile } from "../../../../base/rescue-file.ts";
 import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
 import { KEEP_STEP } from "../../../../storage/log/errors.ts";
 import { wayToCairn } from "../../../host/procedure/preconditions.ts";
 import { switchSteps } from "../../advice/checked-steps.ts";
 import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
-import { etcdctl } from "../../facts/cluster-facts.ts";
+import { etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
+import { nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Step, Verdict } from "../../finding.ts";
 import { inLog, memberHere, NO_LOG } from "../../judge.ts";
@@ -128,10 +128,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
     return { occurrences: [] };
   const faults = isUp
     ? (node.obstacles ?? []).filter(({ reason }) => WHILE_RUNNING.includes(reason))
-    : faultsOf(
-        node,
-        observation.members.some(({ reachable }) => reachable),
-      );
+    : faultsOf(node, observation);
   const hasList = observation.members.some(({ memberList }) => memberList !== undefined);
   const fault = faults.find((one) => reasonOf(one).kind !== "symptom") ?? (hasList ? undefined : faults[0]);
   if (fault === undefined) return { occurrences: [] };
@@ -180,8 +177,12 @@ function shortened(text: string): string {
 /** The machine as it is now counts before the log, which describes the past. */
 function faultsOf(
   { obstacles = [], log, directory, isRunning, distribution, settings, flags }: NodeView,
-  isAnyUp: boolean,
+  { members, survey = [] }: Observation,
 ): StartFault[] {
+  const isAnyUp = members.some(({ reachable }) => reachable);
+  const stopped = survey.filter(({ state }) => state === "stopped").length;
+  // etcd logs that it waits only after some seconds, and the log may be out of reach.
+  const waits = isRunning && survey.some(runsAtPeerPort) && 2 * stopped >= survey.length;
   const exit = log?.endings?.slice(0, 1) ?? [];
   // Without the settings, a missing WAL is no proof of damage: the member may have a --wal-dir.
   if (directory?.isLogMissing && !settings && !flags["wal-dir"] && exit[0]?.reason === "stopped") return exit;
@@ -197,6 +198,7 @@ function faultsOf(
       ? [...stored, ...exit]
       : [...exit, ...stored]),
     ...(distribution && isRunning === false ? [{ reason: "absent" as const, text: "no process" }] : []),
+    ...(waits ? [{ reason: "waiting" as const, text: `${stopped} of ${survey.length} are stopped` }] : []),
   ];
 }
 
@@ -218,8 +220,9 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
-  const isRescued = node.hasData === false && node.snapshots?.some(({ path }) => isRescueFile(path));
-  if (reason === "waiting" || (kind === "symptom" && isRescued))
+  // A start alone does not help a member without data, nor one whose peers may have none.
+  const needsPlan = node.hasData === false || nodesOf(observation).length > 1;
+  if (reason === "waiting" || (kind === "symptom" && needsPlan))
     return [first, ...recoverySteps(observation, { kind: "quorum" })];
   // `cairn member set-address` and `cairn member switch` start the member themselves.
   if (reason === "address" || reason === "cairn-directory") return [first];
