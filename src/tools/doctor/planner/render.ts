@@ -113,7 +113,7 @@ function urlOf({ target }: Observation, { listed, node, view }: Machine): string
   return advertised ?? node?.flags["advertise-client-urls"] ?? view?.endpoint ?? target.endpoints.join(",");
 }
 
-function question(action: Exclude<Action, { on: string }>, { machines }: Scene): Step[] {
+function question(action: Exclude<Action, { on: string }>, { observation, machines }: Scene): Step[] {
   if (action.do === "choose") {
     const copies = action.groups.map((group) => {
       const restored = wasRestored(group[0]!) ? `, restored ${group[0]!.index} log entries ago` : "";
@@ -126,7 +126,9 @@ function question(action: Exclude<Action, { on: string }>, { machines }: Scene):
   }
   const { names } = action;
   const [listed, gone] = [names.join(", "), `run the doctor with \`--gone ${names.join(",")}\``];
-  const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}.json.gz`;
+  // `collect` replaces no file, so with a fixed name a second plan would be made from the files of the first.
+  const time = observation.takenAt.slice(0, 19).replace(/\D/g, "");
+  const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
   const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
   const record = (on: string): Step => ({
     text: names.includes(on)
