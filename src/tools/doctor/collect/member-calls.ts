@@ -115,7 +115,7 @@ export class MemberCalls {
       const { hash, compactRevision, header } = await this.#ask((client, options) =>
         client.maintenance.hashKv(revision, options),
       );
-      return { revision, hash, compactRevision, lastRevision: header.revision };
+      return { revision, hash, compactRevision, lastRevision: header?.revision ?? 0 };
     } catch (error) {
       this.#gaps.push(gapOf(`hash of ${this.#endpoint}`, error));
       return undefined;

@@ -199,7 +199,7 @@ test("the first choice loses least, in whatever order and at whatever moment the
   for (const copies of [
     [serving("a", 130, 40, 5), serving("z", 110, 10, 5)],
     [serving("a", 130, 40, 6, 2n), serving("z", 110, 10, 5)],
-    [serving("a", 5, 9, 1, 2n), serving("z", 4, 9, 3)],
+    [serving("a", 5, 9, 1, 2n), serving("z", 4, 3, 3)],
     [serving("a", 100, 10, 4), serving("A", 100, 10, 4), serving("z", 110, 10, 5)],
     [serving("a", 1e9, 10, 9), serving("z", 50, 60, 5, 2n), serving("Z", 50, 60, 5, 2n)],
     [serving("a", 51, 60, 5), serving("z", 50, 60, 5), serving("Z", 50, 60, 5)],

@@ -148,7 +148,7 @@ function leastLossFirst(first: readonly Copy[], second: readonly Copy[]): number
     (isNewer ? later : 0) ||
     second.length - first.length ||
     // The revisions of unrelated clusters cannot be compared, but the copy with more keys loses fewer.
-    (isRelated || isInStep ? later || keys : -more(wasRestored) || keys || later)
+    (isRelated || isInStep ? later || keys : keys || -more(wasRestored) || later)
   );
 }
 
@@ -224,8 +224,7 @@ function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situa
   ];
 }
 
-function regainQuorum(parts: Parts, situation: Situation): Action[] {
-  const { whole, own, foreign, bad, unseen, voters } = parts;
+function regainQuorum({ whole, own, foreign, bad, unseen, voters }: Parts, situation: Situation): Action[] {
   const { backup, copies, keep } = situation;
   // A member that was not seen may have the newest data, or be serving behind a broken network.
   if (unseen.length > 0) {
