@@ -115,9 +115,8 @@ for (const members of [1, 3]) {
     for (const machine of cluster.machines) await cluster.finish("a deletion", remove(machine, /./));
     await cluster.fails(leader, "KV/Put", PUT);
     await cluster.pass(60_000);
-    assert.ok(
-      cluster.lines.some((line) => /has lost its data directory.*\/var\/backups\/rescued-\d+\.db/.test(line)),
-    );
+    assert.ok(cluster.lines.some((line) => line.includes("has lost its data directory")));
+    assert.match(cluster.advice.join(), /snapshot save (\/var\/backups\/rescued-\d+\.db)".* restore \1 /);
     for (const { disk } of cluster.machines) disk.place("/data/REWRITE", new Uint8Array());
     await cluster.pass(4000);
     assert.equal(await leader.disk.exists("/data/REWRITE"), false);

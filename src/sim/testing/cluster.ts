@@ -6,7 +6,7 @@ import type { EtcdError } from "../../base/errors.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import type { MemberOptions } from "../../member/options.ts";
 import { nodeDigest } from "../../node/digest.ts";
-import { silentLogger } from "../../ports/logger.ts";
+import { type Fields, silentLogger } from "../../ports/logger.ts";
 import {
   decodeHashKVResponse,
   decodePutResponse,
@@ -29,6 +29,8 @@ export class Cluster {
   readonly machines: Machine[] = [];
   /** All log lines, each prefixed with its member's name. */
   readonly lines: string[] = [];
+  /** The next steps of the log lines that have some. */
+  readonly advice: string[] = [];
   readonly #stepper = new Stepper(this.clock, turn);
   readonly #random = new SeededRandom(7);
   readonly #journal: JournalSettings | undefined;
@@ -52,7 +54,10 @@ export class Cluster {
 
   /** Adds a machine that is off. */
   add(member: MemberOptions): Machine {
-    const log = (message: string): void => void this.lines.push(`${member.name} ${message}`);
+    const log = (message: string, fields?: Fields): void => {
+      this.lines.push(`${member.name} ${message}`);
+      if (fields?.["next-steps"] !== undefined) this.advice.push(String(fields["next-steps"]));
+    };
     const machine = new Machine({
       clock: this.clock,
       random: this.#random.fork(),
