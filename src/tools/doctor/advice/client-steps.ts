@@ -71,9 +71,9 @@ export function stopClientSteps(observation: Observation, readFrom?: MemberView)
   const stop = `slow down or stop the client that ${action}s ${prefix?.name || "so much"}`;
   const behind = "If that is an API server, leave it running and stop its client.";
   if (client !== undefined) return [{ text: `${stop}: ${client.name}. ${behind}` }];
-  // Only the machine of the member that receives the requests sees their connection.
-  const member =
-    readFrom ?? observation.members.toSorted((a, b) => clientWrites(b).count - clientWrites(a).count)[0]!;
+  // Only the machine that receives the requests sees their connection. Large writes are few, so their total time counts.
+  const seconds = (one: MemberView): number => clientWrites(one).count * clientWrites(one).seconds;
+  const member = readFrom ?? observation.members.toSorted((a, b) => seconds(b) - seconds(a))[0]!;
   const on = nameOf(member);
   if (prefix === undefined && nodeOf(observation, on) === undefined) return [doctorStep(on)];
   const counter = readFrom ? "bytes_sent" : "bytes_received";

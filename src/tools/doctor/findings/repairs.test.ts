@@ -14,13 +14,19 @@ const under = (supervisor: Partial<Supervisor>, seen: Observation): Observation 
 const serving = (changes: object, seen = WELL): Observation =>
   withMember(seen, "b", { certificate: { ...WELL.members[1]!.certificate!, ...changes } });
 const writing = (name: string): Observation => ({
-  ...withKubernetes(withMetrics(WELL, "b", { etcd_disk_wal_write_bytes_total: [0, 6e7] })),
+  ...withKubernetes(withMetrics(WELL, "b", puts(9, 90))),
   load: { written: { name, share: 1 }, writers: { name: "10.0.0.7", share: 1 } },
+});
+const failing = (error: string): Observation => withMember(withDown(WELL, "b"), "b", { error });
+const puts = (count: number, seconds: number): Record<string, [number, number]> => ({
+  etcd_disk_wal_write_bytes_total: [0, 6e7],
+  'etcd_server_request_duration_seconds_count{type="Put"}': [0, count],
+  'etcd_server_request_duration_seconds_sum{type="Put"}': [0, seconds],
 });
 const POD = { kind: "static-pod" } as const;
 const K3S = { own: { start: "", stop: "", restart: "systemctl restart k3s" } };
 const EXPIRED = serving({ notAfter: "2026-12-19T00:00:00.000Z" });
-const FOREIGN = withMember(withDown(WELL, "b"), "b", { error: "certificate signed by unknown authority" });
+const FOREIGN = failing("certificate signed by unknown authority");
 const KILLED = withNode(withDown(WELL, "a"), { cgroup: { ...withNode(WELL).node!.cgroup!, oomKills: 1 } });
 const SLOW = withMetrics(WELL, "all", {
   etcd_server_slow_apply_total: [0, 200],
@@ -35,6 +41,8 @@ for (const [id, observation, steps] of [
   ["tls.untrusted", under(POD, FOREIGN), /^b: cairn cert renew \S+server.crt .*ca.crt --apply$/],
   ["writes.flood", writing("/apps/reports/"), /stop the client that writes \/apps\/reports\/: 10.0.0.7/],
   ["writes.flood", writing("/registry/example.com/reports/"), /^-: kubectl get reports.example.com /],
+  ["member.down", failing("the handshake stalled"), /^b: cairn doctor$/],
+  ["writes.flood", withMetrics(withMetrics(WELL, "a", puts(40, 9)), "c", puts(9, 90)), /^c: cairn doctor/],
   ["mem.oom", KILLED, /^a: cairn member start/m],
   ["disk.fsync-stall", SLOW, /member stop.*cp -a.*member start/],
   ["load.heartbeat-late", SLOW, /^a: cairn doctor$/],

@@ -92,9 +92,8 @@ export const quotaFindings: readonly Finding[] = [
       const space = fullest(observation);
       if (space === undefined) return NO_SIZE;
       if (isFull(space)) return undefined;
-      const clearsItself = isAllCairn(observation);
       return {
-        severity: clearsItself ? "warning" : "critical",
+        severity: isAllCairn(observation) ? "warning" : "critical",
         summary: `the NOSPACE alarm blocks writes, but only ${bytesText(space.used)} of ${bytesText(space.quota)} are used`,
         evidence: [
           evidence("alarm NOSPACE", "raised", "none"),
@@ -114,15 +113,8 @@ export const quotaFindings: readonly Finding[] = [
     measure: (observation) => {
       const space = fullest(observation);
       if (space === undefined) return [NO_SIZE];
-      const { share } = space;
-      return [
-        {
-          ...space,
-          value: share,
-          filler: causeText(observation),
-          evidence: contentEvidence(observation, 2),
-        },
-      ];
+      const filler = causeText(observation);
+      return [{ ...space, value: space.share, filler, evidence: contentEvidence(observation, 2) }];
     },
     limits: { info: 0.65, warning: 0.75, critical: 0.85 },
     unit: percentText,

@@ -2,8 +2,9 @@
 import { sh } from "../../../../base/shell.ts";
 
 import { EFFECTS } from "../../../../member/health/conditions.ts";
+import { failureOf } from "../../../host/cluster/failure.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
-import { logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
+import { doctorStep, logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import {
   type ClusterFacts,
@@ -403,6 +404,9 @@ function memberDown(
         ...stopAndStartSteps(observation, name, `otherwise stop ${name}, which may be hanging.`),
       ];
   const ifGone = `if it does not stay up, read why${nodeOf(observation, name) ? "" : ", and run `cairn doctor` there"}. If its machine is gone for good, run the doctor with \`--gone ${name}\`.`;
+  // Its kernel responds, so only its machine shows why the process does not. A restart cures no lack of CPU time.
+  const isStalled = failureOf(error).stalledAt === "tls" && nodeOf(observation, name) === undefined;
+  const steps = isStalled ? [doctorStep(name)] : [...restart, logStep(observation, name, ifGone)];
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
@@ -418,7 +422,7 @@ function memberDown(
         : [],
     fix: observation.decided?.gone?.includes(name)
       ? recoverySteps(observation, { kind: "remove", member: id })
-      : [...restart, logStep(observation, name, ifGone)],
+      : steps,
     verify: etcdctl(observation, STATUS),
   };
 }
