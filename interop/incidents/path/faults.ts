@@ -18,8 +18,11 @@ export type PathFault = {
   readonly error?: string;
   /** The first finding must match this. */
   readonly names?: RegExp;
-  /** A step in words cures the fault if it names this action and this object. */
-  readonly byHand: readonly [action: RegExp, object: RegExp];
+  /**
+   * A step in words is done if it names this action and this object. By default that puts the saved files back, or
+   * runs `cure` if there are none. It must not restart a program that the step does not name.
+   */
+  readonly byHand: readonly [action: RegExp, object: RegExp, script?: string];
 };
 
 const EDIT = /\b(correct|fix|edit|change|set|undo|revert|restore|remove)\b/i;
@@ -44,6 +47,7 @@ const BLACK_HOLE = "10.77.0.99";
 export function prelude(seed: number): string {
   return `draw() { local lines; mapfile -t lines; echo "\${lines[(${seed} * 2654435761 >> 7) % \${#lines[@]}]}"; }
     keep() { mkdir -p /run/kept; env -C / cp -a --parents ".$(realpath "$1")" /run/kept; }
+    keep_pair() { for one in "\${1%.*}".*; do keep "$one"; done; }
     admin() { kubectl --kubeconfig="$(ls /etc/kubernetes/super-admin.conf ${K3S_KUBECONFIG} 2> /dev/null || true)" --request-timeout=20s "$@"; }
     kill_api() { pkill -KILL -x kube-apiserver || true; }
     add_flag() { keep ${MANIFEST}; sed -i "/- --secure-port/a\\\\    - $1" ${MANIFEST}; }
@@ -108,6 +112,7 @@ const ORDERS = {
     },
   },
 };
+const NO_CONVERSION = `admin patch crd orders.shop.example --type=merge -p '{"spec":{"conversion":{"strategy":"None","webhook":null}}}'`;
 
 const flowControl = { apiVersion: "flowcontrol.apiserver.k8s.io/v1", metadata: { name: "jail" } };
 const everything = {
@@ -261,7 +266,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
       name: "a file is truncated",
       byHand: [REPLACE, /\/pki\/\S+/],
       on: KUBEADM,
-      inject: `${DRAW_FLAG}; flag=$(flags '${OWN_FILES}' | grep -v /ca.crt | draw); keep \${flag#*=}; truncate -s 90 \${flag#*=}; kill_api; echo \${flag#*=}`,
+      inject: `${DRAW_FLAG}; flag=$(flags '${OWN_FILES}' | grep -v /ca.crt | draw); keep_pair \${flag#*=}; truncate -s 90 \${flag#*=}; kill_api; echo \${flag#*=}`,
       error: API_ERROR,
     },
     {
@@ -353,7 +358,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "another process has the port",
-      byHand: [REMOVE, /6443|squatter/],
+      byHand: [REMOVE, /6443|squatter/, "systemctl stop squatter"],
       on: K3S,
       inject: `systemctl stop k3s; systemd-run --quiet --unit=squatter etcd --data-dir=/run/squatter --listen-peer-urls=http://127.0.0.1:6443 \\
           --listen-client-urls=http://127.0.0.1:7001 --advertise-client-urls=http://127.0.0.1:7001
@@ -363,7 +368,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a memory limit of k3s",
-      byHand: [RAISE, /memory limit/],
+      byHand: [RAISE, /memory limit/, "systemctl set-property --runtime k3s MemoryLimit=infinity"],
       on: K3S,
       inject: `size=$(seq 60 10 120 | draw)M; systemctl stop k3s; systemctl set-property --runtime k3s MemoryLimit=$size; ${RESTART_K3S}; echo $size`,
       cure: `systemctl set-property --runtime k3s MemoryLimit=infinity; ${RESTART_K3S}`,
@@ -393,7 +398,11 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   queue: [
     {
       name: "the user's priority level has no seats",
-      byHand: [RAISE, /jail/],
+      byHand: [
+        RAISE,
+        /jail/,
+        `admin patch prioritylevelconfiguration jail -p '{"spec":{"limited":{"nominalConcurrencyShares":30}}}'`,
+      ],
       on: ALL,
       inject: `${apply(...JAIL)}; ${OWN}; token=$(admin create token operator); kubectl config unset users.$user > /dev/null
         kubectl config set-credentials $user --token=$token > /dev/null
@@ -413,13 +422,12 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     webhook(`https://${BLACK_HOLE}/`, "Ignore"),
     {
       name: "a conversion webhook refuses connections",
-      byHand: [REMOVE, /orders\.shop\.example/],
+      byHand: [REMOVE, /orders\.shop\.example/, NO_CONVERSION],
       on: ALL,
       inject: `${apply(ORDERS)}; admin wait --for=condition=Established crd/orders.shop.example > /dev/null
         echo '{"apiVersion":"shop.example/v1","kind":"Order","metadata":{"name":"one"}}' | admin create --raw /apis/shop.example/v1/orders -f - > /dev/null`,
       probe: "kubectl --request-timeout=10s get --raw /apis/shop.example/v2/orders",
-      cure: `admin patch crd orders.shop.example --type=merge -p '{"spec":{"conversion":{"strategy":"None","webhook":null}}}'
-        admin delete -f /run/objects.json`,
+      cure: `${NO_CONVERSION}; admin delete -f /run/objects.json`,
       names: /orders\.shop\.example.*conversion webhook/,
     },
   ],
@@ -434,13 +442,14 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the encryption key is replaced",
-      byHand: [REPLACE, /encryption/i],
+      byHand: [REPLACE, /encryption/i, `${ENCRYPT}; encrypt 1`],
       on: KUBEADM,
       inject: `${ENCRYPT}; encrypt 1; old=$(pgrep -x kube-apiserver); add_flag --encryption-provider-config=${PKI}/encryption.json
         while kill -0 $old 2> /dev/null; do sleep 1; done; until admin create secret generic sealed > /dev/null 2>&1; do sleep 1; done
         encrypt 2; kill_api; until admin get --raw /api > /dev/null 2>&1; do sleep 1; done`,
       probe: "kubectl --request-timeout=10s get secrets",
-      cure: `etcdctl --cacert=${PKI}/etcd/ca.crt --cert=${PKI}/etcd/peer.crt --key=${PKI}/etcd/peer.key del /registry/secrets/default/sealed`,
+      cure: `etcdctl --cacert=${PKI}/etcd/ca.crt --cert=${PKI}/etcd/peer.crt --key=${PKI}/etcd/peer.key del /registry/secrets/default/sealed
+        kill_api`,
       names: /secrets.*(transform|decrypt|authentication failed)/,
     },
     {
@@ -473,7 +482,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
       name: "a certificate of etcd is truncated",
       byHand: [REPLACE, /etcd\/(server|peer)\./],
       on: KUBEADM,
-      inject: `file=$(ls ${PKI}/etcd/{server,peer}.{crt,key} | draw); keep $file; truncate -s 90 $file; pkill -KILL -x etcd; echo $file`,
+      inject: `file=$(ls ${PKI}/etcd/{server,peer}.{crt,key} | draw); keep_pair $file; truncate -s 90 $file; pkill -KILL -x etcd; echo $file`,
       names: /PEM/,
     },
     {

@@ -12,6 +12,7 @@ import { INSTALLATIONS, type Installation, install } from "../../lib/nodes/insta
 import { Nodes } from "../../lib/nodes/nodes.ts";
 import { needsNodes } from "../../lib/nodes/software.ts";
 import { makeUnmanagedRunDir } from "../../lib/paths.ts";
+import type { CommandResult } from "../../lib/process/command.ts";
 import { linuxReleaseDir } from "../../lib/process/release.ts";
 import { runProgram } from "../../lib/process/run-program.ts";
 import { type Repair, repairAndJudge, tally } from "../repair/outcome.ts";
@@ -22,11 +23,12 @@ const USAGE = `npm run campaign -- request-path [SEED...] [options]   runs these
   --first N    the first seed (1)
   --seeds N    the number of seeds (60)
   --each       runs every fault once instead, on one of its installations without Cairn
+  --prefer I   lets --each take the installation I for every fault that it can have
   --cairn      runs kubeadm on Cairn instead of etcd; --each then takes only the installations with Cairn
-  --repair     follows the doctor's repair before the cure, and judges its outcome
+  --repair     follows the doctor's repair before the cure, and judges its outcome instead of the report after the cure
   --only WORD  skips the seeds whose line in --list lacks the word
   --jobs N     the number of nodes that run at once (2)
-  --out DIR    keeps each seed's reports, and its file for "cairn doctor --from", in DIR/SEED
+  --out DIR    keeps each seed's reports in DIR/SEED, and without --repair its file for "cairn doctor --from"
   --release D  uses the files of an earlier \`npm run release\` instead of building them
   --list       prints what each seed picks
 
@@ -38,6 +40,7 @@ const { values, positionals } = readCommandLine(USAGE, {
     first: { type: "string", default: "1" },
     seeds: { type: "string", default: "60" },
     each: { type: "boolean", default: false },
+    prefer: { type: "string" },
     cairn: { type: "boolean", default: false },
     repair: { type: "boolean", default: false },
     only: { type: "string", multiple: true },
@@ -71,6 +74,7 @@ const CURED_MS = 60_000;
 const QUOTE_CHARACTERS = 25;
 /** Lists objects that people make and that do not expire. */
 const OBJECTS = "admin get namespaces,nodes,configmaps,serviceaccounts,clusterroles -A -o name";
+const PUT_BACK = `if [ -d /run/kept ]; then env -C /run/kept find . -type f -exec cp -a {} /{} ';'; rm -r /run/kept; fi`;
 
 const repairs: Repair[] = [];
 
@@ -92,9 +96,10 @@ function chosenIncidents(): Incident[] {
   const each = HOPS.flatMap((hop) => (PATH_FAULTS[hop] ?? []).map((fault) => ({ hop, fault }))).flatMap(
     ({ hop, fault }, n) => {
       const on = fault.on.filter((one) => one === "kubeadm" || (one === "k3s-cairn") === values.cairn);
-      return on.length === 0
-        ? []
-        : [{ seed: first + n, hop, fault, installation: on[(first + n) % on.length]! }];
+      const seed = first + n;
+      const installation = on.find((one) => one === values.prefer) ?? on[seed % on.length];
+      const isWanted = positionals.length === 0 || positionals.includes(String(seed));
+      return installation !== undefined && isWanted ? [{ seed, hop, fault, installation }] : [];
     },
   );
   const all = values.each ? each : (positionals.length > 0 ? positionals.map(Number) : range).map(incidentOf);
@@ -136,7 +141,7 @@ function judge({ fault }: Incident, json: string, error: string): { met: Met; fi
 }
 
 async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line: string }> {
-  const { seed, fault, installation } = incident;
+  const { seed, fault } = incident;
   const run = (script: string): Promise<string> => nodes.on("cp1", prelude(seed) + script, { seconds: 300 });
   const until = (script: string, millis?: number): Promise<string> =>
     nodes.until("cp1", prelude(seed) + script, millis);
@@ -149,21 +154,22 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   const fails = `! timeout ${SLOW_SECONDS} ${fault.probe ?? WRITE} < /dev/null > /dev/null 2>&1`;
   await until(`${fails} || exit 1; sleep 8; ${fails} || exit 1`, BITE_MS);
   const error = fault.error === undefined ? "" : await until(`${fault.error} | grep .`, BITE_MS);
-  const doctor = await nodes.try("cp1", `cairn doctor --output json -- ${fault.probe ?? WRITE}`);
+  const repair = values.repair ? await followRepair(nodes, incident, objects) : undefined;
+  const doctor =
+    repair?.doctor ?? (await nodes.try("cp1", `cairn doctor --output json -- ${fault.probe ?? WRITE}`));
   const { met, first } = judge(incident, doctor.stdout, error);
-  await keep(nodes, seed, { "report.json": doctor.stdout, "error.txt": error });
+  const line = `${chosen && ` (${chosen})`} | ${first}`;
+  keep(seed, { "report.json": doctor.stdout, "error.txt": error });
+  if (repair === undefined && values.out !== undefined)
+    keep(seed, { "collected.json.gz": await collect(nodes) });
 
   // A restart of the kubelet ends its back-off, which grows to five minutes over the seeds.
-  const restart = installation === "kubeadm" ? "systemctl restart kubelet" : "";
-  const script = `if [ -d /run/kept ]; then cd /run/kept; find . -type f -exec cp -a {} /{} ';'; cd; rm -r /run/kept; fi
-    ${fault.cure ?? ""}
-    ${restart}`;
-  let curing: Promise<string> | undefined;
+  const restart = incident.installation === "kubeadm" ? "systemctl restart kubelet" : "";
+  const cure = [PUT_BACK, fault.cure ?? "", restart].join("\n");
   // The repair may have done a part of the cure, which then fails.
-  const cure = (): Promise<string> => (curing ??= run(values.repair ? `set +e; ${script}\ntrue` : script));
-  const repair = values.repair ? ` | ${await followRepair(nodes, incident, objects, cure)}` : "";
-  await cure();
+  await run(repair === undefined ? cure : `set +e; ${cure}\ntrue`);
   await until(`timeout ${SLOW_SECONDS} ${WRITE}; sleep 3; ${WRITE}; kubectl get --raw /readyz`);
+  if (repair !== undefined) return { met, line: `${line} | ${repair.summary}` };
   const began = performance.now();
   let after = await nodes.try("cp1", "cairn doctor");
   while (after.code !== 0 && performance.now() - began < CURED_MS)
@@ -172,33 +178,32 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   const cured = after.code === 0 && seconds * 1000 <= CURED_MS;
   const end =
     after.code === 0 ? `exit 0 after ${seconds.toFixed(0)} s` : `then: ${after.stdout.split("\n")[0]}`;
-  return {
-    met: { ...met, cured: cured && doctor.code === 1 },
-    line: `${chosen && ` (${chosen})`} | ${first} | ${end}${repair}`,
-  };
+  return { met: { ...met, cured: cured && doctor.code === 1 }, line: `${line} | ${end}` };
 }
 
-/** Returns the outcome in words. `objects` is the output of OBJECTS before the fault. */
+/** Returns the outcome in words, and the doctor's first run. `objects` is the output of OBJECTS before the fault. */
 async function followRepair(
   nodes: Nodes,
   { seed, fault }: Incident,
   objects: string,
-  cure: () => Promise<unknown>,
-): Promise<string> {
+): Promise<{ summary: string; doctor: CommandResult }> {
   const {
     probe = WRITE,
-    byHand: [action, object],
+    byHand: [action, object, script = `if [ -d /run/kept ]; then ${PUT_BACK}; else ${fault.cure ?? ":"}; fi`],
   } = fault;
+  let doctor: CommandResult | undefined;
+  // Each command has a new shell, whereas an operator's shell keeps its variables.
+  let setup = "set +e +o pipefail";
   const run = async (command: string) => {
-    const { code, stdout } = await nodes.try("cp1", `set +e +o pipefail; exec 2>&1; ${command}`, {
-      seconds: 300,
-    });
-    return { code, output: stdout };
+    const result = await nodes.try("cp1", `${setup}\n${command}`, { seconds: 300 });
+    if (command.startsWith("export ")) setup += `\n${command}`;
+    if (command.startsWith("cairn doctor")) doctor ??= result;
+    return { code: result.code, output: result.stdout + result.stderr };
   };
   const repair = await repairAndJudge({
     terminals: [{ names: ["cp1", "default"], run }],
     complaint: probe,
-    remedy: { action, objects: [object], apply: cure },
+    remedy: { action, objects: [object], apply: () => run(prelude(seed) + script) },
     settleMillis: CURED_MS,
     works: async () =>
       (await run(`timeout 20 kubectl get nodes && timeout ${SLOW_SECONDS} ${probe}`)).code === 0,
@@ -211,36 +216,38 @@ async function followRepair(
     },
   });
   repairs.push(repair);
-  if (values.out !== undefined)
-    writeFileSync(join(values.out, String(seed), "repair.log"), repair.transcript);
-  return repair.summary;
+  keep(seed, { "repair.log": `${repair.transcript}\n${repair.summary}\n` });
+  return { summary: repair.summary, doctor: doctor! };
 }
 
-/** The second run of the doctor is not judged. */
-async function keep(nodes: Nodes, seed: number, files: Readonly<Record<string, string>>): Promise<void> {
+function keep(seed: number, files: Readonly<Record<string, string | Buffer>>): void {
   if (values.out === undefined) return;
   const directory = join(values.out, String(seed));
   mkdirSync(directory, { recursive: true });
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+}
+
+/** This second run of the doctor is not judged. */
+async function collect(nodes: Nodes): Promise<Buffer> {
   const { stdout } = await nodes.try(
     "cp1",
     "rm -f /run/seen.json.gz; cairn doctor collect /run/seen.json.gz > /dev/null; base64 /run/seen.json.gz",
   );
-  writeFileSync(join(directory, "collected.json.gz"), Buffer.from(stdout, "base64"));
+  return Buffer.from(stdout, "base64");
 }
 
 /** Plays the incidents of `queue` on one node, until it is empty or a fault cannot be set up or cured. */
 async function playOnNewNode(queue: Incident[], results: Map<number, Met | undefined>): Promise<void> {
-  const { installation } = queue[0]!;
+  let current = queue.shift();
+  const { installation } = current!;
   const rig = {
     release: values.release ?? (await linuxReleaseDir()),
     count: 1,
     dir: makeUnmanagedRunDir("path"),
   };
-  let current = queue.shift();
   const playAll = async (nodes: Nodes): Promise<void> => {
     await install(nodes, installation, values.cairn ? "cairn" : "etcd");
-    await nodes.until("cp1", "cairn doctor");
+    await nodes.until("cp1", values.repair ? WRITE : "cairn doctor");
     for (; current !== undefined; current = queue.shift()) {
       const { met, line } = await play(nodes, current);
       const missed = Object.entries(met).flatMap(([criterion, isMet]) => (isMet ? [] : [criterion]));
@@ -261,14 +268,24 @@ await runProgram(async () => {
   const missing = await needsNodes();
   if (missing !== undefined) throw new Error(`the rig ${missing}`);
   const results = new Map<number, Met | undefined>();
-  const queues = INSTALLATIONS.map((name) =>
-    incidents.filter(({ installation }) => installation === name),
-  ).values();
+  const queues = INSTALLATIONS.map((name) => ({
+    waiting: incidents.filter(({ installation }) => installation === name),
+    nodes: 0,
+  }));
+  const backlog = ({ waiting, nodes }: (typeof queues)[number]): number => waiting.length / (nodes + 1);
   const work = async (): Promise<void> => {
-    for (const queue of queues) while (queue.length > 0) await playOnNewNode(queue, results);
+    for (;;) {
+      const queue = queues.reduce((longest, one) => (backlog(one) > backlog(longest) ? one : longest));
+      // A node that runs finishes a short queue before another could be installed.
+      if (backlog(queue) < 1) return;
+      queue.nodes++;
+      await playOnNewNode(queue.waiting, results);
+      queue.nodes--;
+    }
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
   for (const [criterion, text] of Object.entries(CRITERIA)) {
+    if (values.repair && criterion === "cured") continue;
     const count = [...results.values()].filter((met) => met?.[criterion as keyof Met]).length;
     console.log(`${text}: ${count} of ${results.size}`);
   }
