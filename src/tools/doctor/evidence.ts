@@ -1,9 +1,14 @@
 // Formats the measured values of findings: evidence, sizes, shares and times.
 import type { Evidence } from "./finding.ts";
-import type { MemberView } from "./observation.ts";
+import type { MemberView, ProcessView } from "./observation.ts";
 
 export function evidence(what: string, value: string, threshold?: string, span = "now"): Evidence {
   return threshold === undefined ? { what, value, span } : { what, value, threshold, span };
+}
+
+/** A program's most frequent error, if it logs any. */
+export function loggedError({ name, lastError }: Partial<ProcessView> = {}): Evidence[] {
+  return lastError ? [evidence(`log of ${name}`, lastError.text, undefined, "last minute")] : [];
 }
 
 /** The time between the two readings of a member's metrics: "over 5 s". */

@@ -19,7 +19,7 @@ import { healthy } from "./testing/observe.ts";
 const USUAL_PROGRAMS = [
   "aws cairn crictl etcdctl etcdutl kubeadm kubectl",
   "awk bash cat chmod chown cp curl cut date df dirname dmesg du find findmnt getent grep head ip journalctl ls mkdir mv openssl",
-  "ps sed seq sort ss systemctl tail timedatectl timeout top tr uniq vmstat wc xargs",
+  "mktemp ps sed seq sort ss systemctl tail timedatectl timeout top tr uniq vmstat wc xargs",
 ].flatMap((line) => line.split(" "));
 
 const { status, stderr, fired, commands, memberSeries, apiSeries, reports, hostile } =

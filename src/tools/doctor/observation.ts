@@ -489,6 +489,7 @@ export type StartFault = {
   readonly reason: ReasonId;
   /** The message and its error, or what was found on the machine. */
   readonly text: string;
+  readonly remedy?: string;
   /** The whole lines of the log. */
   readonly quote?: string;
   /** The log says that the member's files are damaged, even if the reader finds them whole. */

@@ -46,14 +46,14 @@ export function logCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): 
     : sh`journalctl -u ${unit.replace(/\.service$/, "")} -n 50 --no-pager`;
 }
 
-export function restartCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): Shell {
+function restartCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): Shell {
   return unit === undefined
     ? sh`crictl stop $(crictl ps --name ${name} -q)`
     : sh`systemctl restart ${unit.replace(/\.service$/, "")}`;
 }
 
 /** The process in which a component of Kubernetes runs. */
-function processOf(observation: Observation, name: string): Pick<ProcessView, "name" | "unit"> {
+export function processOf(observation: Observation, name: string): Pick<ProcessView, "name" | "unit"> {
   if (isK3s(observation)) return { name: "k3s", unit: "k3s.service" };
   return observation.processes?.find((one) => one.name === name) ?? { name };
 }
@@ -67,6 +67,30 @@ export function restartComponentStep(observation: Observation, text: string, nam
   return { ...onControlPlane(text, restartCommand(processOf(observation, name))), destructive: true };
 }
 
+/** Ends a repair. The kubelet starts a pod at once if its manifest has changed, but not if another file has. */
+export function startProcessStep(
+  { processes }: Observation,
+  process: Pick<ProcessView, "name" | "unit">,
+): Step {
+  if (process.unit !== undefined)
+    return { text: `start ${process.name} again.`, command: restartCommand(process) };
+  if (!processes?.some(({ name }) => name === "kubelet"))
+    return { text: `wait for the kubelet, which starts ${process.name} within five minutes.` };
+  const text = `restart the kubelet, which otherwise waits up to five minutes before it starts ${process.name}. Running pods are not affected.`;
+  return { text, command: sh`systemctl restart kubelet` };
+}
+
+/** `part` is "servers", "cafile", "certfile" or "keyfile". */
+export function datastoreFlag(observation: Observation, part: string): string {
+  return isK3s(observation) ? `datastore-${part.replace("servers", "endpoint")}` : `--etcd-${part}`;
+}
+
+export function datastoreStep(observation: Observation): Step {
+  const { datastore = "the API server's datastore" } = localApiServer(observation) ?? {};
+  const text = `start what serves ${datastore}. If it runs, correct ${datastoreFlag(observation, "servers")} or the credentials beside it in ${apiServerSettings(observation)}.`;
+  return { text, onControlPlane: true };
+}
+
 export function certificateNameStep(observation: Observation, hostname: string): Step {
   const setting = isK3s(observation)
     ? "tls-san of k3s, and restart k3s"
@@ -75,16 +99,8 @@ export function certificateNameStep(observation: Observation, hostname: string):
 }
 
 export function renewalSteps(observation: Observation): Step[] {
-  if (isK3s(observation))
-    return [
-      {
-        ...onControlPlane(
-          "restart k3s, which renews its expired certificates and its kubeconfig.",
-          sh`systemctl restart k3s`,
-        ),
-        destructive: true,
-      },
-    ];
+  const text = "restart k3s, which renews its expired certificates and writes its kubeconfig again.";
+  if (isK3s(observation)) return [restartComponentStep(observation, text, "k3s")];
   return [
     onControlPlane("see which certificates have expired.", sh`kubeadm certs check-expiration`),
     {

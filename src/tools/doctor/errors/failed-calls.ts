@@ -32,7 +32,7 @@ const FAULTS: readonly Fault[] = [
   [/proxyconnect/, "is called through a proxy, which fails", "add .svc and the cluster's networks to the API server's NO_PROXY."],
   [/No agent available/, "is cut off, because no konnectivity agent is connected", "start the konnectivity agents."],
   [/dial tcp: lookup /, "has a name that the API server cannot resolve", "correct the name, or add it to the control plane's DNS."],
-  [/connection refused/, "refuses connections", "start it, and check that it listens at the address in the error."],
+  [/connection refused/, "refuses connections", "start the server at the address in the error, or correct that address."],
   [/no route to host|network is unreachable|i\/o timeout/, "cannot be reached from the API server", "check that its machine runs, and open its port to the control plane in firewalls and network policies."],
   [/deadline exceeded|Client\.Timeout|handshake timeout/, "does not respond in time", "connect to its port from a control-plane node. If that hangs, open the firewall; otherwise check its load."],
   [/: EOF|connection reset|remote error: tls/, "closes the connection", "look for a crash or a TLS error in its log."],

@@ -39,9 +39,9 @@ export function faultOf(observation: Observation, process: ProcessView): Process
   if (state === "frozen") return { kind: "frozen", says: "is suspended by a signal (SIGSTOP) or a debugger" };
   const direct = role === "apiserver" ? localResponse(observation) : undefined;
   const isServing = state === "running" && (direct === undefined || direct.state === "responds");
-  // The program's own error says more about a path that is not mounted, and a duplicate may be harmless.
+  // The program's own error says more about a file that it cannot use, and a duplicate may be harmless.
   const defect = defects.find(
-    ({ reason }) => reason !== "manifest-twice" && (reason !== "volume" || !(isServing || exit)),
+    ({ reason }) => reason !== "manifest-twice" && !(exit && /volume|certificate/.test(reason)),
   );
   if (defect !== undefined && (!isServing || defect.reason.startsWith("manifest")))
     return { kind: "settings", says: "cannot be started", quote: defect.text };

@@ -1,8 +1,9 @@
-// Findings about the programs on a request's path besides etcd. They know no particular error: they quote the program.
+// Findings about the programs on a request's path besides etcd. They quote the program, even if they do not know its error.
+import { posix } from "node:path";
 import { literalPattern, recordedWords, sh } from "../../../base/shell.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
-import { logCommand, restartCommand } from "../advice/control-plane-steps.ts";
-import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
+import { datastoreStep, logCommand, startProcessStep } from "../advice/control-plane-steps.ts";
+import { bytesText, evidence, loggedError, percentText, secondsText } from "../evidence.ts";
 import { cluster } from "../facts/cluster-facts.ts";
 import { failedSupervisor, faultOf, type ProcessFault } from "../facts/process-facts.ts";
 import {
@@ -22,6 +23,9 @@ import { apiSymptoms } from "../symptoms/api-symptoms.ts";
 const LIMITS = { throttled: 0.25, memory: 0.95, descriptors: 0.95, diskFreeBytes: 16 << 20 };
 /** A server that works now, but was killed more recently than this, is probably still in a crash loop. */
 const JUST_KILLED_SECONDS = 30;
+/** k3s v1.34, pkg/cluster/bootstrap.go. The paths come from a log, so only these count. */
+const K3S_STORED_FILE =
+  /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
 
 export const processFindings: readonly Finding[] = [
   {
@@ -85,7 +89,7 @@ function down(observation: Observation, process: ProcessView): Occurrence | unde
     subject: name,
     summary: faultText(process, fault, result),
     evidence: processEvidence(observation, process, fault),
-    fix: repairSteps(process, fault),
+    fix: repairSteps(observation, process, fault),
     verify: sh`cairn doctor`,
   };
 }
@@ -114,22 +118,8 @@ function isOwnFault(observation: Observation, process: ProcessView): boolean {
   return isWell || sqlDatastore(observation) !== undefined;
 }
 
-export function processEvidence(
-  observation: Observation,
-  process: ProcessView,
-  fault: ProcessFault,
-): Evidence[] {
-  const {
-    state,
-    uptimeSeconds = 0,
-    exit,
-    lastError,
-    defects,
-    memoryLimit,
-    cgroup,
-    datastore,
-    role,
-  } = process;
+function processEvidence(observation: Observation, process: ProcessView, fault: ProcessFault): Evidence[] {
+  const { state, uptimeSeconds = 0, exit, defects, memoryLimit, cgroup, datastore, role } = process;
   const direct = role === "apiserver" ? localResponse(observation) : undefined;
   const limit = memoryLimit ?? (cgroup?.memoryMax ? bytesText(cgroup.memoryMax) : undefined);
   const isKilled = ["memory", "killed", "unknown"].includes(fault.kind);
@@ -144,95 +134,85 @@ export function processEvidence(
     ...defects
       .filter(({ text }) => text !== fault.quote)
       .map(({ text }) => evidence("in its settings", text)),
-    ...(lastError === undefined || lastError.text === fault.quote || fault.blames === undefined
-      ? []
-      : [evidence("its most frequent error", lastError.text, undefined, "last minute")]),
+    ...loggedError(process).filter(({ value }) => value !== fault.quote && fault.blames !== undefined),
   ];
 }
 
-export function repairSteps(process: ProcessView, { kind, blames }: ProcessFault): Step[] {
-  const { name, unit, manifest, settings, defects, datastore, state } = process;
-  const log = { text: `read more of its log.`, command: logCommand(process) };
-  const start: Step =
-    unit === undefined
-      ? {
-          text: "wait for the kubelet, which starts it at once if the manifest changes, and otherwise within five minutes.",
-        }
-      : { text: `start ${name}.`, command: restartCommand(process) };
-  const commands = defects.flatMap(({ command, text }) =>
-    command ? [{ text: `correct this: ${text}.`, command: recordedWords(command) }] : [],
-  );
+export function repairSteps(observation: Observation, process: ProcessView, fault: ProcessFault): Step[] {
+  const { name, settings, state } = process;
+  const { kind, blames } = fault;
+  const start = startProcessStep(observation, process);
   if (kind === "frozen")
     return [{ text: "let it continue.", command: sh`pkill -CONT -f '^(\\S*/)?${literalPattern(name)}\\b'` }];
-  if (blames === "disk")
-    return [
-      {
-        text: "free space on that volume, but delete nothing in the database's directory.",
-        command: sh`df -h; df -i`,
-      },
-      start,
-    ];
-  if (blames === "membership")
-    return [
-      {
-        text: `give this machine the address and host name after "Found" again, or correct node-ip in ${settings}.`,
-      },
-      { text: `if that is impossible, and other servers work: ${ownProcedure("k3s", "join")}` },
-      {
-        text: `if there is no other server, first copy /var/lib/rancher/k3s/server to a safe place. ${ownProcedure("k3s", "restore")}`,
-        destructive: true,
-      },
-    ];
-  if (blames === "datastore") return [...datastoreSteps(datastore, settings), log];
-  if (kind === "memory" || kind === "killed")
-    return [
-      {
-        text: `raise or remove its memory limit${manifest ? ` in ${manifest}` : " (MemoryMax of its unit)"}, or free memory on the machine.`,
-      },
-      start,
-    ];
-  if (kind === "stopped" && unit !== undefined)
-    return [...commands, { ...start, text: `start ${name}, unless somebody is working on this machine.` }];
-  if (kind === "unresponsive")
-    return [
-      {
-        text: "if it is starting or shutting down, run the doctor again in a minute; otherwise read its log.",
-        command: log.command,
-      },
-    ];
-  if (blames === "unclear" && state === "absent")
-    return [
-      {
-        text: "read what the kubelet says about it.",
-        command: sh`journalctl -u kubelet -n 500 --no-pager | grep ${name} | tail`,
-      },
-      log,
-    ];
-  if (defects.some(({ reason }) => reason === "manifest-missing"))
-    return [
-      {
-        text: `put ${manifest} back. If it is lost, \`kubeadm init phase control-plane apiserver --config FILE\` writes it again.`,
-      },
-    ];
-  const places = name === "kubelet" ? `${settings} and kubeadm-flags.env beside it` : settings;
-  const text = `correct what that error names. If it is a setting of ${name}, look in ${places}.`;
-  return [...commands, { text }, start];
+  if (blames === "membership") {
+    const text = `give this machine the address and host name after "Found" again, or correct node-ip in ${settings}.`;
+    const join = `if that is impossible, and other servers work: ${ownProcedure("k3s", "join")}`;
+    const reset = `if there is no other server, first copy /var/lib/rancher/k3s/server to a safe place. ${ownProcedure("k3s", "restore")}`;
+    return [{ text }, start, { text: join }, { text: reset, destructive: true }];
+  }
+  if (kind === "stopped" && process.unit && process.defects.length === 0)
+    return [{ ...start, text: `start ${name}, unless somebody is working on this machine.` }];
+  if (blames !== "unclear" || kind === "killed") return [...causeSteps(observation, process, fault), start];
+  const log = { text: "read its log.", command: logCommand(process) };
+  if (state !== "absent")
+    return [{ text: "if it is starting or shutting down, run the doctor again in a minute." }, log];
+  const command = sh`journalctl -u kubelet -n 500 --no-pager | grep ${name} | tail`;
+  return [start, { text: "if it stays down, read what the kubelet says about it.", command }, log];
 }
 
-function datastoreSteps(datastore: string | undefined, settings: string): Step[] {
-  if (datastore?.startsWith("/"))
+/** What must be done before the program can start. */
+function causeSteps(observation: Observation, process: ProcessView, fault: ProcessFault): Step[] {
+  const { name, settings, defects, datastore } = process;
+  const { kind, blames, quote = "" } = fault;
+  if (blames === "disk") return [{ text: roomText(process), command: sh`df -h; df -i` }];
+  if (kind === "memory" || kind === "killed") return [memoryStep(process)];
+  const stored = quote.includes("newer than datastore") ? quote.match(K3S_STORED_FILE) : null;
+  if (stored !== null)
+    return stored.map((path) => ({
+      text: `move ${path} aside: k3s then writes it again from its datastore.`,
+      command: sh`mv --backup=numbered ${path} ${path}.changed`,
+    }));
+  const known = defects.map(({ text, remedy = `correct this: ${text}.`, command }) => ({
+    text: remedy,
+    ...(command && { command: recordedWords(command) }),
+  }));
+  // A duplicate of the manifest may be harmless, and does not explain an error.
+  if (defects.some(({ reason }) => reason !== "manifest-twice")) return known;
+  if (blames === "datastore")
+    return datastore?.startsWith("/") ? sqliteSteps(datastore) : [datastoreStep(observation)];
+  const port = /:(\d{1,5}): bind: address already in use/.exec(quote)?.[1];
+  if (port !== undefined)
     return [
       {
-        text: `stop k3s, and copy ${datastore} with its -wal file to a safe place before you try any repair.`,
-      },
-      {
-        text: "if the file is damaged, put back a backup of that directory, or recover a copy with the .recover command of sqlite3.",
+        text: `stop the process that has port ${port}. This shows it.`,
+        command: sh`ss -ltnp sport = :${port}`,
       },
     ];
-  const where = datastore === undefined ? "etcd" : `the datastore at ${datastore}`;
-  return [
-    { text: `check that ${where} runs, and that its address and credentials in ${settings} are right.` },
-  ];
+  if (/ErrImage|ImagePull|InvalidImage/.test(quote))
+    return [{ text: `correct the image in ${settings}. If it is right, repair the access to its registry.` }];
+  const places = name === "kubelet" ? `${settings} or kubeadm-flags.env beside it` : settings;
+  const setting = /--[a-z][a-z\d-]+/.exec(quote)?.[0] ?? "the setting that this error is about";
+  return [...known, { text: `correct ${setting} in ${places}, or the file that it names.` }];
+}
+
+function sqliteSteps(file: string): Step[] {
+  const command = sh`systemctl stop k3s && cp -a ${file}* "$(mktemp -d ${posix.dirname(file)}/saved-XXXX)"`;
+  const text = `if it is damaged, replace ${file} with what sqlite3's .recover reads from the copy, or with a backup, and delete its -wal and -shm files. That loses the objects on damaged pages, or those since the backup.`;
+  return [{ text: "stop k3s, and keep a copy of its database.", command, destructive: true }, { text }];
+}
+
+function roomText({ filesystem }: ProcessView): string {
+  return `free space on ${filesystem?.mountPoint ?? "that volume"}, but delete nothing in the database's directory.`;
+}
+
+function limitsFile({ manifest, unit }: ProcessView): string {
+  return manifest ?? `its unit (${sh`systemctl edit ${unit}`})`;
+}
+
+function memoryStep(process: ProcessView): Step {
+  return {
+    text: `raise or remove the memory limit in ${limitsFile(process)}, or free memory on the machine.`,
+  };
 }
 
 function earlierKill({ takenAt }: Observation, process: ProcessView): Occurrence | undefined {
@@ -245,45 +225,30 @@ function earlierKill({ takenAt }: Observation, process: ProcessView): Occurrence
     isPast: true,
     summary: `${name} runs again, but the kernel killed it ${secondsText(seconds)} ago because it ran out of memory (OOM)`,
     evidence: [evidence("last exit", exit.text, undefined, exit.at)],
-    fix: repairSteps(process, { kind: "memory", says: "" }).slice(0, 1),
+    fix: [memoryStep(process)],
     verify: sh`cairn doctor`,
   };
 }
 
 function atLimit(observation: Observation, process: ProcessView): Occurrence | undefined {
-  const { name, role, cgroup, descriptors, filesystem, datastore, manifest, unit, lastError } = process;
+  const { name, role, cgroup, descriptors, filesystem, datastore } = process;
   if (role !== "apiserver" && role !== "balancer") return undefined;
   // A limit that no request notices is only a note.
   const isFelt = apiSymptoms(observation).length > 0;
-  const where = manifest ?? `its unit (${sh`systemctl edit ${unit}`})`;
+  const where = limitsFile(process);
   const found = (summary: string, proof: Evidence, text: string): Occurrence => ({
     severity: !isFelt ? "info" : isApiReached(observation) ? "warning" : "critical",
     subject: name,
     summary,
-    evidence: [
-      proof,
-      ...(lastError && isFelt
-        ? [evidence("its most frequent error", lastError.text, undefined, "last minute")]
-        : []),
-    ],
+    evidence: [proof, ...(isFelt ? loggedError(process) : [])],
     fix: [{ text }],
     verify: sh`cairn doctor`,
   });
-  if (
-    filesystem !== undefined &&
-    (filesystem.bytesFree < LIMITS.diskFreeBytes || (filesystem.inodes > 0 && filesystem.inodesFree === 0))
-  )
-    return {
-      ...found(
-        `the disk with ${datastore} is full`,
-        evidence(
-          `free on ${filesystem.mountPoint}`,
-          `${bytesText(filesystem.bytesFree)}, ${filesystem.inodesFree} inodes`,
-        ),
-        `free space on ${filesystem.mountPoint}, but delete nothing in the database's directory.`,
-      ),
-      severity: "critical",
-    };
+  const { bytesFree = Infinity, inodes, inodesFree, mountPoint } = filesystem ?? {};
+  if (bytesFree < LIMITS.diskFreeBytes || (inodes && inodesFree === 0)) {
+    const free = evidence(`free on ${mountPoint}`, `${bytesText(bytesFree)}, ${inodesFree} inodes`);
+    return { ...found(`the disk with ${datastore} is full`, free, roomText(process)), severity: "critical" };
+  }
   if (descriptors !== undefined && descriptors.used >= LIMITS.descriptors * descriptors.limit)
     return found(
       `${name} has too many open files: ${descriptors.used} of ${descriptors.limit}`,
@@ -300,7 +265,7 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
     return found(
       `${name} uses ${percentText(cgroup.memoryBytes / cgroup.memoryMax)} of its memory limit`,
       evidence("memory in use", bytesText(cgroup.memoryBytes), `below ${bytesText(cgroup.memoryMax)}`),
-      `raise or remove the memory limit in ${where}.`,
+      memoryStep(process).text,
     );
   return undefined;
 }

@@ -184,7 +184,7 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   flag: {
     says: "this version does not know one of its flags",
     kind: "setting",
-    remedy: "remove or rename that flag.",
+    remedy: "correct the name of that flag, or remove it if this version has dropped it.",
     texts: /provided but not defined|not a valid flag|no longer supported/,
   },
   name: {

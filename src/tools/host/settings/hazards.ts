@@ -8,13 +8,14 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { nodeProcesses } from "../../../node/host/processes.ts";
 import { keyPairProblem } from "./client-access.ts";
 import { etcdOf, hasCairnData } from "./installation.ts";
+import { keyFileDefects } from "./key-files.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
 
 type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 
 export type Blocker = Omit<Defect, "reason"> & {
-  readonly reason: Defect["reason"] | "mount" | "kubelet" | "certificate" | "permission" | "cairn-directory";
+  readonly reason: Defect["reason"] | "mount" | "kubelet" | "permission" | "cairn-directory";
 };
 
 const UNITS = "/etc/systemd/system";
@@ -127,13 +128,13 @@ function missingMounts(directory: string, files: MachineFiles): Blocker[] {
 }
 
 function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFiles): Blocker[] {
-  return ["", "peer-"].flatMap((prefix) => {
+  return ["", "peer-"].flatMap((prefix): Blocker | Blocker[] => {
     if (!flags[`listen-${prefix || "client-"}urls`]?.includes("https:")) return [];
     const paths = ["cert-file", "key-file", "trusted-ca-file"]
       .map((name) => flags[prefix + name])
       .map((path) => path && hostPath(path));
-    const missing = paths.find((path) => path && !files.exists(path));
-    if (missing !== undefined) return { reason: "certificate", text: `${missing} is missing` };
+    const [broken] = paths.flatMap((path) => (path ? keyFileDefects(path, "the member's flag", files) : []));
+    if (broken !== undefined) return broken;
     const [cert, key] = paths.map((path) => (path ? files.text(path) : undefined));
     const problem = cert === undefined || key === undefined ? undefined : keyPairProblem(cert, key);
     return problem === undefined

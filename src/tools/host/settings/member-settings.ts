@@ -20,11 +20,14 @@ export type Defect = {
     | "manifest-aside"
     | "manifest-missing"
     | "file"
+    | "certificate"
     | "program"
     | "masked"
     | "settings"
     | "volume";
   readonly text: string;
+  /** What to do about it, as an imperative sentence. */
+  readonly remedy?: string;
   /** A command that fixes the error. */
   readonly command?: Shell;
 };

@@ -4,6 +4,7 @@ import { basename } from "node:path";
 import { nodeProcesses } from "../../../node/host/processes.ts";
 import type { TlsFiles } from "./client-access.ts";
 import { flagsIn } from "./flags.ts";
+import { keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
 import { KUBEADM_MANIFEST, readStaticPod } from "./static-pods.ts";
@@ -107,7 +108,17 @@ async function programOf(row: Row, files: MachineFiles): Promise<Program[]> {
   const limit = ["MemoryLimit", "MemoryMax"].flatMap((key) => unit.list(key)).at(-1);
   const memoryLimit = limit === "infinity" ? undefined : limit;
   const defects = unitDefects(unitName, unit, files);
+  if (name === "k3s") defects.push(...k3sKeyDefects(flags!, files));
   return [{ name, role, unit: unitName, settings, flags, memoryLimit, defects, pid }];
+}
+
+/** k3s writes a missing file again, from its datastore. */
+function k3sKeyDefects(flags: Flags, files: MachineFiles): Defect[] {
+  const folder = `${flags["data-dir"] ?? "/var/lib/rancher/k3s"}/server/tls`;
+  return files
+    .names(folder)
+    .filter((name) => /(-ca|^service)\.(crt|key)$/.test(name))
+    .flatMap((name) => keyFileDefects(`${folder}/${name}`, "data-dir", files));
 }
 
 /** A unit of k3s that is stopped and disabled is a leftover if the machine has since become a node of kubeadm. */
@@ -122,7 +133,11 @@ async function staticPodOf(name: string, files: MachineFiles) {
   const isMissing =
     name === "kube-apiserver" && files.names("/etc/kubernetes/manifests").includes("kube-scheduler.yaml");
   if (pod !== undefined || !isMissing) return pod;
-  return { manifest, defects: [{ reason: "manifest-missing", text: `${manifest} does not exist` }] as const };
+  const remedy = `put ${manifest} back. If it is lost, \`kubeadm init phase control-plane apiserver --config FILE\` writes it again.`;
+  return {
+    manifest,
+    defects: [{ reason: "manifest-missing", text: `${manifest} does not exist`, remedy }] as const,
+  };
 }
 
 function isUsed({ role, mark, settings }: Row, files: MachineFiles): boolean {

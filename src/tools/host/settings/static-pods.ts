@@ -3,6 +3,7 @@
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { sh } from "../../../base/shell.ts";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
+import { KUBEADM_PKI, keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
 import { commandArgs } from "./units.ts";
@@ -76,6 +77,10 @@ export async function readStaticPod(name: string, files: MachineFiles): Promise<
     const container = containers.find((one) => one.name === name) ?? containers[0] ?? {};
     const flags = flagsIn([...(container.command ?? []), ...(container.args ?? [])].map(wordOf));
     const defects = volumeDefects(manifest, { container, volumes, flags }, files);
+    // kubeadm mounts this directory at the same path.
+    for (const [flag, path] of Object.entries(flags))
+      if (path.startsWith(KUBEADM_PKI) && /\.(crt|key|pub)\w*$/.test(path) && !path.includes(","))
+        defects.push(...keyFileDefects(path, `--${flag} in ${manifest}`, files));
     return { flags, defects, memoryLimit: container.resources?.limits?.memory };
   });
   const problem = files.syntaxProblem(manifest);
@@ -222,6 +227,7 @@ function volumeDefects(
       defects.push({
         reason: "volume",
         text: `--${flag}=${path} is not in any volume of ${source}`,
+        remedy: `mount ${path} into the pod, with a hostPath volume and a volumeMount in ${source}, or correct --${flag} there.`,
         ...(flag === "data-dir" &&
           files.exists(`${path}/member`) &&
           remount(source, { container, volumes, flags })),

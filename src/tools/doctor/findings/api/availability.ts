@@ -2,15 +2,15 @@
 import { sh } from "../../../../base/shell.ts";
 
 import {
-  apiServerSettings,
   componentLogStep,
+  datastoreStep,
   EXAMINE_NODE,
-  onControlPlane,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
+import { doctorStep } from "../../advice/member-commands.ts";
 import { showCertificate } from "../../errors/network-errors.ts";
 import { adviceFor, lookUpError } from "../../errors/table.ts";
-import { evidence, percentText } from "../../evidence.ts";
+import { evidence, loggedError, percentText } from "../../evidence.ts";
 import {
   apiSpan,
   growth,
@@ -29,7 +29,7 @@ import {
   localApiServer,
   namedServer,
 } from "../../facts/route-facts.ts";
-import type { Evidence, Finding, Occurrence, Step } from "../../finding.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { type Judgement, judged } from "../../judge.ts";
 import type { KubernetesView, Observation } from "../../observation.ts";
 import { failedEtcdChecks } from "../../symptoms/api-time.ts";
@@ -116,7 +116,7 @@ function down({ server }: KubernetesView, observation: Observation): Occurrence 
   if (named?.name !== undefined && named.name !== observation.hostname)
     return found(
       `the API server on ${named.name}, the only one that the kubeconfig names, does not respond: ${error}`,
-      [examineStep(named.name)],
+      [doctorStep(named.name)],
     );
   const unready = servers.find(({ state }) => state === "responds")?.unready;
   if (unready !== undefined)
@@ -144,27 +144,15 @@ function downElsewhere(observation: Observation): Occurrence[] {
       subject: one.name!,
       summary: `the API server on ${one.name} does not respond: ${one.error}`,
       evidence: [directEvidence(one)],
-      fix: [examineStep(one.name!)],
+      fix: [doctorStep(one.name!)],
       verify: sh`curl -k ${one.url}/livez`,
     }));
-}
-
-function examineStep(on: string): Step {
-  return { text: `run the doctor on ${on}, where it can read why.`, command: sh`cairn doctor`, on };
 }
 
 function certificateSteps(observation: Observation, error: string): Step[] {
   const known = lookUpError(error);
   const cause = known && adviceFor(known, observation).cause;
   return [...(cause?.fix ?? [showCertificate({ dialed: new URL(observation.kubernetes!.server).host })])];
-}
-
-/** What this machine's API server logs while it is not ready. */
-function loggedError(observation: Observation): Evidence[] {
-  const { name, lastError } = localApiServer(observation) ?? {};
-  return lastError === undefined
-    ? []
-    : [evidence(`log of ${name}`, lastError.text, undefined, "last minute")];
 }
 
 function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
@@ -187,14 +175,11 @@ function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
     evidence: [
       evidence("/readyz", failed[0]!, "[+]etcd ok"),
       evidence("connections with this response", count, "0"),
-      ...loggedError(observation),
+      ...loggedError(localApiServer(observation)),
     ],
     fix: [
       ...(observation.members.length > 0 ? [] : [EXAMINE_NODE]),
-      onControlPlane(
-        "check that its datastore runs, and that the address and certificates in its settings are right.",
-        sh`grep -E 'etcd-|datastore-(ca|cert|key)file' ${apiServerSettings(observation)}`,
-      ),
+      datastoreStep(observation),
       componentLogStep(observation, "kube-apiserver"),
     ],
     verify: sh`${[showReadiness(observation)]} | grep etcd`,
@@ -215,7 +200,7 @@ function unready({ replicas }: KubernetesView, observation: Observation): Judgem
   return {
     severity: "warning",
     summary: `the API server says that it is not ready: ${reason?.join(": ") ?? failed[0]}`,
-    evidence: [evidence("failed checks", failed[0]!, "none"), ...loggedError(observation)],
+    evidence: [evidence("failed checks", failed[0]!, "none"), ...loggedError(localApiServer(observation))],
     fix: [
       { text: "if it has just started, wait a minute and check again.", command: showReadiness(observation) },
       componentLogStep(observation, "kube-apiserver"),

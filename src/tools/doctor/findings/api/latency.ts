@@ -156,8 +156,8 @@ function withOwnRejection(finding: Finding): Finding {
       evidence: [evidence("priority level with the most rejections", level ?? "unknown")],
       fix: [
         {
-          text: "find the flow schema that matches your user, and give its priority level more shares, or stop the client that fills it.",
-          command: kubectl(observation, sh`get flowschemas,prioritylevelconfigurations`),
+          text: `raise nominalConcurrencyShares of ${level ? `the priority level ${level}` : "your user's priority level"} with \`kubectl edit prioritylevelconfiguration\`, or stop the client that fills it. This shows the clients.`,
+          command: showRequestsInFlight(observation),
         },
       ],
       verify: sh`kubectl get --raw /api`,

@@ -13,7 +13,7 @@ import type {
 } from "../../observation.ts";
 import { terminalReport } from "../../report/terminal.ts";
 import { ATTEMPTS } from "../../testing/attempts.ts";
-import { testFindings } from "../../testing/finding-cases.ts";
+import { repairOf, testFindings } from "../../testing/finding-cases.ts";
 import { healthy, withDown, withKubernetes, withNode } from "../../testing/observe.ts";
 import { healthyKubernetes } from "../../testing/observe-around.ts";
 import { allFindings } from "../all.ts";
@@ -186,6 +186,22 @@ for (const [when, observation, id, text] of FAULTS)
     assert.equal(first?.finding.id, id);
     assert.ok(first.occurrence.summary.includes(text), first.occurrence.summary);
   });
+
+const unmounted = { reason: "volume", text: "/a is not in any volume", remedy: "mount /a." } as const;
+const k3s = (text: string) => withoutApiServer({ "kube-apiserver": { ...gone("error", text), unit: "k3s" } });
+const stale = "/etc/passwd, /var/lib/rancher/k3s/server/tls/service.key newer than datastore";
+// biome-ignore format: a table
+const REPAIRS: readonly [when: string, id: string, Observation, RegExp][] = [
+  ["an unknown flag", "process.down", exits("unknown flag: --ab"), /^-: correct --ab in \S+yaml.*\n.*restart kubelet$/],
+  ["an unknown image", "process.down", exits("ErrImagePull"), /^-: correct the image in /],
+  ["a defect", "process.down", withoutApiServer({ "kube-apiserver": { ...stopped, defects: [unmounted] } }), /^-: mount/],
+  ["a taken port", "process.down", k3s("listen tcp :6443: bind: address already in use"), /6443\n.*restart k3s$/],
+  ["a changed key of k3s", "process.down", k3s(stale), /^-: mv .*service.key.changed\n.*restart k3s$/],
+  ["a refused connection", "api.address", node({}, {}, [refused]), /^-: nft /],
+  ["a reset connection", "api.address", node({}, {}, [{ ...refused, error: "reset" }]), /^.*haproxy.conf.\n.*reload/],
+];
+for (const [when, id, observation, steps] of REPAIRS)
+  test(`the repair of ${when} begins with its cause`, () => assert.match(repairOf(id, observation), steps));
 
 test("the measured cause of a refused connection leads, and is checked with the user's command", () => {
   const noQuorum = withDown(withDown(exits("context deadline exceeded"), "b"), "c");

@@ -5,13 +5,15 @@ import {
   apiServerSettings,
   certificateNameStep,
   EXAMINE_NODE,
+  isK3s,
   onControlPlane,
   renewalSteps,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
 import { firewallStep } from "../../advice/network-steps.ts";
 import { deniedUser, lostBinding } from "../../errors/denials.ts";
-import { evidence, secondsText } from "../../evidence.ts";
+import type { Cause } from "../../errors/row.ts";
+import { evidence, loggedError, secondsText } from "../../evidence.ts";
 import { apiMetrics, kubectl } from "../../facts/api-view.ts";
 import { faultOf } from "../../facts/process-facts.ts";
 import {
@@ -30,11 +32,13 @@ import {
 } from "../../facts/route-facts.ts";
 import type { Evidence, Finding, Occurrence, Step } from "../../finding.ts";
 import { judged } from "../../judge.ts";
-import type { DirectView, KubeconfigView, Observation } from "../../observation.ts";
+import type { DirectView, KubeconfigView, Observation, ProcessView } from "../../observation.ts";
 import { slowFilters } from "../../symptoms/api-time.ts";
 import { faultText, repairSteps } from "../process.ts";
 
 const NO_BALANCER = "its load balancer or virtual IP is down, or the address is outdated or blocked";
+/** The errors of a connection that was opened, which rule a firewall out. */
+const ACCEPTED = /reset|closed|disconnected|hang up|EOF|HTTP 5/i;
 const WRONG_NAME = /valid for|SANs|any names/;
 const OWN_CHECK = sh`kubectl get --raw /api`;
 
@@ -281,31 +285,17 @@ function deadAddress(observation: Observation): Occurrence | undefined {
   if (named !== undefined)
     return found(
       `connections to ${host} fail (${error}), although the same API server responds at ${ready.url}`,
-      [
-        {
-          text: `check that this machine has the address ${hostname}, and that no firewall rule blocks the port.`,
-          command: sh`ip -br address`,
-        },
-        firewallStep("the API server's port"),
-      ],
+      [firewallStep(host), { text: `give this machine the address ${hostname} again, if it has lost it.` }],
     );
-  const broken = brokenBalancers(observation);
-  const isOtherPort =
-    new URL(ready.url).hostname === hostname &&
-    !observation.processes?.some(({ role }) => role === "balancer");
-  const reason =
-    broken[0]?.text ??
-    (isOtherPort ? `it listens on port ${new URL(ready.url).port} (--secure-port)` : NO_BALANCER);
+  const direct = new URL(ready.url);
+  const samePort = { text: `use the same port in ${apiServerSettings(observation)} and in the kubeconfigs.` };
+  const { summary, fix } =
+    direct.hostname === hostname && balancers(observation).length === 0
+      ? { summary: `it listens on port ${direct.port} (--secure-port)`, fix: [samePort] }
+      : balancerCause(observation, host, error);
   return found(
-    `the address ${host} leads to no API server (${error}), although the one at ${ready.url} responds: ${reason}`,
-    [
-      ...(broken[0]?.steps ?? [
-        isOtherPort
-          ? { text: `use the same port in ${apiServerSettings(observation)} and in the kubeconfigs.` }
-          : balancerStep(host),
-      ]),
-      { text: `until then, give ${sh`kubectl --server=${ready.url}`} --tls-server-name=kubernetes.` },
-    ],
+    `the address ${host} leads to no API server (${error}), although the one at ${ready.url} responds: ${summary}`,
+    [...fix, { text: `until then, give ${sh`kubectl --server=${ready.url}`} --tls-server-name=kubernetes.` }],
   );
 }
 
@@ -314,31 +304,34 @@ function ownAddress(observation: Observation): Occurrence | undefined {
   if (hopOfOwn(observation) !== "address") return undefined;
   const { own, used } = observation.route!;
   const { host } = new URL(own!.server!);
-  const [broken] = brokenBalancers(observation);
+  const { summary, fix } = balancerCause(observation, host, own!.error!);
   return {
     severity: "critical",
-    summary: `the address ${host} in ${own!.path} leads to no API server (${own!.error}), although ${used!.server} responds: ${broken?.text ?? NO_BALANCER}`,
-    evidence: [...addresses(own!, used!), ...balancerErrors(observation)],
-    fix: broken?.steps ?? [
-      balancerStep(host),
-      { text: `if the address is outdated, correct it in ${own!.path}.` },
-    ],
+    summary: `the address ${host} in ${own!.path} leads to no API server (${own!.error}), although ${used!.server} responds: ${summary}`,
+    evidence: [...addresses(own!, used!), ...balancers(observation).flatMap(loggedError)],
+    fix,
     verify: OWN_CHECK,
   };
 }
 
-function balancerStep(host: string): Step {
-  return {
-    text: `repair what provides ${host}: the load balancer and its targets, kube-vip or keepalived, and the firewall on the way.`,
-  };
+function balancers({ processes = [] }: Observation): ProcessView[] {
+  return processes.filter(({ role }) => role === "balancer");
 }
 
-function balancerErrors({ processes = [] }: Observation): Evidence[] {
-  return processes.flatMap(({ name, role, lastError }) =>
-    role === "balancer" && lastError
-      ? [evidence(`log of ${name}`, lastError.text, undefined, "last minute")]
-      : [],
-  );
+function balancerCause(observation: Observation, host: string, error: string): Cause {
+  for (const one of balancers(observation)) {
+    const fault = faultOf(observation, one);
+    if (fault) return { summary: faultText(one, fault), fix: repairSteps(observation, one, fault) };
+  }
+  const proxy = balancers(observation).find(({ name }) => name === "haproxy" || name === "nginx");
+  if (!ACCEPTED.test(error)) {
+    const text = `make the load balancer or virtual IP listen at ${host}${proxy ? ` (${proxy.settings})` : ""}, or correct that address in the kubeconfig.`;
+    return { summary: NO_BALANCER, fix: [firewallStep(host), { text }] };
+  }
+  const text = `correct the API servers' addresses, ports and health check in ${proxy?.settings ?? `the load balancer at ${host}`}.`;
+  const reload = { text: "let it read that file.", command: sh`systemctl reload ${proxy?.name}` };
+  const fix = proxy?.unit ? [{ text }, reload] : [{ text }];
+  return { summary: "its load balancer accepts connections, but does not pass them on", fix };
 }
 
 /** Some connections fail or are slow. */
@@ -358,52 +351,31 @@ function unreliableAddress(observation: Observation): Occurrence | undefined {
         : silent && `one of the addresses of ${host} does not respond`;
   if (what === undefined) return undefined;
   const names = dead.map(({ url, name }) => name ?? url).join(" and ");
+  const text = `remove ${names || "the dead target"} from the load balancer or from DNS, and let the load balancer check /readyz.`;
   return {
     severity: failed.length > 0 ? "critical" : "warning",
     summary: `${what}: ${names ? `requests are still sent to ${names}` : "a target of its load balancer is down, or packets are lost"}`,
     evidence: addressEvidence(observation),
     // AWS runs the load balancer of EKS.
-    fix: [
-      ...(observation.target.kind === "eks"
-        ? []
-        : [
-            {
-              text: `remove ${names || "the dead target"} from the load balancer or from DNS, and let the load balancer check /readyz.`,
-            },
-          ]),
-      EXAMINE_NODE,
-    ],
+    fix: observation.target.kind === "eks" ? [EXAMINE_NODE] : [{ text }, EXAMINE_NODE],
     verify: sh`for i in 1 2 3 4 5 6; do ${[kubectl(observation, sh`get --raw /readyz`)]}; done`,
   };
-}
-
-function brokenBalancers(observation: Observation): { text: string; steps: Step[] }[] {
-  return (observation.processes ?? []).flatMap((process) => {
-    const fault = process.role === "balancer" ? faultOf(observation, process) : undefined;
-    return fault === undefined ? [] : { text: faultText(process, fault), steps: repairSteps(process, fault) };
-  });
 }
 
 function addressEvidence(observation: Observation): Evidence[] {
   const { kubernetes, route } = observation;
   const { lookup, servers = [] } = route ?? {};
+  const resolved = lookup?.addresses.map(({ address }) => address).join(", ");
   const times = kubernetes!.replicas.map((one) =>
     connectionError(one) === undefined ? "connected" : "failed",
   );
   return [
     evidence(`connections to ${kubernetes!.server}`, times.join(", ")),
-    ...(lookup
-      ? [
-          evidence(
-            `${lookup.name} resolves to`,
-            lookup.addresses.map(({ address }) => address).join(", ") || "nothing",
-          ),
-        ]
-      : []),
+    ...(lookup ? [evidence(`${lookup.name} resolves to`, resolved || "nothing")] : []),
     ...servers
       .filter((one) => one.by !== "local" || one === servers[0] || one.state !== servers[0]!.state)
       .map(directEvidence),
-    ...balancerErrors(observation),
+    ...balancers(observation).flatMap(loggedError),
   ];
 }
 
@@ -414,15 +386,11 @@ function rejection(observation: Observation): Occurrence | undefined {
   const reason = logged?.includes("authenticat") ? logged : undefined;
   const dates = validity(used, observation);
   const why = reason ?? dates[0]?.what;
-  const fix: Step[] = !used.isAdmin
-    ? [{ text: "log in again, or get a new kubeconfig from the cluster's administrator." }]
-    : dates.length > 0
-      ? renewalSteps(observation)
-      : [
-          {
-            text: `check that --client-ca-file in ${apiServerSettings(observation)} names the CA that has signed this kubeconfig's certificate.`,
-          },
-        ];
+  const text = used.isAdmin
+    ? `set --client-ca-file in ${apiServerSettings(observation)} to the cluster's CA, usually /etc/kubernetes/pki/ca.crt. If it names that CA, replace ${used.path}: \`kubeadm certs renew admin.conf\`.`
+    : "log in again, or get a new kubeconfig from the cluster's administrator.";
+  const fix =
+    used.isAdmin && (dates.length > 0 || isK3s(observation)) ? renewalSteps(observation) : [{ text }];
   return {
     severity: "critical",
     summary: `the API server rejects the credentials in ${used.path} (${used.error})${why === undefined ? "" : `: ${why}`}`,

@@ -23,7 +23,7 @@ import {
 } from "../../facts/api-view.ts";
 import { databaseUse } from "../../facts/eks-facts.ts";
 import { gauge, increase, quantile } from "../../facts/metrics-view.ts";
-import type { Finding, Occurrence } from "../../finding.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { type Judgement, judged } from "../../judge.ts";
 import type { MetricsView, Observation } from "../../observation.ts";
 import { STORAGE_TIME } from "../../symptoms/api-time.ts";
@@ -104,8 +104,15 @@ export const apiStorageFindings: readonly Finding[] = [
             subject: resource,
             summary: `${resource} cannot be listed as ${version}, because its conversion webhook fails`,
             evidence: [evidence("error of a list", error)],
-            fix: conversionCause({ error }, observation)?.fix ?? [
-              serviceStep(observation, webhook || undefined),
+            fix: [
+              ...(conversionCause({ error }, observation)?.fix ?? [
+                serviceStep(observation, webhook || undefined),
+              ]),
+              {
+                text: `only if the webhook is gone for good, remove it from the CRD ${resource}: set spec.conversion to {strategy: None}.`,
+                caution:
+                  "Objects are then not converted, and a write drops the fields that its version lacks.",
+              },
             ],
             verify: kubectl(observation, sh`get ${resource} -A`),
           })),
@@ -175,22 +182,19 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
           ? evidence("error of a list", list!.error!)
           : evidence("decoding errors", `${count}`, "0", "since the API server started"),
       ],
-      fix: [
-        onControlPlane(
-          "check that all API servers use the same encryption keys, and add a lost key again as the last in the list.",
-          sh`grep encryption ${apiServerSettings(observation)}`,
-        ),
-        {
-          text: "if it is a custom resource, serve the version again in which its objects are stored.",
-          command: kubectl(
-            observation,
-            sh`get crd -o custom-columns=NAME:.metadata.name,STORED:.status.storedVersions | grep ${resource}`,
-          ),
-        },
-      ],
+      fix: decodingSteps(observation, resource, list?.error),
       verify: kubectl(observation, sh`get ${resource} -A`),
     };
   });
+}
+
+function decodingSteps(observation: Observation, resource: string, error = ""): Step[] {
+  const text = `put back the earlier key, as the last one in the encryption configuration of each API server, or start its KMS plugin. Keep the new key too. This shows the file.`;
+  const keys = onControlPlane(text, sh`grep encryption ${apiServerSettings(observation)}`);
+  if (/transform|decrypt|cipher/.test(error))
+    return [keys, restartComponentStep(observation, "let the API server read the keys.", "kube-apiserver")];
+  const command = kubectl(observation, sh`get crd ${resource} -o jsonpath='{.status.storedVersions}'`);
+  return [keys, { text: "if it is a custom resource, serve these stored versions again.", command }];
 }
 
 /** The size, latency and errors of an etcd that the doctor cannot reach. */

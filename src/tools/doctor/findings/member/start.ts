@@ -219,7 +219,7 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
     return switchSteps(observation, on, wayToCairn(node.installation));
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
-  const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
+  const first = { text: (fault.remedy ?? remedy) + where, on, ...(command === undefined ? {} : { command }) };
   // A start alone does not help a member without data, nor one whose peers may have none.
   const needsPlan = node.hasData === false || nodesOf(observation).length > 1;
   if (reason === "waiting" || (kind === "symptom" && needsPlan))

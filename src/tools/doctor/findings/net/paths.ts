@@ -1,6 +1,12 @@
 // Findings about connections that fail from the doctor's machine: those of its member, its API server and its clients.
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { hostOf, portOf } from "../../addresses.ts";
+import {
+  apiServerSettings,
+  datastoreFlag,
+  processOf,
+  startProcessStep,
+} from "../../advice/control-plane-steps.ts";
 import { firewallStep } from "../../advice/network-steps.ts";
 import { evidence } from "../../evidence.ts";
 import { daysLeft, daysText } from "../../facts/certificate-facts.ts";
@@ -181,12 +187,24 @@ function blockedApiServer(observation: Observation): Verdict {
     summary: `the API server cannot reach etcd at ${url} (--etcd-servers): ${reason}`,
     evidence: paths.map(pathEvidence),
     fix: [
-      days < 0 ? renewal : { text: pathAdvice(first) },
-      { text: "wait for the API server: kubelet restarts it within five minutes." },
+      days < 0
+        ? renewal
+        : { text: `${flagAdvice(observation, first)}. If that is right: ${pathAdvice(first)}.` },
+      startProcessStep(observation, processOf(observation, "kube-apiserver")),
     ].map((step) => (observation.node === undefined ? step : { ...step, on: observation.node.memberName })),
     verify: sh`kubectl get nodes`,
   };
   return { occurrences: [occurrence] };
+}
+
+function flagAdvice(observation: Observation, path: FailedPath): string {
+  const urls = cluster(observation).voters.flatMap(({ clientUrls }) => clientUrls);
+  const [part, value] = !isCertificateFault(path)
+    ? ["servers", urls.join(",") || "etcd's client URLs"]
+    : path.failure.refusedBy === "caller"
+      ? ["cafile", "etcd's CA"]
+      : ["certfile", `a certificate from etcd's CA, and ${datastoreFlag(observation, "keyfile")} to its key`];
+  return `in ${apiServerSettings(observation)}, set ${datastoreFlag(observation, part)} to ${value}`;
 }
 
 function stuckClients(observation: Observation): Verdict {
