@@ -27,12 +27,13 @@ export function tryProgram(command: readonly string[], seconds = 30): Promise<Ou
   const [program, ...args] = command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
-    execFile(program!, args, options, (error, output, errors) => {
-      if (error === null) return resolve({ ok: true, output });
-      const isMissing = error.code === "ENOENT";
+    const child = execFile(program!, args, options, (error, output, errors) => {
+      // At the timeout, Node discards the unread output even of a program that has succeeded.
+      if (error === null && child.stdout!.readableEnded) return resolve({ ok: true, output });
+      const isMissing = error?.code === "ENOENT";
       const reason = isMissing
         ? `${program} is not installed`
-        : error.killed
+        : error === null || error.killed
           ? `no result within ${seconds} s`
           : errors.trim().split("\n").at(-1) || `exit code ${error.code}`;
       resolve({ ok: false, problem: `${shellWords(command)} failed: ${reason}`, isMissing });
