@@ -78,7 +78,7 @@ const here: Test = ({ occurrence }, { observation }) => occurrence.subject === o
 const belowApiServer: Test = ({ occurrence }) => occurrence.subject !== "kube-apiserver";
 const timesOut: Test = ({ finding, occurrence }, scene) => makesTimeOut(PARTS[finding.id], occurrence, scene);
 const unanswered = says(
-  /no leader|leader changed|time.{0,2}out|deadline|refused|unavailable|unable to handle|EOF|reset by|no route|unreachable|server stopped|not ready/i,
+  /no leader|leader changed|time.{0,2}out(?!=)|deadline|refused|unavailable|unable to handle|EOF|reset by|no route|unreachable|server stopped|not ready/i,
 );
 /** Only a fault that stops the members which the request needs can be its cause. */
 const stopsEtcd = all(unanswered, ({ occurrence }, scene) => isEtcdDown(occurrence, scene));

@@ -22,7 +22,7 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     const lists = [await output("iptables-save"), await output("nft", "list", "ruleset")];
     if (lists.every((lines) => lines === undefined)) return undefined;
     const rules = lists.flatMap((lines) => lines ?? []).filter((line) => /\b(drop|reject)\b/i.test(line));
-    const own = rules.filter((line) => !/KUBE-|cali-|CILIUM|kubernetes/.test(line));
+    const own = rules.filter((line) => !/KUBE-|cali-|CILIUM|kubernetes|saddr != 127\.0\.0\.0/.test(line));
     return own.sort((a, b) => Number(b.includes("dport")) - Number(a.includes("dport")));
   },
   "suspended processes": async () =>

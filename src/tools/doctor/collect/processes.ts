@@ -22,6 +22,8 @@ import { UsageMeter } from "./usage.ts";
 import { gapOf } from "./why.ts";
 
 const LOG_MILLIS = 3000;
+/** A busy machine needs seconds, and the repair depends on what the journal says. */
+const JOURNAL_MILLIS = 10_000;
 /** A process that has run for this long is not in a crash loop, so its previous exit is not searched for. */
 const YOUNG_SECONDS = 600;
 const START_LINES = 50;
@@ -149,7 +151,7 @@ export class Processes {
   }
 
   #journal(unit: string): Promise<Line[]> {
-    const lines = this.#journals.get(unit) ?? unitLines(unit, this.#root, LOG_MILLIS).then(linesOf);
+    const lines = this.#journals.get(unit) ?? unitLines(unit, this.#root, JOURNAL_MILLIS).then(linesOf);
     this.#journals.set(unit, lines);
     return lines;
   }

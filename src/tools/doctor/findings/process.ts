@@ -150,8 +150,11 @@ export function repairSteps(observation: Observation, process: ProcessView, faul
     const reset = `if there is no other server, first copy /var/lib/rancher/k3s/server to a safe place. ${ownProcedure("k3s", "restore")}`;
     return [{ text }, start, { text: join }, { text: reset, destructive: true }];
   }
-  if (kind === "stopped" && process.unit && process.defects.length === 0)
-    return [{ ...start, text: `start ${name}, unless somebody is working on this machine.` }];
+  if (kind === "stopped" && process.unit && process.defects.length === 0) {
+    const first = { ...start, text: `start ${name}, unless somebody is working on this machine.` };
+    const text = `if it exits again, correct what this log reports in ${settings}, and start it once more.`;
+    return process.exit ? [first] : [first, { text, command: logCommand(process) }];
+  }
   if (blames !== "unclear" || kind === "killed") return [...causeSteps(observation, process, fault), start];
   const log = { text: "read its log.", command: logCommand(process) };
   if (state !== "absent")

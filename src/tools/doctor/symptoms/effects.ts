@@ -48,7 +48,8 @@ export function delayBy(
     .filter(({ share }) => share >= SHARE_MIN)
     .sort((a, b) => b.seconds - a.seconds);
   const { outcome = "fails", error = "", program } = complaint?.attempt ?? {};
-  const isLate = outcome !== "fails" || /time.{0,2}out|deadline|too ?many/i.test(error);
+  // The URL in any error of kubectl may have a parameter "timeout=".
+  const isLate = outcome !== "fails" || /time.{0,2}out(?!=)|deadline|too ?many/i.test(error);
   const isOnPath = ({ symptom }: Pick<Delay, "symptom">): boolean =>
     error.includes("etcdserver") || (symptom.subject === API_SERVER) !== (program === "etcdctl");
   return delays[0] && { ...delays[0], isOnUsersPath: isLate && delays.some(isOnPath) };

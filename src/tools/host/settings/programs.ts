@@ -26,7 +26,8 @@ type Row = {
 };
 
 const K3S_SETTINGS = "/etc/rancher/k3s/config.yaml";
-const API_PORT = /[: ]6443\b/;
+/** The port itself may be what is wrong, so the name that kubeadm's guide gives to the backend counts too. */
+const API_BACKEND = /[: ]6443\b|apiserver|(kube|kubernetes|k8s|k3s)[-_]api/;
 
 /** A program depends on those before it. */
 const PROGRAMS: readonly Row[] = [
@@ -44,8 +45,8 @@ const PROGRAMS: readonly Row[] = [
   },
   { name: "kube-apiserver", role: "apiserver" },
   { name: "k3s", role: "apiserver", command: /^(\S*\/)?k3s[ -]server\b/, settings: K3S_SETTINGS },
-  { name: "haproxy", role: "balancer", settings: "/etc/haproxy/haproxy.cfg", mark: API_PORT },
-  { name: "nginx", role: "balancer", settings: "/etc/nginx/nginx.conf", mark: API_PORT },
+  { name: "haproxy", role: "balancer", settings: "/etc/haproxy/haproxy.cfg", mark: API_BACKEND },
+  { name: "nginx", role: "balancer", settings: "/etc/nginx/nginx.conf", mark: API_BACKEND },
   {
     name: "keepalived",
     role: "balancer",

@@ -241,6 +241,12 @@ testFindings([
   },
 ]);
 
+test("a delay is not the cause of an error that has the word timeout only in its URL", () => {
+  const error = 'Post "http://localhost:8080/api?timeout=10s": dial tcp: connection refused';
+  const slow = { ...node({ lookup: { ...lookup, millis: 5000 } }), attempt: { ...ATTEMPTS.refused, error } };
+  assert.equal(diagnose(slow, allFindings()).problems[0]!.finding.id, "request.fails");
+});
+
 test("a logged timeout is the cause only while no throttle is measured", () => {
   const lastError = { text: "retrying of unary invoker failed: context deadline exceeded", count: 40 };
   const late: ApiServerView = { ...refused, failedAt: "http", error: "no response within 10000 ms" };
