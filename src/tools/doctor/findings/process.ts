@@ -23,7 +23,7 @@ import { apiSymptoms } from "../symptoms/api-symptoms.ts";
 const LIMITS = { throttled: 0.25, memory: 0.95, descriptors: 0.95, diskFreeBytes: 16 << 20 };
 /** A server that works now, but was killed more recently than this, is probably still in a crash loop. */
 const JUST_KILLED_SECONDS = 30;
-/** k3s v1.34, pkg/cluster/bootstrap.go. The paths come from a log, so only these count. */
+/** The files that k3s also keeps in its datastore. The paths come from a log, so no others count. */
 const K3S_STORED_FILE =
   /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
 

@@ -191,7 +191,7 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
 function decodingSteps(observation: Observation, resource: string, error = ""): Step[] {
   const text = `put back the earlier key, as the last one in the encryption configuration of each API server, or start its KMS plugin. Keep the new key too. This shows the file.`;
   const keys = onControlPlane(text, sh`grep encryption ${apiServerSettings(observation)}`);
-  if (/transform|decrypt|cipher/.test(error))
+  if (!resource.includes(".") || /transform|decrypt|cipher/.test(error))
     return [keys, restartComponentStep(observation, "let the API server read the keys.", "kube-apiserver")];
   const command = kubectl(observation, sh`get crd ${resource} -o jsonpath='{.status.storedVersions}'`);
   return [keys, { text: "if it is a custom resource, serve these stored versions again.", command }];
