@@ -206,7 +206,7 @@ async function followRepair(
     remedy: { action, objects: [object], apply: () => run(prelude(seed) + script) },
     settleMillis: CURED_MS,
     works: async () =>
-      (await run(`timeout 20 kubectl get nodes && timeout ${SLOW_SECONDS} ${probe}`)).code === 0,
+      (await run(`timeout ${SLOW_SECONDS} ${probe} && timeout 20 kubectl get nodes`)).code === 0,
     async missingKeys() {
       const held = (await nodes.until("cp1", prelude(seed) + OBJECTS)).split("\n");
       return objects
