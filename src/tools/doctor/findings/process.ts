@@ -168,7 +168,7 @@ function causeSteps(observation: Observation, process: ProcessView, fault: Proce
   const { name, settings, defects, datastore } = process;
   const { kind, blames, quote = "" } = fault;
   if (blames === "disk") return [{ text: roomText(process), command: sh`df -h; df -i` }];
-  if (kind === "memory" || kind === "killed") return [memoryStep(process)];
+  if (kind === "memory" || (kind === "killed" && blames !== "datastore")) return [memoryStep(process)];
   const stored = quote.includes("newer than datastore") ? quote.match(K3S_STORED_FILE) : null;
   if (stored !== null)
     return stored.map((path) => ({
@@ -179,10 +179,11 @@ function causeSteps(observation: Observation, process: ProcessView, fault: Proce
     text: remedy,
     ...(command && { command: recordedWords(command) }),
   }));
-  // A duplicate of the manifest may be harmless, and does not explain an error.
-  if (defects.some(({ reason }) => reason !== "manifest-twice")) return known;
+  // A defect may be harmless, so it explains only an error about a file.
+  const hasFileDefect = defects.some(({ reason }) => reason !== "manifest-twice");
+  if (kind === "settings" || (hasFileDefect && /no such file|PEM|valid RSA|^$/.test(quote))) return known;
   if (blames === "datastore")
-    return datastore?.startsWith("/") ? sqliteSteps(datastore) : [datastoreStep(observation)];
+    return datastore?.startsWith("/") ? sqliteSteps(datastore) : [...known, datastoreStep(observation)];
   const port = /:(\d{1,5}): bind: address already in use/.exec(quote)?.[1];
   if (port !== undefined)
     return [
