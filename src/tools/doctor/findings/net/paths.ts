@@ -187,9 +187,7 @@ function blockedApiServer(observation: Observation): Verdict {
     summary: `the API server cannot reach etcd at ${url} (--etcd-servers): ${reason}`,
     evidence: paths.map(pathEvidence),
     fix: [
-      days < 0
-        ? renewal
-        : { text: `${flagAdvice(observation, first)}. If that is right: ${pathAdvice(first)}.` },
+      days < 0 ? renewal : { text: flagAdvice(observation, first) },
       startProcessStep(observation, processOf(observation, "kube-apiserver")),
     ].map((step) => (observation.node === undefined ? step : { ...step, on: observation.node.memberName })),
     verify: sh`kubectl get nodes`,
@@ -204,7 +202,9 @@ function flagAdvice(observation: Observation, path: FailedPath): string {
     : path.failure.refusedBy === "caller"
       ? ["cafile", "etcd's CA"]
       : ["certfile", `a certificate from etcd's CA, and ${datastoreFlag(observation, "keyfile")} to its key`];
-  return `in ${apiServerSettings(observation)}, set ${datastoreFlag(observation, part)} to ${value}`;
+  const otherwise =
+    part === "cafile" ? `give ${path.to} a valid certificate for ${hostOf(path.url)}` : pathAdvice(path);
+  return `in ${apiServerSettings(observation)}, set ${datastoreFlag(observation, part)} to ${value}. If that is right already, ${otherwise}.`;
 }
 
 function stuckClients(observation: Observation): Verdict {
