@@ -218,6 +218,10 @@ function nameLookup(observation: Observation): Occurrence | undefined {
   const { name, millis, nameServers, error } = lookup;
   const took = secondsText(millis / 1000);
   const isLate = millis >= SLOW_LOOKUP_MILLIS;
+  const first = nameServers[0] ? ` (${nameServers[0]} is asked first)` : "";
+  const silent = { text: `repair the silent name server${first}, or remove it from /etc/resolv.conf.` };
+  const text = `add ${name} to DNS or to /etc/hosts, or correct the server in the kubeconfig.`;
+  const unknown = [...serverFlagSteps(observation), { text }];
   return {
     severity: error === undefined ? "warning" : "critical",
     summary:
@@ -228,17 +232,7 @@ function nameLookup(observation: Observation): Occurrence | undefined {
       evidence("name servers, in order", nameServers.join(", ") || "none"),
       ...(observation.route!.servers?.map(directEvidence) ?? []),
     ],
-    fix: [
-      ...(isLate || error?.includes("EAI_AGAIN")
-        ? [{ text: "repair the name server that does not respond, or remove it from /etc/resolv.conf." }]
-        : []),
-      ...(error === undefined
-        ? []
-        : [
-            ...serverFlagSteps(observation),
-            { text: `add ${name} to DNS or to /etc/hosts, or correct the server in the kubeconfig.` },
-          ]),
-    ],
+    fix: [...(isLate || error?.includes("EAI_AGAIN") ? [silent] : []), ...(error ? unknown : [])],
     verify: sh`time getent hosts ${name}`,
   };
 }
