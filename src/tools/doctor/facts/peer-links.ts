@@ -183,6 +183,7 @@ export function roundTrip(observation: Observation, link: Pair): RoundTrip | und
 
 /** Measured by the members, or estimated from the doctor's reads. */
 function ofMembers(observation: Observation, link: Pair): RoundTrip | undefined {
+  if ([link.a, link.b].some(respondsLate)) return undefined;
   const trip = probed(link);
   // The members smooth their figure, so it shows a new delay only after minutes.
   if (trip === undefined || trip.fastestSeconds < SLOW_SECONDS) return estimated(observation, link) ?? trip;
@@ -209,16 +210,17 @@ function estimated(observation: Observation, { a, b }: Pair): RoundTrip | undefi
   return { meanSeconds: seconds, fastestSeconds: seconds, source: "the fastest reads" };
 }
 
-/** How much longer a read takes if the member has to ask others. Undefined if most of its local reads are late, too. */
-function waitOf(member: MemberView | undefined): number | undefined {
-  const { readMillis, localReadMillis, network, requests } = member ?? {};
+/** How much longer a read takes if the member has to ask others. */
+function waitOf({ readMillis, localReadMillis }: Partial<MemberView> = {}): number | undefined {
+  if (readMillis === undefined || localReadMillis === undefined) return undefined;
+  return Math.max(0, readMillis - localReadMillis);
+}
+
+/** Most of its local reads are late, so its responses to its peers are too, however fast the network is. */
+function respondsLate({ network, requests }: MemberView): boolean {
+  const distance = network === undefined ? 0 : (network.roundTripMillis ?? Infinity);
   const local = requests?.serializable.millis ?? [];
-  const late = local.filter(
-    (millis) => millis - (network?.roundTripMillis ?? Infinity) > CPU_WAIT_MILLIS_MAX,
-  );
-  return readMillis === undefined || localReadMillis === undefined || late.length > local.length / 2
-    ? undefined
-    : Math.max(0, readMillis - localReadMillis);
+  return local.filter((millis) => millis - distance > CPU_WAIT_MILLIS_MAX).length > local.length / 2;
 }
 
 const CPU_WAIT_MILLIS_MAX = 50;

@@ -150,12 +150,17 @@ const advice = (id: string, observation: Observation): string =>
   JSON.stringify(reported(id, observation)[0]!.fix);
 const TUNED = { "heartbeat-interval": "250", "election-timeout": "6000" };
 
-test("reads through a member that waits for a CPU do not count as round trips", () => {
-  const slow = withMember(apart(0.3, "a"), "all", { readMillis: 456 });
-  assert.equal(reported("net.rtt", slow).length, 1);
+test("the reads and probes of a member that waits for a CPU do not count as round trips", () => {
   const late = { millis: [559, 24, 99, 963] };
   const requests = { ping: late, serializable: late, linearizable: late, large: late };
-  assert.deepEqual(reported("net.rtt", withMember(slow, "b", { requests })), []);
+  for (const slow of [withMember(apart(0.3, "a"), "all", { readMillis: 456 }), SLOW_READS]) {
+    assert.equal(reported("net.rtt", slow).length, 1);
+    const faults = reported("net.rtt", withMember(slow, "b", { requests }));
+    assert.deepEqual(
+      faults.map(({ subject }) => subject),
+      slow === SLOW_READS ? ["a and c"] : [],
+    );
+  }
 });
 
 test("both findings advise the same timers, and never lower ones", () => {
