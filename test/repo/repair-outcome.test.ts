@@ -94,6 +94,12 @@ test("the operator takes the first choice, and calls only a machine gone that is
   );
 });
 
+test("the operator keeps their choice when the doctor asks for more time", async () => {
+  const texts = ["choose cp2 with `--keep NAME`.", "run the doctor again with --timeout 5m."];
+  const { questions } = await play(texts.map((text) => ({ text })));
+  assert.match(questions[2]!, / --keep cp2 --timeout 5m$/);
+});
+
 test("the next question is asked on the machine to which a step sends the doctor", async () => {
   const steps = [
     { text: "look.", command: "cairn doctor", on: "cp2" },

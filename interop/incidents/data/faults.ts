@@ -105,6 +105,7 @@ export const DATA_FAULTS: readonly DataFault[] = [
   // etcd then serves different data as one cluster, whereas members of Cairn exit.
   state("one cluster from three snapshots", (site) => restore(site, [0, 1, 2], site.machines)),
   { ...state("two of five nodes restored", (site) => restore(site, [0, 1])), size: 5 },
+  state("the files of a running member deleted", (site) => succeed(site, 0, "rm -r /var/lib/etcd/member")),
   state("a stopped member", ({ machines }) => machines[2]!.stop("SIGKILL")),
   state("no quorum", ({ machines }) =>
     Promise.all(machines.slice(1).map((machine) => machine.stop("SIGKILL"))),

@@ -119,7 +119,8 @@ export class LiteralOperator {
   }
 
   #flagsIn(text: string): string | undefined {
-    const flags = /`(?:cairn doctor )?(--(?:from|gone|keep) [^`]+)`/.exec(text)?.[1];
+    const flags = (/`(?:cairn doctor )?(--(?:from|gone|keep) [^`]+)`/.exec(text) ??
+      /the doctor again with (--timeout \w+)/.exec(text))?.[1];
     // Anybody can tell that a machine on which they can log in is not off for good.
     const gone = /--gone (\S+)/.exec(flags ?? "")?.[1]?.split(",") ?? [];
     if (gone.some((name) => this.#terminal(name) !== undefined)) return undefined;

@@ -63,7 +63,9 @@ async function recovers(cluster: BrokenCluster, isRemoved: boolean): Promise<boo
 
 function verdictOf(missing: readonly AcknowledgedKey[], warnings: string): Verdict {
   if (missing.length === 0) return "healed";
-  const bounds = [...warnings.matchAll(/after revision (\d+)/g)].map(([, revision]) => Number(revision));
+  const bounds = [...warnings.matchAll(/(?:after revision|revisions after) (\d+)/g)].map(([, revision]) =>
+    Number(revision),
+  );
   const named = new Set(warnings.split("\n").flatMap(keysIn));
   const isNamed = ({ key, destroyedAt = 0 }: AcknowledgedKey): boolean =>
     named.has(key) || bounds.some((bound) => bound < destroyedAt);

@@ -161,13 +161,18 @@ export class Node implements Machine {
   #spawn(argv: readonly string[], variables: Flags, uid: number, what: string): Run {
     const { shared } = this.#around;
     const child = this.box.spawn(argv, { ...shared.variables, ...variables }, shared.hasUsers ? uid : 0);
-    return track(shared, child, `${this.name}: ${what}`, (signal) => signalInside(child, signal));
+    return track(shared, child, `${this.name}: ${what}`, (signal) => {
+      signalInside(child, signal);
+      // nsenter suspends itself together with its child. systemd also sends SIGCONT after its signal.
+      if (signal !== "SIGSTOP") child.kill("SIGCONT");
+    });
   }
 
   async start(): Promise<void> {
     if (this.isGone) await this.box.ip("link set eth0 up");
     this.#supervisor.boot();
-    const url = `${this.hasPeerTls ? "https" : "http"}://${this.address}:2380/version`;
+    const peerUrl = `${this.hasPeerTls ? "https" : "http"}://${this.address}:2380`;
+    const url = `${this.flags["listen-peer-urls"] === "http://127.0.0.1:2380" ? this.url : peerUrl}/version`;
     await until(
       async () => !this.isRunning || (await this.#request(url)),
       `the start of ${this.name}`,
