@@ -183,7 +183,7 @@ class Restore {
       return `This node has ${countOf(leases, "lease")} that the restored data lacks.`;
     return this.#snapshot === undefined || isUsable(this.#facts)
       ? undefined
-      : "Any writes after the restored revision. This node has no intact data that would show them.";
+      : "Any writes after the restored revision. The data directory has no intact data that would show them.";
   }
 
   /** True if the old cluster's history goes beyond the snapshot, so that the other members have such writes too. */

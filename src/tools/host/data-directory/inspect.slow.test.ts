@@ -1,5 +1,6 @@
 // Goal: the reader reports the same values as the member, changes nothing, and never mistakes an unreadable directory
 // for an empty one. Method: a simulated member's files on the real disk, intact and with each file corrupted in turn.
+// It needs its own process, because one test looks at the open files of this one.
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -21,6 +22,8 @@ import {
 } from "../../../wire/generated/raft-internal.ts";
 import { inspectBeforeChange } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
+import { findSpareCopies } from "./spare-copies.ts";
+import { deletedFileOf } from "./use.ts";
 
 const top = temporaryDirectory();
 const place = (dataDirectory: string) => ({ dataDirectory, walDirectory: "" });
@@ -211,3 +214,37 @@ test(
     assert.equal((await inspectDirectory(written)).condition, "damaged");
   },
 );
+
+test(
+  "a spare copy counts only if it is intact, of this member, and safe from other users",
+  posixOnly("file modes"),
+  async () => {
+    const own = join(temporaryDirectory(), "etcd");
+    const files = await memberFiles("stopped");
+    for (const suffix of [".bak", ".open", ".broken"]) fs.renameSync(directoryOf(files), own + suffix);
+    fs.chmodSync(`${own}.open`, 0o777);
+    const log = `${own}.broken/member/cairn`;
+    for (const name of fs.readdirSync(log)) fs.truncateSync(join(log, name), 10);
+    const [url] = (await inspect(`${own}.bak`)).members![0]!.peerUrls;
+    const found = await findSpareCopies(own, url);
+    assert.deepEqual(
+      found.map(({ path, revision }) => [path, revision]),
+      [[`${own}.bak`, 6]],
+    );
+    assert.deepEqual(await findSpareCopies(own, "http://10.9.9.9:2380"), []);
+  },
+);
+
+test("a deleted database is reported, unless its successor is open too", linuxOnly("/proc"), (t) => {
+  const path = join(directoryOf({ [DATABASE]: undefined }), DATABASE);
+  const hold = (): void => {
+    const file = fs.openSync(path, "w");
+    t.after(() => fs.closeSync(file));
+  };
+  hold();
+  assert.equal(deletedFileOf(process.pid), undefined);
+  fs.rmSync(path);
+  assert.equal(deletedFileOf(process.pid), `${path} (deleted)`);
+  hold();
+  assert.equal(deletedFileOf(process.pid), undefined);
+});

@@ -42,3 +42,12 @@ async function probe(path: string): Promise<Use["state"]> {
     return isDiskErrorCode(error, "ENOENT") ? "free" : "unknown";
   }
 }
+
+/** Returns a database, lock or WAL file of a running member that now exists only as an open file. */
+export function deletedFileOf(pid: number): string | undefined {
+  const paths = filesOpenForWriting(pid).map(({ path }) => path);
+  // etcd closes a database that it has replaced only when its last reader is done.
+  return ["/db", `/${LOCK_NAME}`, ".wal"]
+    .filter((end) => !paths.some((path) => path.endsWith(end)))
+    .flatMap((end) => paths.filter((path) => path.endsWith(`${end} (deleted)`)))[0];
+}

@@ -7,7 +7,7 @@ import type { FlagSet } from "../../../cli/flag-set.ts";
 import { isRoot } from "../../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
-import { useOf } from "../data-directory/use.ts";
+import { deletedFileOf, useOf } from "../data-directory/use.ts";
 import { isOwnDirectory } from "../settings/chosen-paths.ts";
 import { startBlockersOf } from "../settings/hazards.ts";
 import { installationOf } from "../settings/installation.ts";
@@ -106,9 +106,7 @@ export async function requireSameDirectory(local: LocalMember): Promise<void> {
 export async function runsOnDeletedFiles(local: LocalMember): Promise<boolean> {
   const { pid } = local.settings;
   const pids = pid === undefined ? (await useOf(local)).pids : [pid];
-  const names = pids.flatMap(filesOpenForWriting).map(({ path }) => basename(path));
-  // etcd closes a database that it has replaced only when its last reader is done.
-  return MAIN_FILES.some((name) => names.includes(`${name} (deleted)`) && !names.includes(name));
+  return pids.some((one) => deletedFileOf(one) !== undefined);
 }
 
 /** Root creates directories for the member's user. If that user has chosen their paths, they could be anywhere, as in /etc. */

@@ -4,6 +4,7 @@
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
 import { indented, printableLine } from "../../../base/printable.ts";
+import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
@@ -135,10 +136,13 @@ async function keepDeletedFiles(
   mayGiveUp: boolean,
 ): Promise<void> {
   if ((mayGiveUp && acceptsLoss) || !(await runsOnDeletedFiles(local))) return;
+  const repeated = again(sh`--accept-loss`);
+  // etcd still acknowledges writes, so the new snapshot replaces an earlier rescue.
+  const isOutdated = repeated.command.split(" ").some(isRescueFile);
   throw new Refusal(
     `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here(sh`member join`).command}". Otherwise save a snapshot now`,
     rescueCommand(local, await probe(listedOf(local), access)),
-    mayGiveUp ? again(sh`--accept-loss`) : here(sh`restore ${RESCUE_FILE} --accept-loss`),
+    mayGiveUp && !isOutdated ? repeated : here(sh`restore ${RESCUE_FILE} --accept-loss`),
   );
 }
 
