@@ -23,6 +23,12 @@ export function eachMember(observation: Observation, judge: (member: MemberView)
   return verdictOf(up.length === 0 ? [NO_MEMBER] : up.map(judge));
 }
 
+/** The check of a finding that judges each member by its metrics. */
+export function withMetrics(judge: (seen: Observation, member: MemberView) => Judgement): Finding["check"] {
+  return (seen) =>
+    eachMember(seen, (one) => (one.metrics ? judge(seen, one) : `no metrics of ${nameOf(one)}`));
+}
+
 /** The check of a finding that makes one judgement or several. */
 export function judged(judge: (seen: Observation) => Judgement | readonly Judgement[]): Finding["check"] {
   return (observation) => verdictOf([judge(observation)].flat());
@@ -52,9 +58,7 @@ export function inLog(
   judge: (hit: LogHit) => Occurrence | undefined,
 ): Verdict {
   const hit = logHit(observation, pattern);
-  if (hit === undefined) return { occurrences: [], missing: [NO_LOG] };
-  const occurrence = hit.count === 0 ? undefined : judge(hit);
-  return { occurrences: occurrence === undefined ? [] : [occurrence] };
+  return verdictOf(hit?.count === 0 ? [] : [hit ? judge(hit) : NO_LOG]);
 }
 
 export const NO_LOG = "no member's log: run the doctor on a member's machine";

@@ -6,6 +6,7 @@ import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { DataPlace, DirectoryFacts } from "../host/data-directory/facts.ts";
+import type { SpareCopy } from "../host/data-directory/spare-copies.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
 import type { Distribution, MemberSettings } from "../host/settings/member-settings.ts";
@@ -35,7 +36,7 @@ export type Look = {
   // biome-ignore format: a list
   readonly at:
     | "firewall rules that drop packets" | "top disk users" | "top CPU users" | "suspended processes"
-    | "largest directories" | "directories with the most files" | "processes that have these files open"
+    | "largest paths" | "directories with the most files" | "processes that have these files open"
     | "deleted files that are still open" | "processes at its ports" | "kernel errors in the last hour";
   readonly of?: string;
 };
@@ -399,6 +400,9 @@ export type NodeView = Usage & {
   readonly log?: LogView;
   /** The log of this machine's kube-apiserver. */
   readonly apiServerLog?: LogView;
+  /** Only searched for if `directory` is not intact. */
+  readonly spareCopies?: readonly SpareCopy[];
+  readonly deletedFile?: string;
   readonly snapshots?: readonly {
     readonly path: string;
     readonly modified: string;

@@ -167,11 +167,11 @@ test("the flags of etcdctl are printed once", () => {
 test("what the doctor has seen replaces the advice to look", () => {
   const full = onVolume({ bytesFree: 0 })(WELL);
   const seen = [
-    { at: "largest directories", of: full.node!.filesystem!.mountPoint, lines: ["/var/log 9 GiB"] },
+    { at: "largest paths", of: full.node!.filesystem!.mountPoint, lines: ["/var/log 9 GiB"] },
   ] as const;
   assert.match(printed(full), /du -x/);
   assert.doesNotMatch(printed({ ...full, seen }), /du -x/);
-  assert.match(printed({ ...full, seen }), /largest directories: \/var\/log 9 GiB/);
+  assert.match(printed({ ...full, seen }), /largest paths: \/var\/log 9 GiB/);
 });
 
 test("a member that was restored alone is not started again between its stop and its join", () => {

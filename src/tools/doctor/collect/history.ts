@@ -7,6 +7,7 @@ import { hostOf, hostsOf } from "../addresses.ts";
 import { MEMBER_METRICS } from "../facts/metric-catalog.ts";
 import type { Gap, HistoryView, MemberView } from "../observation.ts";
 import type { Deadline } from "./deadline.ts";
+import { problemOf } from "./member-pages.ts";
 import { ownClock } from "./own-delay.ts";
 
 const SPAN_SECONDS = 6 * 3600;
@@ -38,11 +39,7 @@ export async function readHistory(
       );
       const rows = answer.ok && answer.code === 200 ? rowsIn(answer.body) : undefined;
       if (rows === undefined) {
-        const why = !answer.ok
-          ? answer.error
-          : answer.code === 200
-            ? "the answer is not one of Prometheus"
-            : `HTTP ${answer.code}`;
+        const why = problemOf(answer) ?? "the answer is not one of Prometheus";
         gaps.push({ what: `history of ${name}`, why, advice: "give --prometheus as http://HOST:9090" });
         return;
       }

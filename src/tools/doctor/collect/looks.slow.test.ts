@@ -18,13 +18,13 @@ test("root sees the largest directory and who has its file open, and other users
   await once(holder, "spawn");
   closeSync(file);
   const seen = await takeLooks([
-    { at: "largest directories", of },
+    { at: "largest paths", of },
     { at: "processes that have these files open", of },
   ]);
   if (process.platform !== "linux" || process.getuid?.() !== 0) return assert.deepEqual(seen, []);
   assert.match(
     seen.map(({ lines }) => lines.join()).join("\n"),
-    new RegExp(`^\\S+large; true .*iB\\n.* \\(pid ${holder.pid}\\)$`),
+    new RegExp(`large; true/b \\S+ MiB.*\\n.* \\(pid ${holder.pid}\\)$`),
   );
 });
 
@@ -32,9 +32,9 @@ test("a list that is cut short says so", async () => {
   const of = temporaryDirectory(
     Object.fromEntries([..."abcdef"].map((name) => [`${name}/x`, "x".repeat(1 << 18)])),
   );
-  const [seen] = await takeLooks([{ at: "largest directories", of }]);
+  const [seen] = await takeLooks([{ at: "largest paths", of }]);
   assert.equal(
     seen?.lines.at(-1),
-    process.platform === "linux" && process.getuid?.() === 0 ? "and 2 more" : undefined,
+    process.platform === "linux" && process.getuid?.() === 0 ? "and 8 more" : undefined,
   );
 });

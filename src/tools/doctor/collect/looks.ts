@@ -36,7 +36,7 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     (await busiest("stat", (text) => sum(text.slice(text.lastIndexOf(")")).split(" ").slice(12, 14)))).map(
       ([name, percent]) => `${name} ${percent} %`,
     ),
-  "largest directories": (path) => largest(path, "-B1", bytesText),
+  "largest paths": (path) => largest(path, "-aB1", bytesText),
   "directories with the most files": (path) => largest(path, "--inodes", String),
   "processes that have these files open": async (path) =>
     processes()

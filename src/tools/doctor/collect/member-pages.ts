@@ -4,6 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { type HttpAnswer, httpGet } from "../../../client/transport/http-get.ts";
 import { failureOf } from "../../host/cluster/failure.ts";
 import { flagsIn } from "../../host/settings/flags.ts";
+import { hostOf } from "../addresses.ts";
 import { keptSeries } from "../facts/metrics-view.ts";
 import { type Gap, type MemberView, type MetricsView, SHARED_FLAGS } from "../observation.ts";
 import { ClockBounds } from "./clock-bounds.ts";
@@ -101,7 +102,7 @@ export class MemberPages {
       const other = await this.#get(`${base}/metrics`);
       if (!other.ok || other.code !== 200) continue;
       const shownId = /^etcd_server_id\{server_id="([0-9a-f]+)"\} 1$/m.exec(other.body)?.[1];
-      if (shownId === (await id) || (shownId === undefined && sameHost(base, own)))
+      if (shownId === (await id) || (shownId === undefined && hostOf(base) === hostOf(own)))
         return { base, body: other.body, why };
     }
     return { base: own, why };
@@ -140,7 +141,7 @@ export class MemberPages {
   }
 }
 
-function problemOf(answer: HttpAnswer): string | undefined {
+export function problemOf(answer: HttpAnswer): string | undefined {
   if (!answer.ok) return answer.error;
   return answer.code === 200 ? undefined : `HTTP ${answer.code}`;
 }
@@ -148,8 +149,4 @@ function problemOf(answer: HttpAnswer): string | undefined {
 export function baseOf(endpoint: string, isSecure: boolean): string {
   if (/^https?:\/\//.test(endpoint)) return endpoint.replace(/\/$/, "");
   return `${isSecure ? "https" : "http"}://${endpoint}`;
-}
-
-function sameHost(a: string, b: string): boolean {
-  return new URL(a).hostname === new URL(b).hostname;
 }

@@ -11,6 +11,8 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
+import { findSpareCopies } from "../../host/data-directory/spare-copies.ts";
+import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
@@ -19,6 +21,7 @@ import { MachineFiles } from "../../host/settings/machine-files.ts";
 import type { Flags, IgnoredProcess, LogSource } from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
+import { sum } from "../facts/api-view.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
@@ -202,7 +205,7 @@ export class Nodes {
       try {
         return read();
       } catch (error) {
-        gaps.push({ ...gapOf(`${what} of ${name}`, error), advice: NODE_ADVICE });
+        gaps.push(fileGap(`${what} of ${name}`, error));
         return undefined;
       }
     };
@@ -218,6 +221,7 @@ export class Nodes {
     };
     const supervisor = supervisorOf(member);
     const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(place) : [];
+    const needsData = root === "" && (member.directory?.condition ?? "whole") !== "whole";
     return known<NodeView>({
       hostname: hostname(),
       memberName: name,
@@ -250,6 +254,8 @@ export class Nodes {
       stuckConnections: stuckConnections(clientPorts(members)),
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
+      deletedFile: pid === undefined ? undefined : deletedFileOf(pid),
+      spareCopies: needsData ? await findSpareCopies(directory, flags["initial-advertise-peer-urls"]) : [],
       snapshots: findSnapshots(backupDirectories, directory, root),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
     });
@@ -264,6 +270,11 @@ export class Nodes {
 }
 
 const NODE_ADVICE = "run the doctor as root, or as the member's user";
+
+function fileGap(what: string, error: unknown): Gap {
+  const { why } = gapOf(what, error);
+  return { what, why, advice: /ENOENT|not exist/.test(why) ? "check its path and its mount" : NODE_ADVICE };
+}
 
 function lastChanges(
   { flags, file, pid }: LocalMember,
@@ -324,7 +335,6 @@ export function filesystemView(directory: string): FilesystemView {
 function filesView(directory: string, walDirectory: string): NodeView["files"] {
   const wal = filesIn(walDirectory === "" ? join(directory, "member", "wal") : walDirectory);
   const snap = filesIn(join(directory, "member", "snap"));
-  const sum = (sizes: readonly number[]): number => sizes.reduce((all, size) => all + size, 0);
   if (!existsSync(directory)) throw new Error(`${directory} does not exist`);
   return { walFiles: wal.length, walBytes: sum(wal), snapBytes: sum(snap) };
 }
@@ -345,7 +355,7 @@ function certificates(flags: Flags, inside: (path: string) => string, gaps: Gap[
       const modified = statSync(file).mtime.toISOString();
       return [{ ...certificateView(readRegularFile(file).bytes, path), modified }];
     } catch (error) {
-      gaps.push({ ...gapOf(`certificate ${path}`, error), advice: NODE_ADVICE });
+      gaps.push(fileGap(`certificate ${path}`, error));
       return [];
     }
   });

@@ -1,6 +1,7 @@
 // Computes gauges, rates and quantiles from two readings of /metrics. A missing series gives undefined, never
 // 0.
 import type { HistoryView, MetricsView } from "../observation.ts";
+import { labelOf } from "./api-metrics.ts";
 import { entryOf, type HistoryMetric, type Metric, type SeriesName } from "./metric-catalog.ts";
 
 /** `name{a="b"}` → value; comments and timestamps are dropped. */
@@ -40,8 +41,7 @@ function rowsOf(reading: Series, name: string, labels: Labels): readonly Row[] {
   if (index === undefined) {
     const rows = new Map<string, Row[]>();
     for (const [series, value] of Object.entries(reading)) {
-      const brace = series.indexOf("{");
-      const key = brace < 0 ? series : series.slice(0, brace);
+      const key = series.split("{", 1)[0]!;
       const same = rows.get(key);
       if (same === undefined) rows.set(key, [{ series, value }]);
       else same.push({ series, value });
@@ -101,9 +101,8 @@ export function increase(
 
 /** The values of a label in the series of a metric, at the second reading. */
 export function valuesOfLabel(metrics: MetricsView | undefined, name: SeriesName, label: string): string[] {
-  const value = new RegExp(`[{,]${label}="([^"]*)"`);
   const rows = metrics === undefined ? [] : rowsOf(metrics.last, name, {});
-  return [...new Set(rows.flatMap(({ series }) => value.exec(series)?.[1] ?? []))];
+  return [...new Set(rows.flatMap(({ series }) => labelOf(series, label) ?? []))];
 }
 
 /** Per second. */

@@ -8,10 +8,7 @@ import { lossTo } from "./network-facts.ts";
 
 export type FailedPath = PathView & { readonly failure: PathFailure };
 
-export const NO_PATHS = {
-  occurrences: [],
-  missing: ["this path was not tried: run the doctor on a member's machine"],
-};
+export const NO_PATHS = "this path was not tried: run the doctor on a member's machine";
 
 export function pathsOf({ paths = [] }: Observation, kind: PathView["kind"]): PathView[] {
   return paths.filter((path) => path.kind === kind);

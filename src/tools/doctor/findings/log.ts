@@ -2,8 +2,8 @@
 import { sh } from "../../../base/shell.ts";
 import { logStep, supervise } from "../advice/member-commands.ts";
 import { evidence } from "../evidence.ts";
-import type { Finding, Occurrence, Verdict } from "../finding.ts";
-import { NO_LOG } from "../judge.ts";
+import type { Finding, Occurrence } from "../finding.ts";
+import { judged, NO_LOG } from "../judge.ts";
 import { reportsOf } from "../logs/log-verdict.ts";
 import { PRESENT_MILLIS } from "../logs/log-view.ts";
 import type { Observation, Rejection } from "../observation.ts";
@@ -19,32 +19,32 @@ export const logFindings: readonly Finding[] = [
     title: "The log has an error that the doctor does not know",
     symptom: "The log repeats an error or a warning that matches no log signature.",
     cause: "Unknown. The finding quotes the message.",
-    check: (observation) => {
+    check: judged((observation) => {
       const { node } = observation;
-      if (node?.log === undefined) return { occurrences: [], missing: [NO_LOG] };
+      if (node?.log === undefined) return NO_LOG;
       const { log, isLogOnly, memberName } = node;
       const error = log.unknownError;
-      if (error === undefined) return { occurrences: [] };
+      if (error === undefined) return undefined;
       const isAlone = isLogOnly && reportsOf(log).length === 0 && log.endings === undefined;
       const isCurrent = error.count >= ERRORS_MIN && ageOf(observation, error) <= PRESENT_MILLIS;
       // Port checks and the doctor's own probes are rejected connections.
-      if (!isAlone && (!isCurrent || error.caller !== "")) return { occurrences: [] };
+      if (!isAlone && (!isCurrent || error.caller !== "")) return undefined;
       return quoting(observation, error, {
         severity: isAlone ? "warning" : "info",
         summary: `the log of ${memberName} has an error that the doctor does not know: ${error.text}`,
         fix: [{ text: "search the issues of etcd and Kubernetes for the quoted message." }],
       });
-    },
+    }),
   },
   {
     id: "client.rejected",
     title: "A member keeps rejecting a client",
     symptom: "One program cannot connect while others can; the log repeats `rejected connection`.",
     cause: "The client's certificate, protocol or token does not match the member's settings.",
-    check: (observation) => {
-      if (observation.node?.log === undefined) return { occurrences: [], missing: [NO_LOG] };
+    check: judged((observation) => {
+      if (observation.node?.log === undefined) return NO_LOG;
       const { memberName, log, isLogOnly } = observation.node;
-      if (log.rejection === undefined) return { occurrences: [] };
+      if (log.rejection === undefined) return undefined;
       return quoting(observation, log.rejection, {
         severity: isLogOnly || ageOf(observation, log.rejection) < REJECTING_MILLIS ? "warning" : "info",
         summary: `${memberName} keeps rejecting ${log.rejection.caller || "a client"}: ${log.rejection.text}`,
@@ -55,7 +55,7 @@ export const logFindings: readonly Finding[] = [
           logStep(observation, memberName),
         ],
       });
-    },
+    }),
   },
 ];
 
@@ -67,7 +67,7 @@ function quoting(
   observation: Observation,
   { count, last }: Rejection,
   texts: Omit<Occurrence, "evidence" | "verify">,
-): Verdict {
+): Occurrence {
   const { memberName: subject, log } = observation.node!;
   const proof = evidence(
     "lines in its log",
@@ -76,13 +76,9 @@ function quoting(
     `last ${log!.lines} lines`,
   );
   return {
-    occurrences: [
-      {
-        ...texts,
-        subject,
-        evidence: [proof],
-        verify: supervise(observation, "logs", subject) || sh`cairn doctor`,
-      },
-    ],
+    ...texts,
+    subject,
+    evidence: [proof],
+    verify: supervise(observation, "logs", subject) || sh`cairn doctor`,
   };
 }

@@ -32,6 +32,7 @@ export type Backup = {
   readonly path: string;
   readonly modified: string;
   readonly revision?: number | undefined;
+  readonly isDirectory?: boolean;
 };
 
 export type Situation = {
@@ -205,7 +206,8 @@ function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefi
 function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situation): Action[] {
   const { copies, keep } = situation;
   const voting = whole.filter(({ name }) => voters.includes(name));
-  const via = voting.find(isServing) ?? voting[0]!;
+  const via =
+    voting.find((one) => isServing(one) && one.name === keep) ?? voting.find(isServing) ?? voting[0]!;
   if (keep === undefined && !bad.every((one) => yields(one, whole[0]!))) return [choose(copies)];
   const look = lookAt(unseen.filter(({ name }) => voters.includes(name)));
   // If a cluster is serving, it has a quorum, so members can be started without first examining a voter that is cut

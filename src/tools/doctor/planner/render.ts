@@ -1,4 +1,5 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
+import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
@@ -7,6 +8,7 @@ import {
   goneFlag,
   isBareNode,
   rescueSteps,
+  saveStep,
   startStep,
   stopStep,
 } from "../advice/member-commands.ts";
@@ -41,8 +43,13 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
   const steps = actions
     .filter(isPossible)
     .flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
+  const restore = actions.find((action) => action.do === "restore");
+  if (restore?.backup?.isDirectory) {
+    const save = sh`cairn export --data-dir ${restore.backup.path}`;
+    steps.unshift(saveStep(scene.observation, restore.on, "make a snapshot of the best copy.", save));
+  }
   // A restore stops every member.
-  const stopping = actions.some((action) => action.do === "restore") ? scene.machines : [];
+  const stopping = restore ? scene.machines : [];
   return [...stopping.flatMap(({ view }) => rescueSteps(scene.observation, view)), ...steps];
 }
 
@@ -74,7 +81,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const via = urlOf(observation, machine(action.via));
       if (known.state === "serving" && machine(on).view?.status?.isLearner && action.loss === undefined)
         return { ...step(`promote ${on} to a voting member.`, words, undefined, via), destructive: false };
-      const text = `join ${on} as a new member, with the data of ${action.via}. Its old data is renamed, not deleted.`;
+      const old = known.state === "wiped" ? "" : " Its old data is renamed, not deleted.";
+      const text = `join ${on} as a new member, with the data of ${action.via}.${old}`;
       return step(text, words, action.loss, via);
     }
     case "restore": {
@@ -83,7 +91,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         backup === undefined
           ? `the data of ${described(known)}`
           : `${backup.path} of ${backup.modified}, unless the data is only on a volume that is not mounted`;
-      const words = sh`restore ${[backup === undefined ? sh`--from-member` : sh`${backup.path}`]}${[goneFlag(action.gone)]}`;
+      const file = backup?.isDirectory ? rescueFile(observation.takenAt) : backup?.path;
+      const words = sh`restore ${[file === undefined ? sh`--from-member` : sh`${file}`]}${[goneFlag(action.gone)]}`;
       const { salvage, isLogMissing } = machine(on).node?.directory ?? {};
       if (backup === undefined && salvage !== undefined) {
         const other = situation.backup;
@@ -99,7 +108,10 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       }
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
-      const lost = known.state === "serving" && backup === undefined ? "" : ` ${later} are lost.`;
+      const lost =
+        known.state === "serving" && backup === undefined
+          ? ""
+          : ` ${later} ${backup ? "are" : "may be"} lost.`;
       // The plan restores one node, and the others join it.
       const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
       return step(`start a new cluster from ${source}.${lost}`, sh`${[words, ...only]}`, loss);
@@ -117,11 +129,11 @@ function question(action: Exclude<Action, { on: string }>, { observation, machin
   if (action.do === "choose") {
     const copies = action.groups.map((group) => {
       const restored = wasRestored(group[0]!) ? `, restored ${group[0]!.index} log entries ago` : "";
-      return `${group.map(described).join(" and ")}, on ${group.length} of ${machines.length} members${restored}`;
+      return `${group.map(described).join(" and ")}, ${group.length > 1 ? "one history " : ""}on ${group.length} of ${machines.length} members${restored}`;
     });
     const [first, ...others] = action.groups.map((group) => group[0]!);
     const losses = others.map((one) => `${compareKnownParts(one, first!).text} `).join("");
-    const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${losses}Compare keys that you know (\`etcdctl get --consistency=s\`), then run the doctor with \`--keep NAME\`.`;
+    const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${losses}Run the doctor with \`--keep NAME\`: before a copy is given up, a dry run lists the keys that differ.`;
     return [{ text }];
   }
   const { names } = action;

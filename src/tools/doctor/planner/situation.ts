@@ -11,6 +11,8 @@ import { nodesOf } from "../facts/node-facts.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 import { type Backup, bestFirst, type Copy, type Situation } from "./plan.ts";
 
+const WEEK_MILLIS = 7 * 86_400_000;
+
 export type Machine = {
   readonly name: string;
   readonly peerUrls: readonly string[];
@@ -177,12 +179,18 @@ function idOf(hex: string | undefined): bigint | undefined {
   return /^[0-9a-f]{1,16}$/.test(hex ?? "") ? BigInt(`0x${hex}`) : undefined;
 }
 
-/** The newest one, unless that was taken of a store that had started empty: it has no data, or less than was rescued. */
+/**
+ * The one with the highest revision: a newer file may be a copy of an old one, or be of a store that had started empty.
+ * A much older one may be of an earlier cluster, and is taken only if it was rescued or nothing else has data.
+ */
 export function bestBackup(machines: readonly Pick<Machine, "name" | "node">[]): Backup | undefined {
   const files = machines
-    .flatMap(({ name, node }) => (node?.snapshots ?? []).map((file) => ({ ...file, on: name })))
-    .filter(({ intact }) => intact !== false)
+    .flatMap(({ name: on, node: { snapshots = [], spareCopies = [] } = {} }) =>
+      [...snapshots.filter(({ intact }) => intact !== false), ...spareCopies].map((one) => ({ ...one, on })),
+    )
     .sort((a, b) => Date.parse(b.modified) - Date.parse(a.modified));
-  const rescued = Math.max(...files.map(({ path, revision = 0 }) => (isRescueFile(path) ? revision : 0)));
-  return files.find(({ revision = 0 }) => revision !== 1 && revision >= rescued) ?? files[0];
+  const since = Date.parse(files.find(({ revision }) => revision !== 1)?.modified ?? "") - WEEK_MILLIS;
+  const recent = files.filter(({ path, modified }) => isRescueFile(path) || Date.parse(modified) >= since);
+  const filled = recent.filter(({ revision }) => revision !== 1);
+  return filled.sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0))[0] ?? files[0];
 }

@@ -56,12 +56,8 @@ async function run(plugin: ExecPlugin, timeoutMillis: number): Promise<Ended> {
 }
 
 function clusterInfo(cluster: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  return {
-    server: cluster["server"],
-    "certificate-authority-data": cluster["certificate-authority-data"],
-    "tls-server-name": cluster["tls-server-name"],
-    "insecure-skip-tls-verify": cluster["insecure-skip-tls-verify"],
-  };
+  const names = ["server", "certificate-authority-data", "tls-server-name", "insecure-skip-tls-verify"];
+  return Object.fromEntries(names.map((name) => [name, cluster[name]]));
 }
 
 function credentialsIn(output: string): Credentials | undefined {

@@ -12,7 +12,6 @@ import { healthy, TAKEN_AT, withDown, withKubernetes } from "../../testing/obser
 import { healthyKubernetes } from "../../testing/observe-around.ts";
 import { healthyEks } from "../../testing/observe-eks.ts";
 import { allFindings } from "../all.ts";
-import { apiAvailabilityFindings } from "./availability.ts";
 
 type Series = Readonly<Record<string, number | readonly [first: number, last: number]>>;
 type Replica = KubernetesView["replicas"][number];
@@ -449,11 +448,9 @@ test("a saved page of the API server shows a database near its quota", () => {
 });
 
 test("api.down points at the command's --server first", () => {
-  const [found] = apiAvailabilityFindings
-    .find(({ id }) => id === "api.down")!
-    .check({
-      ...replicas(failed("tcp", "connect ECONNREFUSED")),
-      attempt: { source: "given", outcome: "fails", command: "kubectl get po --server=https://a:1" },
-    }).occurrences;
+  const [found] = findingOf("api.down").check({
+    ...replicas(failed("tcp", "connect ECONNREFUSED")),
+    attempt: { source: "given", outcome: "fails", command: "kubectl get po --server=https://a:1" },
+  }).occurrences;
   assert.match(found!.fix[0]!.text, /--server/);
 });

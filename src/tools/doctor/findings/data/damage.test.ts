@@ -30,6 +30,13 @@ const EXIT = JSON.stringify({
 testFindings([
   {
     finding: "data.directory-lost",
+    when: "if the database of etcd exists only as an open file",
+    observation: withNode(healthy(), { deletedFile: "/var/lib/etcd/member/snap/db (deleted)" }),
+    says: "critical",
+    text: "snapshot save /var/backups/rescued-",
+  },
+  {
+    finding: "data.directory-lost",
     when: "if the status says so",
     observation: withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
     says: "critical",

@@ -12,7 +12,7 @@ import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
-import { eachMember, type Judgement } from "../../judge.ts";
+import { eachMember, isCairn, type Judgement, withMetrics } from "../../judge.ts";
 import { HARDWARE } from "../../logs/signatures.ts";
 import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { lostValueStep } from "../../planner/recovery-steps.ts";
@@ -53,18 +53,11 @@ export const damageFindings: readonly Finding[] = [
   {
     id: "data.directory-lost",
     title: "A running member has lost its data directory",
-    symptom: "Writes time out with `files of this member were deleted, moved or replaced`.",
-    cause: "The directory of a member of Cairn was emptied, moved or replaced while the member ran.",
+    symptom: "On Cairn, writes time out with `files of this member were deleted, moved or replaced`.",
+    cause: "The directory was emptied, moved or replaced while the member ran. etcd fails only later.",
     check: (observation) => eachMember(observation, (member) => directoryLost(observation, member)),
   },
 ];
-
-function withMetrics(judge: (observation: Observation, member: MemberView) => Judgement): Finding["check"] {
-  return (observation) =>
-    eachMember(observation, (member) =>
-      member.metrics === undefined ? `no metrics of ${nameOf(member)}` : judge(observation, member),
-    );
-}
 
 /** The lines may be hours old. */
 function damageLogStep(observation: Observation, name: string, text: string): Step {
@@ -138,26 +131,28 @@ function lost(observation: Observation, member: MemberView): Judgement {
 function directoryLost(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
   if (member.status === undefined) return `no status of ${name}`;
-  const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
-  if (error === undefined) return undefined;
   const node = nodeOf(observation, name);
-  const wayBack =
-    observation.members.length > 1 ? sh`member join` : sh`restore ${rescueFile(observation.takenAt)}`;
+  const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
+  // etcd does not notice, and acknowledges writes that will be gone when it exits.
+  const deleted = isCairn(member) ? undefined : node?.deletedFile;
+  if ((error ?? deleted) === undefined) return undefined;
+  const isAlone = observation.members.length === 1;
+  const words = isAlone ? sh`restore ${rescueFile(observation.takenAt)}` : sh`member join`;
+  const command = cairnCommand(observation, name, words);
+  const text = "give it new files: run this dry run, and then the commands that it prints.";
+  const wayBack: Step[] = error
+    ? [
+        node ? rewriteStep(node) : doctorStep(name),
+        { text: `only if writes still fail, run \`${command}\`.`, on: name },
+      ]
+    : [{ text, command, on: name, destructive: true }];
+  const save = etcdctl(observation, sh`snapshot save`, member);
   return {
     severity: "critical",
     subject: name,
-    summary: `${name} has lost its data directory and acknowledges no writes: do not restart it yet`,
-    evidence: [evidence("its status", error, "no error")],
-    fix: [
-      saveStep(
-        observation,
-        name,
-        "save the data before any restart.",
-        etcdctl(observation, sh`snapshot save`, member),
-      ),
-      node === undefined ? doctorStep(name) : rewriteStep(node),
-      { text: `only if writes still fail, run \`${cairnCommand(observation, name, wayBack)}\`.`, on: name },
-    ],
+    summary: `${name} has lost its data directory and ${error ? "acknowledges no writes" : "may exit at any moment"}: do not restart it yet`,
+    evidence: [error ? evidence("its status", error, "no error") : evidence("its open file", deleted!)],
+    fix: [saveStep(observation, name, "save the data before any restart.", save), ...wayBack],
     verify: etcdctl(observation, sh`endpoint health`, member),
   };
 }

@@ -8,7 +8,7 @@ import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, rate } from "../../facts/metrics-view.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
-import { eachMember, isCairn, type Judgement, logHit, uptimeSeconds, verdictOf } from "../../judge.ts";
+import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { emptiedSteps, recoverySteps } from "../../planner/recovery-steps.ts";
 
@@ -35,14 +35,14 @@ export const dataFindings: readonly Finding[] = [
     symptom: "Requests fail with `etcdserver: corrupt cluster`; `/health` says false.",
     cause:
       "The data of one member differs from the others'. On Cairn its checksums are right, so it cannot repair itself.",
-    check: (observation) => verdictOf(corruptMembers(observation)),
+    check: judged(corruptMembers),
   },
   {
     id: "data.hash-differs",
     title: "Members hold different data",
     symptom: "The same request gets different responses, depending on the member.",
     cause: "A member's database was damaged, edited, or written by a version with a known bug.",
-    check: (observation) => verdictOf(differentHashes(observation)),
+    check: judged(differentHashes),
   },
   {
     id: "data.emptied",
@@ -50,47 +50,45 @@ export const dataFindings: readonly Finding[] = [
     symptom:
       "kubectl fails with `Forbidden` for kubernetes-admin, or the workloads are gone. etcd is healthy.",
     cause: "The member started on an empty directory: its volume was not mounted, or its files were deleted.",
-    check: (observation) => verdictOf([emptiedStore(observation)]),
+    check: judged(emptiedStore),
   },
   {
     id: "data.revision-fell",
     title: "The revision went back after a restore",
     symptom: "Controllers and kubelets ignore changes; watches stay silent; objects are out of date.",
     cause: "A snapshot was restored without --bump-revision, or a majority has lost data.",
-    check: (observation) => verdictOf([loweredRevision(observation)]),
+    check: judged(loweredRevision),
   },
   {
     id: "data.unsafe-flags",
     title: "A member runs with a dangerous flag",
     symptom: "Nothing, until a power failure, a restart or a membership change.",
     cause: "The flag was set for a test or a rescue, and was left there.",
-    check: ({ node }) => {
-      if (node === undefined) return verdictOf(["no member's flags: run the doctor on a member's machine"]);
+    check: judged(({ node }) => {
+      if (node === undefined) return "no member's flags: run the doctor on a member's machine";
       const { flags, nextFlags = flags, memberName: name, settings } = node;
       const [now, next] = [unsafeFlagsOf(flags), unsafeFlagsOf(nextFlags)];
       const unsafe = new Set([...next, ...now]);
       const has = (all: typeof now, flag: string): boolean => all.some((one) => one.flag === flag);
-      return verdictOf(
-        [...unsafe].map(({ flag, isOn, severity, why }) => ({
-          severity,
-          subject: name,
-          summary: `${name} ${has(now, flag) ? "runs with" : "has in its settings"} --${flag}${isOn ? "" : "=false"}: ${why}`,
-          evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
-          fix: [
-            has(next, flag)
-              ? {
-                  text: `remove --${flag} from ${settings?.path ?? "its flags"}, before anything restarts it.`,
-                  on: name,
-                }
-              : {
-                  text: `its settings no longer have --${flag}: make sure that its supervisor has read them, and restart ${name}.`,
-                  on: name,
-                },
-          ],
-          verify: sh`cairn doctor   # without data.unsafe-flags`,
-        })),
-      );
-    },
+      return [...unsafe].map(({ flag, isOn, severity, why }) => ({
+        severity,
+        subject: name,
+        summary: `${name} ${has(now, flag) ? "runs with" : "has in its settings"} --${flag}${isOn ? "" : "=false"}: ${why}`,
+        evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
+        fix: [
+          has(next, flag)
+            ? {
+                text: `remove --${flag} from ${settings?.path ?? "its flags"}, before anything restarts it.`,
+                on: name,
+              }
+            : {
+                text: `its settings no longer have --${flag}: make sure that its supervisor has read them, and restart ${name}.`,
+                on: name,
+              },
+        ],
+        verify: sh`cairn doctor   # without data.unsafe-flags`,
+      }));
+    }),
   },
   {
     id: "data.checks-off",

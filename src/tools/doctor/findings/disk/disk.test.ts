@@ -142,6 +142,12 @@ test("on a new disk, the saved data is preferred to an older backup, and to a ne
   const node = { ...empty.node!, snapshots: [old] };
   assert.match(repairOf("quorum.not-serving", { ...empty, node }), /cairn restore/);
   assert.match(repairOf("disk.read-only", withLog(empty, { "disk-error": 1 })), /restore \S+rescued/);
+  const withCopy = (modified: string): string => {
+    const spareCopies = [{ path: "/var/lib/etcd.bak", modified, revision: 950, isDirectory: true }] as const;
+    return repairOf("quorum.not-serving", { ...empty, node: { ...empty.node!, spareCopies } });
+  };
+  assert.match(withCopy("2026-12-19T00:00:00Z"), /export --data-dir \S+bak (\S+)\n.*restore \1/);
+  assert.match(withCopy("2025-12-19T00:00:00Z"), /restore \S+rescued-1\.db/);
 });
 
 test("a fragmented database is shrunk where that is why commits are slow, on etcd only", () => {

@@ -306,7 +306,7 @@ function roomSteps(observation: Observation, node: NodeView): Step[] {
     {
       text: "see what fills the volume, largest last.",
       command: sh`du -xh --max-depth=3 ${of} | sort -h | tail -20`,
-      look: { at: "largest directories", of },
+      look: { at: "largest paths", of },
       on,
     },
     { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.`, on },
@@ -317,6 +317,6 @@ function roomSteps(observation: Observation, node: NodeView): Step[] {
       actsOnLook: true,
       on,
     },
-    ...shrink,
+    ...shrink.map((step) => ({ ...step, text: `if it stays full, ${step.text}` })),
   ];
 }

@@ -16,10 +16,11 @@ import { gauge, gaugeBefore, lasting, quantile } from "../../facts/metrics-view.
 import { nodesOf } from "../../facts/node-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
-import { eachMember, verdictOf } from "../../judge.ts";
+import { verdictOf, withMetrics } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
+const NO_REPLICA = "no replica responds";
 const APPENDS = "cairn_journal_append_duration_seconds";
 const LAG = "cairn_journal_lag_rows";
 const REACHABLE = "cairn_journal_leader_reachable";
@@ -85,30 +86,28 @@ export const journalFindings: readonly Finding[] = [
     symptom: "One replica refuses writes and linearizable reads; its watches are late.",
     cause:
       "A firewall, a peer certificate, or an --initial-advertise-peer-urls that other machines cannot reach.",
-    check: (observation) =>
-      eachMember(observation, (member) => {
-        const name = nameOf(member);
-        if (member.metrics === undefined) return `no metrics of ${name}`;
-        if (gauge(member.metrics, REACHABLE) !== 0 || troubleOf(member) !== undefined) return undefined;
-        const { voters, leader } = cluster(observation);
-        const urls = voters
-          .filter(({ id }) => id === member.id || id === leader?.id)
-          .flatMap(({ peerUrls }) => peerUrls);
-        const isOnLoopback = urls.length > 1 && urls.every((url) => url.startsWith("http://localhost:"));
-        return {
-          severity: "critical",
-          subject: name,
-          summary: `${name} reaches PostgreSQL, but not the leader`,
-          evidence: [evidence(REACHABLE, "0", "1")],
-          fix: manual(
-            isOnLoopback
-              ? "both advertise localhost, so in different pods only one can serve. That is normal during a rolling update; otherwise give each its pod's address."
-              : `let ${name} and the leader reach each other's peer URL (${urls.join(", ")}).`,
-            "if a URL is wrong, restart its replica with the right --initial-advertise-peer-urls.",
-          ),
-          verify: showMetric(observation, member, REACHABLE),
-        };
-      }),
+    check: withMetrics((observation, member) => {
+      const name = nameOf(member);
+      if (gauge(member.metrics, REACHABLE) !== 0 || troubleOf(member) !== undefined) return undefined;
+      const { voters, leader } = cluster(observation);
+      const urls = voters
+        .filter(({ id }) => id === member.id || id === leader?.id)
+        .flatMap(({ peerUrls }) => peerUrls);
+      const isOnLoopback = urls.length > 1 && urls.every((url) => url.startsWith("http://localhost:"));
+      return {
+        severity: "critical",
+        subject: name,
+        summary: `${name} reaches PostgreSQL, but not the leader`,
+        evidence: [evidence(REACHABLE, "0", "1")],
+        fix: manual(
+          isOnLoopback
+            ? "both advertise localhost, so in different pods only one can serve. That is normal during a rolling update; otherwise give each its pod's address."
+            : `let ${name} and the leader reach each other's peer URL (${urls.join(", ")}).`,
+          "if a URL is wrong, restart its replica with the right --initial-advertise-peer-urls.",
+        ),
+        verify: showMetric(observation, member, REACHABLE),
+      };
+    }),
   },
   {
     id: "journal.full",
@@ -238,32 +237,30 @@ export const journalFindings: readonly Finding[] = [
       "After a failover, a replica logs `the database had lost acknowledged rows; appended them again`.",
     cause: "A standby that lagged behind the primary was promoted.",
     isAdvisory: true,
-    check: (observation) =>
-      eachMember(observation, (member) => {
-        const name = nameOf(member);
-        if (member.metrics === undefined) return `no metrics of ${name}`;
-        const [rows = 0, entries = 0] = [
-          gauge(member.metrics, RESTORED_ROWS),
-          gauge(member.metrics, RESTORED_ENTRIES),
-        ];
-        if (rows === 0) return undefined;
-        return {
-          severity: entries > 0 ? "warning" : "info",
-          subject: name,
-          summary: `PostgreSQL lost ${entries > 0 ? "acknowledged writes" : "rows without writes"}, and ${name} appended them again`,
-          evidence: [
-            evidence(RESTORED_ROWS, String(rows), "0", "since the start"),
-            evidence(RESTORED_ENTRIES, String(entries), "0", "since the start"),
-          ],
-          fix: manual(
-            durabilityOf(member) === "standby"
-              ? "let only a synchronous standby be promoted: the promoted server lacked commits that another standby had confirmed."
-              : "check how far the standby lags: `SELECT application_name, flush_lag FROM pg_stat_replication`.",
-            "keep at least two replicas running, on other machines than the primary.",
-          ),
-          verify: showMetric(observation, member, RESTORED_ROWS),
-        };
-      }),
+    check: withMetrics((observation, member) => {
+      const name = nameOf(member);
+      const [rows = 0, entries = 0] = [
+        gauge(member.metrics, RESTORED_ROWS),
+        gauge(member.metrics, RESTORED_ENTRIES),
+      ];
+      if (rows === 0) return undefined;
+      return {
+        severity: entries > 0 ? "warning" : "info",
+        subject: name,
+        summary: `PostgreSQL lost ${entries > 0 ? "acknowledged writes" : "rows without writes"}, and ${name} appended them again`,
+        evidence: [
+          evidence(RESTORED_ROWS, String(rows), "0", "since the start"),
+          evidence(RESTORED_ENTRIES, String(entries), "0", "since the start"),
+        ],
+        fix: manual(
+          durabilityOf(member) === "standby"
+            ? "let only a synchronous standby be promoted: the promoted server lacked commits that another standby had confirmed."
+            : "check how far the standby lags: `SELECT application_name, flush_lag FROM pg_stat_replication`.",
+          "keep at least two replicas running, on other machines than the primary.",
+        ),
+        verify: showMetric(observation, member, RESTORED_ROWS),
+      };
+    }),
   },
   {
     id: "journal.single-copy",
@@ -272,20 +269,18 @@ export const journalFindings: readonly Finding[] = [
       "Nothing, until the database's disk is lost, or a lagging standby is promoted while no replica runs.",
     cause: "The replicas run with --journal-durability single-copy.",
     isAdvisory: true,
-    check: (observation) =>
-      eachMember(observation, (member) => {
-        if (member.metrics === undefined) return `no metrics of ${nameOf(member)}`;
-        if (durabilityOf(member) !== "single-copy") return undefined;
-        return {
-          severity: "warning",
-          summary: "writes are acknowledged when one PostgreSQL server has them",
-          evidence: [evidence("--journal-durability", "single-copy", "standby or storage")],
-          fix: manual(
-            "give PostgreSQL a synchronous standby, then restart each replica with --journal-durability standby.",
-          ),
-          verify: showMetric(observation, member, "cairn_journal_info"),
-        };
-      }),
+    check: withMetrics((observation, member) => {
+      if (durabilityOf(member) !== "single-copy") return undefined;
+      return {
+        severity: "warning",
+        summary: "writes are acknowledged when one PostgreSQL server has them",
+        evidence: [evidence("--journal-durability", "single-copy", "standby or storage")],
+        fix: manual(
+          "give PostgreSQL a synchronous standby, then restart each replica with --journal-durability standby.",
+        ),
+        verify: showMetric(observation, member, "cairn_journal_info"),
+      };
+    }),
   },
   {
     ...slowCommits,
@@ -335,12 +330,7 @@ function databaseVerdict(
   fix: readonly Step[],
 ): Verdict {
   if (troubles.length === 0)
-    return {
-      occurrences: [],
-      missing: observation.members.some(({ status, metrics }) => status ?? metrics)
-        ? []
-        : ["no replica responds"],
-    };
+    return verdictOf(observation.members.some((one) => one.status ?? one.metrics) ? [] : [NO_REPLICA]);
   return verdictOf([
     {
       severity: "critical",

@@ -15,8 +15,8 @@ import {
   pathEvidence,
   pathsOf,
 } from "../../facts/path-facts.ts";
-import type { Evidence, Finding, Occurrence, Step, Verdict } from "../../finding.ts";
-import { type Judgement, logHit, memberHere, NO_LOG, NO_MEMBER, verdictOf } from "../../judge.ts";
+import type { Evidence, Finding, Occurrence, Step } from "../../finding.ts";
+import { type Judgement, judged, logHit, memberHere, NO_LOG, NO_MEMBER } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps, SEPARATE_CLUSTERS } from "../../planner/recovery-steps.ts";
 import { withList } from "./quorum.ts";
@@ -32,7 +32,7 @@ export const identityFindings: readonly Finding[] = [
     symptom: "A new member is alone; the logs say `cluster ID mismatch`.",
     cause:
       "It was started with an old or empty data directory, or with --initial-cluster-state=new, or its address leads to another cluster.",
-    check: (observation) => verdictOf(otherClusters(observation)),
+    check: judged(otherClusters),
   },
   {
     id: "member.removed-runs",
@@ -40,7 +40,7 @@ export const identityFindings: readonly Finding[] = [
     symptom:
       "`rejected stream from remote peer because it was removed`, or a process that exits at each start.",
     cause: "`member remove` was run, but the process or its unit was not stopped.",
-    check: (observation) => verdictOf(removedMembers(observation)),
+    check: judged(removedMembers),
   },
   {
     id: "member.advertise",
@@ -61,7 +61,7 @@ export const identityFindings: readonly Finding[] = [
     symptom: "After a change of address, port or TLS the member waits for a quorum.",
     cause:
       "Members connect to the URLs of the stored membership. Flags that begin with --initial count only at the first start.",
-    check: wrongPeerUrl,
+    check: judged(wrongPeerUrl),
   },
 ];
 
@@ -242,7 +242,7 @@ function wrongAdvertised(observation: Observation, member: Listed, isSpread: boo
   };
 }
 
-function wrongPeerUrl(observation: Observation): Verdict {
+function wrongPeerUrl(observation: Observation): Judgement {
   const { node } = observation;
   const own = pathsOf(observation, "peer").filter(({ from, to }) => from === node?.memberName && to === from);
   if (node === undefined || own.length === 0) return NO_PATHS;
@@ -253,7 +253,7 @@ function wrongPeerUrl(observation: Observation): Verdict {
   // A proxy or a wildcard may lead to the member, so a difference counts only if the stored URL fails.
   const fails = isRunning !== false && own.every((path) => isBlocked(path) && !isCertificateFault(path));
   const differs = lacks(listens) && (lacks(advertises) || log?.endings?.[0]?.reason === "waiting");
-  if (!fails || !differs) return verdictOf([]);
+  if (!fails || !differs) return undefined;
   const stored = own.map(({ url }) => url).join(",");
   const { up, quorum } = cluster(observation);
   const procedure = ownProcedure(node.distribution, "other");
@@ -271,14 +271,12 @@ function wrongPeerUrl(observation: Observation): Verdict {
         : {
             text: "set --initial-advertise-peer-urls to the URL at which the others reach it, and run the doctor again.",
           };
-  return verdictOf([
-    {
-      severity: memberHere(observation)?.readMillis === undefined ? "critical" : "warning",
-      subject: name,
-      summary: `the stored membership has the peer URL ${stored} for ${name}, but it now listens on ${listens}`,
-      evidence: [evidence("--initial-advertise-peer-urls", advertises, stored), ...own.map(pathEvidence)],
-      fix: [{ ...step, on: name }],
-      verify: etcdctl(observation, sh`endpoint health --cluster`),
-    },
-  ]);
+  return {
+    severity: memberHere(observation)?.readMillis === undefined ? "critical" : "warning",
+    subject: name,
+    summary: `the stored membership has the peer URL ${stored} for ${name}, but it now listens on ${listens}`,
+    evidence: [evidence("--initial-advertise-peer-urls", advertises, stored), ...own.map(pathEvidence)],
+    fix: [{ ...step, on: name }],
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
+  };
 }

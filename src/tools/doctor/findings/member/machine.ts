@@ -26,6 +26,7 @@ import {
   eachMember,
   grade,
   type Judgement,
+  judged,
   loggedBy,
   logHit,
   memberHere,
@@ -281,10 +282,9 @@ function hasSettled(observation: Observation): boolean {
 }
 
 function onNode(judge: (observation: Observation, node: NodeView) => Judgement): Finding["check"] {
-  return (observation) =>
-    verdictOf([
-      observation.node ? judge(observation, observation.node) : "no member's machine: run the doctor on one",
-    ]);
+  return judged((seen) =>
+    seen.node ? judge(seen, seen.node) : "no member's machine: run the doctor on one",
+  );
 }
 
 function impairment(observation: Observation, member: MemberView): Judgement {

@@ -22,8 +22,8 @@ import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
-import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
-import { inLog, type Judgement, uptimeSeconds, verdictOf } from "../../judge.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
+import { inLog, type Judgement, judged, uptimeSeconds, verdictOf } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
@@ -59,11 +59,10 @@ export const quorumFindings: readonly Finding[] = [
     symptom:
       "Writes and linearizable reads hang; `etcdserver: no leader`; kubectl says that the etcd cluster is unavailable.",
     cause: "A majority of the members is down, cut off from the others, or unable to write.",
-    check: (observation) => {
-      const verdict = quorumLost(observation);
-      const stall = verdict.occurrences.length === 0 ? commitStall(observation) : undefined;
-      return stall === undefined ? verdict : verdictOf([stall]);
-    },
+    check: judged((observation) => {
+      const lost = quorumLost(observation);
+      return typeof lost === "object" ? lost : (commitStall(observation) ?? lost);
+    }),
   },
   {
     id: "member.down",
@@ -264,10 +263,10 @@ function downVoters({ voters, up }: ClusterFacts): string[] {
   return voters.filter(({ id }) => !up.some((member) => member.id === id)).map(({ name, id }) => name || id);
 }
 
-function quorumLost(observation: Observation): Verdict {
+function quorumLost(observation: Observation): Judgement {
   const facts = cluster(observation);
   const { voters, up, quorum, leaderless } = facts;
-  if (voters.length === 0) return verdictOf([withoutLeader(observation) ?? allRefuse(observation)]);
+  if (voters.length === 0) return withoutLeader(observation) ?? allRefuse(observation);
   // An election takes a second or two, and the metrics are read some seconds after the status.
   const hasLeader = !leaderless || up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
   // Members that only the network or a closed client port hides from the doctor need no recovery.
@@ -278,7 +277,7 @@ function quorumLost(observation: Observation): Verdict {
     isBehindBadPath(observation, id) ||
     (hasQuorum && !up.some((view) => view.id === id) && runsAtPeerPort(peerAt(observation, peerUrls)));
   const running = up.length + voters.filter(isHidden).length;
-  if (running >= quorum && (hasLeader || up.length < quorum)) return verdictOf([]);
+  if (running >= quorum && (hasLeader || up.length < quorum)) return undefined;
   const down = downVoters(facts);
   const lost = down.filter((name) => hasLostData(observation, name));
   const unstarted = voters.some(({ name }) => name === "") ? "; one was added and has never started" : "";
@@ -295,22 +294,20 @@ function quorumLost(observation: Observation): Verdict {
   // From a machine that is cut off, all others look as if they were off.
   const text = `check that the machines of ${down.join(", ")} are on. If they are, repair the network of ${ownName(observation)}, where the doctor runs, and restart nothing.`;
   const checkOwn = areOthersSilent(observation) && !observation.decided?.gone.length ? [{ text }] : [];
-  return verdictOf([
-    {
-      severity: "critical",
-      summary,
-      evidence: [
-        evidence("members that answer", `${up.length}`, `at least ${quorum}`),
-        ...lost.map((name) => evidence(`data directory of ${name}`, "missing or empty")),
-        evidence("members with a leader", `${hasLeader ? up.length : 0}`),
-      ],
-      against: hasLeader
-        ? ["a member that answers has a leader: the others may run, and only this machine cannot reach them"]
-        : [],
-      fix: up.length < quorum ? [...checkOwn, ...recoverySteps(observation, { kind: "quorum" })] : checkPeers,
-      verify: etcdctl(observation, HEALTH),
-    },
-  ]);
+  return {
+    severity: "critical",
+    summary,
+    evidence: [
+      evidence("members that answer", `${up.length}`, `at least ${quorum}`),
+      ...lost.map((name) => evidence(`data directory of ${name}`, "missing or empty")),
+      evidence("members with a leader", `${hasLeader ? up.length : 0}`),
+    ],
+    against: hasLeader
+      ? ["a member that answers has a leader: the others may run, and only this machine cannot reach them"]
+      : [],
+    fix: up.length < quorum ? [...checkOwn, ...recoverySteps(observation, { kind: "quorum" })] : checkPeers,
+    verify: etcdctl(observation, HEALTH),
+  };
 }
 
 /** With authentication the member list needs a login, which needs a quorum. The metrics need neither. */

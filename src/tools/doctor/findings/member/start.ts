@@ -9,8 +9,8 @@ import { evidence } from "../../evidence.ts";
 import { etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
-import type { Finding, Step, Verdict } from "../../finding.ts";
-import { inLog, memberHere, NO_LOG } from "../../judge.ts";
+import type { Finding, Step } from "../../finding.ts";
+import { inLog, type Judgement, judged, memberHere, NO_LOG } from "../../judge.ts";
 import { reasonOf } from "../../logs/exit-reasons.ts";
 import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
@@ -36,14 +36,14 @@ export const startFindings: readonly Finding[] = [
     symptom: "Its process exits at each start, hangs before it serves, or is never started.",
     cause:
       "Something is wrong with its settings, files, data or machine. The finding names it, and quotes the exit reason.",
-    check: (observation) => startVerdict(observation, "cause"),
+    check: judged((observation) => failedStart(observation, "cause")),
   },
   {
     id: "quorum.not-serving",
     title: "The local member is stopped or waiting, and no other responds",
     symptom: "Connections are refused or hang, and the log has no fatal line.",
     cause: "The member was stopped or killed, or it has started and finds no majority.",
-    check: (observation) => startVerdict(observation, "symptom"),
+    check: judged((observation) => failedStart(observation, "symptom")),
   },
   {
     id: "member.program-at-risk",
@@ -51,19 +51,18 @@ export const startFindings: readonly Finding[] = [
     symptom: "Nothing, until etcd's package is upgraded or kubespray runs. The member then does not start.",
     cause: "Cairn was installed over etcd's program, or is named in a unit file that another tool owns.",
     isAdvisory: true,
-    check(observation) {
+    check: judged((observation) => {
       const { installation, memberName: name = "" } = observation.node ?? {};
-      if (!installation?.paths.length) return { occurrences: [] };
-      const occurrence = {
+      if (!installation?.paths.length) return undefined;
+      return {
         severity: "warning",
         subject: name,
         summary: `${name} will not start once a package or playbook has overwritten ${installation.paths.join(" or ")}`,
         evidence: installation.paths.map((path) => evidence("Cairn is started through", path)),
         fix: switchSteps(observation, name, wayToCairn(installation)),
         verify: sh`cairn doctor --strict`,
-      } as const;
-      return { occurrences: [occurrence] };
-    },
+      };
+    }),
   },
   {
     id: "member.wiped",
@@ -119,19 +118,19 @@ function unusable(signature: string, what: string, alternative?: string): Findin
 }
 
 /** A cause and a mere symptom are two findings, because they have different places in the order. */
-function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Verdict {
+function failedStart(observation: Observation, wanted: "cause" | "symptom"): Judgement {
   const { node } = observation;
-  if (node === undefined) return { occurrences: [], missing: [NO_LOG] };
+  if (node === undefined) return NO_LOG;
   const isUp = memberHere(observation)?.reachable === true && node.directory?.waiting === undefined;
   // process.down reports that, with the steps for that program.
   if (!isUp && isMemberHostDown(observation) && (node.distribution === "k3s" || node.isRunning === false))
-    return { occurrences: [] };
+    return undefined;
   const faults = isUp
     ? (node.obstacles ?? []).filter(({ reason }) => WHILE_RUNNING.includes(reason))
     : faultsOf(node, observation);
   const hasList = observation.members.some(({ memberList }) => memberList !== undefined);
   const fault = faults.find((one) => reasonOf(one).kind !== "symptom") ?? (hasList ? undefined : faults[0]);
-  if (fault === undefined) return { occurrences: [] };
+  if (fault === undefined) return undefined;
   const { says, signature = "", kind } = reasonOf(fault);
   const isSymptom = kind === "symptom";
   // In a saved log, the lines before a signal or a bare exit status explain more than it does.
@@ -145,9 +144,9 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
     isSymptom !== (wanted === "symptom") ||
     node.log?.counts[signature]
   )
-    return { occurrences: [] };
+    return undefined;
   const name = node.memberName;
-  const occurrence = {
+  return {
     severity: isUp && fault.reason === "manifest-twice" ? "warning" : "critical",
     subject: name,
     summary: `${name} ${isUp ? "runs, but" : isSymptom || (node.isRunning && fault.reason === "damaged") ? "does not serve:" : "does not start:"} ${says} (${shortened(withoutAdvice(fault.text))})`,
@@ -158,8 +157,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
     ),
     fix: steps(observation, node, fault),
     verify: etcdctl(observation, sh`endpoint health --cluster`),
-  } as const;
-  return { occurrences: [occurrence] };
+  };
 }
 
 /** The log's advice covers every kind of cluster, whereas the steps are for this one. */

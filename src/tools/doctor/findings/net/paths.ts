@@ -25,7 +25,8 @@ import {
   pathsOf,
 } from "../../facts/path-facts.ts";
 import { links } from "../../facts/peer-links.ts";
-import type { Finding, Occurrence, Severity, Step, Verdict } from "../../finding.ts";
+import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
+import { type Judgement, judged } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 
 const KUBEADM_CERTIFICATE = "/etc/kubernetes/pki/apiserver-etcd-client.crt";
@@ -38,21 +39,21 @@ export const pathFindings: readonly Finding[] = [
     title: "The network path to a peer is blocked",
     symptom: "A member runs, but has no leader; its log says `prober detected unhealthy status`.",
     cause: "A name, a route, a firewall, or a peer URL on which the member does not listen.",
-    check: (observation) => blockedPeers(observation, (path) => isNetworkFault(path, observation), "info"),
+    check: judged((seen) => blockedPeers(seen, (path) => isNetworkFault(path, seen), "info")),
   },
   {
     id: "tls.peer",
     title: "A peer certificate is refused",
     symptom: "A member does not join after a restart; the logs say `rejected connection on peer endpoint`.",
     cause: "A peer certificate has the wrong CA, addresses or usage, or is revoked.",
-    check: (observation) => blockedPeers(observation, isCertificateFault, "warning"),
+    check: judged((observation) => blockedPeers(observation, isCertificateFault, "warning")),
   },
   {
     id: "net.client-path",
     title: "A member runs, but its client port cannot be reached",
     symptom: "`endpoint health --cluster` fails for a member that its peers still reach.",
     cause: "A firewall, or an advertised client URL on which the member does not listen.",
-    check: blockedClients,
+    check: judged(blockedClients),
   },
   {
     id: "apiserver.etcd-path",
@@ -60,14 +61,14 @@ export const pathFindings: readonly Finding[] = [
     symptom: "etcd is healthy, but kube-apiserver exits with `context deadline exceeded`.",
     cause:
       "Its client certificate for etcd has expired or is refused, or --etcd-servers or --etcd-cafile is wrong.",
-    check: blockedApiServer,
+    check: judged(blockedApiServer),
   },
   {
     id: "client.stuck",
     title: "Clients wait for a member that is gone",
     symptom: "Some clients hang for minutes after a member's machine went down, while new ones work.",
     cause: "Their connection was never closed, and they have no keepalive that would notice.",
-    check: stuckClients,
+    check: judged(stuckClients),
   },
 ];
 
@@ -87,7 +88,7 @@ function blockedPeers(
   observation: Observation,
   isMeant: (path: FailedPath) => boolean,
   ifServing: Severity,
-): Verdict {
+): Judgement | Judgement[] {
   const paths = pathsOf(observation, "peer").filter(({ from }) => from === observation.node?.memberName);
   if (paths.length === 0) return NO_PATHS;
   // One working URL of a member is enough.
@@ -95,12 +96,12 @@ function blockedPeers(
     (path) => isMeant(path) && !paths.some(({ to, failure }) => to === path.to && failure === undefined),
   );
   const first = blocked.find(({ from, to }) => from !== to) ?? blocked[0];
-  if (first === undefined) return { occurrences: [] };
+  if (first === undefined) return undefined;
   const names = [...new Set(blocked.map(({ to }) => to))];
   const isServing = [first.from, ...names].every((name) =>
     observation.members.some((member) => nameOf(member) === name && member.readMillis !== undefined),
   );
-  const occurrence: Occurrence = {
+  return {
     severity: isServing ? ifServing : "critical",
     isForecast: isServing,
     subject: first.from,
@@ -112,7 +113,6 @@ function blockedPeers(
     ],
     verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
-  return { occurrences: [occurrence] };
 }
 
 function firewallSteps({ failure, to, url }: FailedPath): Step[] {
@@ -121,17 +121,17 @@ function firewallSteps({ failure, to, url }: FailedPath): Step[] {
   return [firewallStep(port), ...(endsHere(failure) ? [] : [firewallStep(port, to)])];
 }
 
-function blockedClients(observation: Observation): Verdict {
+function blockedClients(observation: Observation): Judgement | Judgement[] {
   const verify = etcdctl(observation, sh`endpoint health --cluster`);
-  if (isIsolated(observation)) return { occurrences: [isolation(observation, verify)] };
+  if (isIsolated(observation)) return isolation(observation, verify);
   const peers = pathsOf(observation, "peer");
   if (peers.length === 0) return NO_PATHS;
   // A member that waits for a quorum may not have opened its client port yet.
-  if (cluster(observation).leaderless) return { occurrences: [] };
+  if (cluster(observation).leaderless) return undefined;
   const blocked = blockedPaths(observation, pathsOf(observation, "client")).filter(
     ({ to, failure }) => !answers(observation, to) && ["name", "route", "port"].includes(failure.layer),
   );
-  const occurrences = blocked.flatMap((path): Occurrence[] => {
+  return blocked.flatMap((path): Occurrence[] => {
     const peer = peers.find(({ to, failure }) => to === path.to && failure === undefined);
     if (peer === undefined) return [];
     const summary = `${path.to} runs, but clients cannot reach it: ${pathReason(path)}`;
@@ -141,7 +141,6 @@ function blockedClients(observation: Observation): Verdict {
     ];
     return [{ severity: "warning", subject: path.to, summary, evidence, fix, verify }];
   });
-  return { occurrences };
 }
 
 function isolation(observation: Observation, verify: Shell): Occurrence {
@@ -161,7 +160,7 @@ function isolation(observation: Observation, verify: Shell): Occurrence {
   };
 }
 
-function blockedApiServer(observation: Observation): Verdict {
+function blockedApiServer(observation: Observation): Judgement | Judgement[] {
   const paths = pathsOf(observation, "apiserver");
   if (paths.length === 0) return NO_PATHS;
   const blocked = blockedPaths(observation, paths);
@@ -172,7 +171,7 @@ function blockedApiServer(observation: Observation): Verdict {
       answers(observation, path.to) ||
       (path.to === path.url && observation.members.every(({ reachable }) => reachable)),
   );
-  if (first === undefined) return { occurrences: [] };
+  if (first === undefined) return undefined;
   const { certificate, url, failure } = first;
   const days =
     certificate !== undefined && failure.refusedBy === "member" ? daysLeft(observation, certificate) : 0;
@@ -182,7 +181,7 @@ function blockedApiServer(observation: Observation): Verdict {
     text: `renew ${file} with etcd's CA.`,
     ...(file === KUBEADM_CERTIFICATE ? { command: sh`kubeadm certs renew apiserver-etcd-client` } : {}),
   };
-  const occurrence: Occurrence = {
+  return {
     severity: blocked.length === paths.length ? "critical" : "warning",
     summary: `the API server cannot reach etcd at ${url} (--etcd-servers): ${reason}`,
     evidence: paths.map(pathEvidence),
@@ -192,7 +191,6 @@ function blockedApiServer(observation: Observation): Verdict {
     ].map((step) => (observation.node === undefined ? step : { ...step, on: observation.node.memberName })),
     verify: sh`kubectl get nodes`,
   };
-  return { occurrences: [occurrence] };
 }
 
 function flagAdvice(observation: Observation, path: FailedPath): string {
@@ -207,16 +205,13 @@ function flagAdvice(observation: Observation, path: FailedPath): string {
   return `in ${apiServerSettings(observation)}, set ${datastoreFlag(observation, part)} to ${value}. If that is right already, ${otherwise}.`;
 }
 
-function stuckClients(observation: Observation): Verdict {
+function stuckClients(observation: Observation): Judgement | Judgement[] {
   const { stuckConnections, hostname = "" } = observation.node ?? {};
   if (stuckConnections === undefined)
-    return {
-      occurrences: [],
-      missing: ["no connections of clients: run the doctor on the clients' machine"],
-    };
+    return "no connections of clients: run the doctor on the clients' machine";
   const stuck = stuckConnections.filter(({ retransmits }) => retransmits >= RETRANSMITS_MIN);
   const { voters } = cluster(observation);
-  const occurrences = [...new Set(stuck.map(({ remote }) => remote))].flatMap((remote): Occurrence[] => {
+  return [...new Set(stuck.map(({ remote }) => remote))].flatMap((remote): Occurrence[] => {
     const those = stuck.filter((one) => one.remote === remote);
     const name =
       voters.find(({ clientUrls }) => clientUrls.some((url) => url.includes(remote)))?.name ?? remote;
@@ -248,5 +243,4 @@ function stuckClients(observation: Observation): Verdict {
       },
     ];
   });
-  return { occurrences };
 }

@@ -6,7 +6,7 @@ import { evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, valuesOfLabel } from "../../facts/metrics-view.ts";
 import type { Finding, Severity } from "../../finding.ts";
-import { eachMember, isCairn, judged, verdictOf } from "../../judge.ts";
+import { isCairn, judged, verdictOf, withMetrics } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 
 const INTERNAL_MISSING = "cairn_node_internal_missing";
@@ -84,25 +84,23 @@ export const versionFindings: readonly Finding[] = [
       "At its start, the member logs `a protection is disabled because an internal API of Node does not work`.",
     cause:
       "The member runs on a version of Node, or on another runtime, whose internals Cairn does not know.",
-    check: (observation) =>
-      eachMember(observation, (member) => {
-        const name = nameOf(member);
-        if (member.metrics === undefined) return `no metrics of ${name}`;
-        const features = valuesOfLabel(member.metrics, INTERNAL_MISSING, "feature").filter((feature) =>
-          gauge(member.metrics, INTERNAL_MISSING, { feature }),
-        );
-        if (features.length === 0) return undefined;
-        const text =
-          "run Cairn's single executable or its image, which contain a tested Node, and report the log line.";
-        return {
-          severity: "warning",
-          subject: name,
-          summary: `${name} runs without ${features.join(", ")}`,
-          evidence: features.map((feature) => evidence(feature, "off", "on")),
-          fix: [{ text, on: name }],
-          verify: sh`${[showMetric(observation, member, INTERNAL_MISSING)]}   # all are 0`,
-        };
-      }),
+    check: withMetrics((observation, member) => {
+      const name = nameOf(member);
+      const features = valuesOfLabel(member.metrics, INTERNAL_MISSING, "feature").filter((feature) =>
+        gauge(member.metrics, INTERNAL_MISSING, { feature }),
+      );
+      if (features.length === 0) return undefined;
+      const text =
+        "run Cairn's single executable or its image, which contain a tested Node, and report the log line.";
+      return {
+        severity: "warning",
+        subject: name,
+        summary: `${name} runs without ${features.join(", ")}`,
+        evidence: features.map((feature) => evidence(feature, "off", "on")),
+        fix: [{ text, on: name }],
+        verify: sh`${[showMetric(observation, member, INTERNAL_MISSING)]}   # all are 0`,
+      };
+    }),
   },
 ];
 
