@@ -11,6 +11,8 @@ export type DataFault = {
   readonly size: number;
   /** The keys of which no intact copy is left. */
   readonly destroyed?: string;
+  /** The cluster works despite this fault, so only the remedy counts as a repair. */
+  readonly isBypassed?: "never";
   readonly inject: (site: Site) => Promise<unknown>;
   readonly remedy?: (site: Site) => Remedy;
 };
@@ -60,6 +62,7 @@ async function restartWith({ machines }: Site, flag: string, value: string): Pro
 function wrongUrl(name: string, flag: string, wrong: (site: Site) => string): DataFault {
   return {
     ...state(name, (site) => restartWith(site, flag, wrong(site))),
+    isBypassed: "never",
     remedy: (site) => ({
       action: /\b(set|correct|change|add|fix)\b/i,
       objects: [new RegExp(flag), /cp3/],

@@ -1,5 +1,5 @@
 // Plays one accident on machines of its own, with etcd or Cairn under a systemd unit, and has it repaired.
-import { writeFileSync } from "node:fs";
+import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { shellWords } from "../../../src/base/shell.ts";
 import { until } from "../../lib/until.ts";
@@ -44,6 +44,7 @@ export function runDataIncident(fault: DataFault, server: string): Promise<Repai
     return await repairAndJudge({
       terminals: left.map((machine) => terminalOf(site, machine)),
       remedy: fault.remedy?.(site),
+      ...(fault.isBypassed && { isBypassed: fault.isBypassed }),
       settleMillis: SETTLE_MILLIS,
       works: () => isOneCluster(left),
       async missingKeys() {
@@ -62,16 +63,22 @@ export function runDataIncident(fault: DataFault, server: string): Promise<Repai
 }
 
 function terminalOf({ runs }: Site, machine: Machine): Terminal {
+  const journal = machine.home + JOURNAL;
+  const writeJournal = (): void => {
+    const starts = runs.filter(
+      ({ what }) => what.startsWith(`${machine.name}: /`) && what.endsWith("installed)"),
+    );
+    writeFileSync(`${journal}.part`, starts.map(({ output }) => output).join(""));
+    renameSync(`${journal}.part`, journal);
+  };
   return {
     names: [machine.name, machine.peerUrl],
-    run(command) {
-      const starts = runs.filter(
-        ({ what }) => what.startsWith(`${machine.name}: /`) && what.endsWith("installed)"),
-      );
-      writeFileSync(machine.home + JOURNAL, starts.map(({ output }) => output).join(""));
-      return machine.run({
-        command: shellWords(["env", "-C", "/mnt", "timeout", "200", "bash", "--norc", "-c", command]),
-      });
+    run(line) {
+      writeJournal();
+      // The doctor reads the log last, and takes old lines for a fault that is over.
+      const timer = setInterval(writeJournal, 3000);
+      const command = shellWords(["env", "-C", "/mnt", "timeout", "200", "bash", "--norc", "-c", line]);
+      return machine.run({ command }).finally(() => clearInterval(timer));
     },
   };
 }
