@@ -238,6 +238,15 @@ test("a node does not join a second cluster, or move to the address of a running
   ]);
 });
 
+test("a member that is ahead of another cluster is not told to join it", () => {
+  const at = (revision: number) =>
+    checks.checkNoSplit(caller(), [b, c], { condition: "whole", clusterId: clusterId(2n), revision });
+  judge([
+    ["level", at(9), /second one \| a: member join/],
+    ["ahead", at(10), /higher .* \| a: cairn doctor$/],
+  ]);
+});
+
 test("nothing that other members report changes the structure of the next command", () => {
   const seen = { local: caller().local, others: [b, ABANDONED, peer("c", "stopped", { isLearner: true })] };
   const commands = [...stringsIn(seen).keys()].flatMap((string) =>

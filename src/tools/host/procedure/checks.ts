@@ -41,7 +41,15 @@ export function checkNoSplit(
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const join =
     serving && here(sh`member join${[endpoints.length > 0 ? sh`` : sh` --endpoints=${serving.endpoint}`]}`);
-  const refusal = (reason: string): Refusal => new Refusal(reason, join ?? doctorOn(local.name));
+  // The others may have started empty, and a join would then give up the only copy.
+  const isAhead = (facts.revision ?? 0) > (serving?.status?.revision ?? Infinity);
+  const refusal = (reason: string): Refusal =>
+    isAhead
+      ? new Refusal(
+          `${reason}. Its revision is higher than that of the running members`,
+          doctorOn(local.name),
+        )
+      : new Refusal(reason, join ?? doctorOn(local.name));
   if (facts.condition === "absent" || facts.condition === "empty") {
     const hasRun = others.some(({ members }) =>
       members?.some((member) => member.name !== "" && isLocal(member, local)),
