@@ -303,7 +303,7 @@ function impairment(observation: Observation, member: MemberView): Judgement {
     evidence: conditions.map((one) => evidence("condition", one, "none")),
     fix: [
       { text: `restart no other member until ${name} has recovered: that could cost the quorum.` },
-      logStep(observation, name),
+      examineStep(observation, name),
     ],
     verify: etcdctl(observation, sh`endpoint health`, member),
   };

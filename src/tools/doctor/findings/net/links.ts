@@ -4,7 +4,7 @@ import { firewallStep, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { lossSuspects, mtuSuspects } from "../../facts/network-facts.ts";
-import { peerEvidence } from "../../facts/path-facts.ts";
+import { pathAdvice, pathsOf, peerEvidence } from "../../facts/path-facts.ts";
 import { groups, isBroken, type Link, links, pairName } from "../../facts/peer-links.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -78,7 +78,9 @@ function reconnectSteps(observation: Observation, from: MemberView, to: MemberVi
   const test = reachStep(observation, from, to);
   const otherwise =
     "If it is still blocked, restore the route (`ip route`), or open the peer port in the firewalls between them.";
+  const path = pathsOf(observation, "peer").find((one) => one.to === nameOf(to));
   return [
+    ...(/refused/i.test(path?.failure?.error ?? "") ? [{ text: pathAdvice(path!) }] : []),
     ...[to, from].map((end) => firewallStep("the peer port or another member's address", nameOf(end))),
     { ...test, text: `${test.text} ${otherwise}` },
   ];

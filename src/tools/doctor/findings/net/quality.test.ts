@@ -154,7 +154,7 @@ test("the reads and probes of a member that waits for a CPU do not count as roun
   const late = { millis: [559, 24, 99, 963] };
   const requests = { ping: late, serializable: late, linearizable: late, large: late };
   for (const slow of [withMember(apart(0.3, "a"), "all", { readMillis: 456 }), SLOW_READS]) {
-    assert.equal(reported("net.rtt", slow).length, 1);
+    assert.match(reported("net.rtt", slow)[0]!.summary, /all members|the leader and its followers/);
     const faults = reported("net.rtt", withMember(slow, "b", { requests }));
     assert.deepEqual(
       faults.map(({ subject }) => subject),

@@ -290,10 +290,10 @@ function longRoundTrips(observation: Observation): Judgement | Judgement[] {
   const [worst] = slow;
   if (worst === undefined) return undefined;
   const common = [worst.a, worst.b].filter((one) => slow.every(({ a, b }) => a === one || b === one));
-  if (common.length === 1) {
-    const name = nameOf(common[0]!);
-    return occurrence(worst, name, `${name} and the other members`);
-  }
+  const name = common.length === 1 ? nameOf(common[0]!) : undefined;
+  const isOnlyLeaderSeen = slow.every(({ source }) => source === "the fastest reads");
+  if (name && isOnlyLeaderSeen) return occurrence(worst, undefined, "the leader and its followers");
+  if (name) return occurrence(worst, name, `${name} and the other members`);
   if (slow.length > 1 && slow.length === measured.length) return occurrence(worst, undefined, "all members");
   return slow.map((link) => occurrence(link, pairName(link), pairName(link)));
 }
