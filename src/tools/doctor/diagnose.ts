@@ -128,7 +128,7 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
 /** An old log line or an unfinished observation is no reason to give up data. A plan is withheld as a whole. */
 function withProvenSteps({ isCutShort }: Observation, occurrence: Occurrence): Occurrence {
   if (!(isCutShort || occurrence.isPast) || !occurrence.fix.some((step) => step.losesData)) return occurrence;
-  const text = `leave the data alone, and run the doctor again${isCutShort ? " with --timeout 5m" : ""}.`;
+  const text = `leave the data alone, and run the doctor again${isCutShort ? " with --timeout 5m, and any `collect` too" : ""}.`;
   return { ...occurrence, fix: [{ text }] };
 }
 

@@ -204,7 +204,7 @@ function estimated(observation: Observation, { a, b }: Pair): RoundTrip | undefi
   const { leader } = cluster(observation);
   const follower = a === leader ? b : b === leader ? a : undefined;
   const [near, far] = [leader, follower].map((member) => waitOf(member));
-  if (near === undefined || far === undefined || isHeldUp(leader!)) return undefined;
+  if (near === undefined || far === undefined || isHeldUp(leader!, near / 1000)) return undefined;
   // No follower is closer than the nearest, and a member of Cairn asks the leader and the others at the same time.
   const seconds = Math.max(near, far - near) / 1000;
   return { meanSeconds: seconds, fastestSeconds: seconds, source: "the fastest reads" };
@@ -229,11 +229,11 @@ const FSYNC_SECONDS_MAX = 0.01;
 const FSYNC_SHARE_MAX = 0.3;
 const PENDING_MAX = 20;
 
-/** A slow disk, a queue of writes and a lack of CPU time delay reads through the leader, too. */
-function isHeldUp({ metrics }: MemberView): boolean {
+/** A slow disk, a queue of writes and a lack of CPU time delay reads too, but a read waits for at most three fsyncs. */
+function isHeldUp({ metrics }: MemberView, readSeconds: number): boolean {
   const fsyncs = "etcd_disk_wal_fsync_duration_seconds";
   return (
-    (slowTimes(metrics, fsyncs)?.median ?? 0) > FSYNC_SECONDS_MAX ||
+    (slowTimes(metrics, fsyncs)?.median ?? 0) > Math.max(FSYNC_SECONDS_MAX, readSeconds / 3) ||
     (rate(metrics, `${fsyncs}_sum`) ?? 0) > FSYNC_SHARE_MAX ||
     (gauge(metrics, "etcd_server_proposals_pending") ?? 0) > PENDING_MAX ||
     (increase(metrics, "etcd_server_heartbeat_send_failures_total") ?? 0) > 0

@@ -33,13 +33,7 @@ function withRequests(
   which: Which,
   changes: Partial<MemberView["requests"]> = {},
 ): Observation {
-  const usual = {
-    ping: took(1),
-    serializable: took(1),
-    linearizable: took(2),
-    large: took(5),
-    ownDelayMillis: 0,
-  };
+  const usual = { ping: took(1), serializable: took(1), linearizable: took(2), large: took(5) };
   return withMember(from, which, { requests: { ...usual, ...changes } });
 }
 

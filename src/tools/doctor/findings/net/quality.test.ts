@@ -6,7 +6,7 @@ import { diagnose } from "../../diagnose.ts";
 import { networkTime } from "../../facts/network-time.ts";
 import type { Occurrence } from "../../finding.ts";
 import type { NetworkView, Observation } from "../../observation.ts";
-import { testFindings } from "../../testing/finding-cases.ts";
+import { findingOf, testFindings } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -142,8 +142,7 @@ function apart(millis: number, local: "a" | "b", flags: Record<string, string> =
 }
 
 function reported(id: string, observation: Observation): Occurrence[] {
-  const findings = allFindings().filter((one) => one.id === id);
-  return diagnose(observation, findings).problems.map(({ occurrence }) => occurrence);
+  return diagnose(observation, [findingOf(id)]).problems.map(({ occurrence }) => occurrence);
 }
 
 const advice = (id: string, observation: Observation): string =>
@@ -161,6 +160,13 @@ test("the reads and probes of a member that waits for a CPU do not count as roun
       slow === SLOW_READS ? ["a and c"] : [],
     );
   }
+});
+
+test("a disk that is too fast to delay the reads that much does not hide a slow network", () => {
+  const slow = withMember(apart(0.3, "a"), "all", { readMillis: 105 });
+  const onDisk = (time: number) => withTimes(slow, "b", "etcd_disk_wal_fsync_duration_seconds", time, 18);
+  assert.equal(reported("net.rtt", onDisk(0.02)).length, 1);
+  assert.equal(reported("net.rtt", onDisk(0.05)).length, 0);
 });
 
 test("both findings advise the same timers, and never lower ones", () => {
