@@ -3,13 +3,13 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { npmEtcd3 } from "../interop/cases/clients/other-clients.ts";
-import { readCommandLine } from "../interop/lib/command-line.ts";
-import { buildClient } from "../interop/lib/process/client-program.ts";
-import { mustRun } from "../interop/lib/process/command.ts";
-import { runProgram } from "../interop/lib/process/run-program.ts";
-import { realEtcd, subject } from "../interop/lib/server.ts";
-import { peer } from "../interop/peers.ts";
 import { Client } from "../src/client/client.ts";
+import { readCommandLine } from "../test/framework/command-line.ts";
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { buildClient } from "../test/framework/process/client-program.ts";
+import { mustRun } from "../test/framework/process/command.ts";
+import { runProgram } from "../test/framework/process/run-program.ts";
+import { realEtcd, subject } from "../test/framework/server.ts";
 import { type Session, withSession } from "./session.ts";
 
 type Operation = "put" | "get";

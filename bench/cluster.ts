@@ -1,14 +1,14 @@
 // Cluster workloads: how fast a member with an empty disk gets a million keys back, and how long the cluster accepts no
 // writes after its leader is killed. Cairn and etcd run the same steps with the real etcdctl.
 import { setTimeout as delay } from "node:timers/promises";
-import type { Cluster, ClusterMember } from "../interop/lib/cluster.ts";
-import { callOn } from "../interop/lib/load/closed-loop.ts";
-import { ClusterLoad } from "../interop/lib/load/cluster-load.ts";
-import { Connection } from "../interop/lib/load/connection.ts";
-import { keyOf, paths, put } from "../interop/lib/load/requests.ts";
-import { freePort } from "../interop/lib/ports.ts";
-import { tail } from "../interop/lib/process/command.ts";
-import { until } from "../interop/lib/until.ts";
+import type { Cluster, ClusterMember } from "../test/framework/cluster.ts";
+import { callOn } from "../test/framework/load/closed-loop.ts";
+import { ClusterLoad } from "../test/framework/load/cluster-load.ts";
+import { Connection } from "../test/framework/load/connection.ts";
+import { keyOf, paths, put } from "../test/framework/load/requests.ts";
+import { freePort } from "../test/framework/ports.ts";
+import { tail } from "../test/framework/process/command.ts";
+import { until } from "../test/framework/until.ts";
 import { fill, type Measures, memoryOf, type Session } from "./session.ts";
 
 const CATCH_UP_LIMIT_MS = 180_000;

@@ -1,15 +1,16 @@
 // Simulates a day of control plane traffic with the open loop of interop/go/dayload, and measures the members' resource
 // usage (decision 180). The cold start is reported separately. Only peak resident memory also includes the initial
 // fill and the warm-up.
-import { mustRun } from "../interop/lib/process/command.ts";
+
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { mustRun } from "../test/framework/process/command.ts";
 import {
   contextSwitches,
   cpuMs,
   memoryMb,
   readsAndWrites,
   writtenMb,
-} from "../interop/lib/process/process-usage.ts";
-import { peer } from "../interop/peers.ts";
+} from "../test/framework/process/process-usage.ts";
 import { MemorySampler } from "./memory.ts";
 import { monitor } from "./monitoring.ts";
 import type { Measures, Session } from "./session.ts";

@@ -1,8 +1,8 @@
 // The latencies of a client beside a follower whose leader is in another zone or region.
 import { setTimeout as delay } from "node:timers/promises";
-import { callOn, closedLoop } from "../interop/lib/load/closed-loop.ts";
-import { Connection, type Target } from "../interop/lib/load/connection.ts";
-import { keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
+import { callOn, closedLoop } from "../test/framework/load/closed-loop.ts";
+import { Connection, type Target } from "../test/framework/load/connection.ts";
+import { keyOf, paths, put, range } from "../test/framework/load/requests.ts";
 import type { Measures, Session } from "./session.ts";
 import { watchedPuts } from "./watch.ts";
 

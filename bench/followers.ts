@@ -1,7 +1,7 @@
 // Compares two servers as the two followers of one cluster on the ordinary day (decision 233). They do the same work at
 // the same time, so a noisy host affects both alike. It sees only a follower's work, and no latency.
-import { makeCertificates } from "../interop/lib/certificates.ts";
-import { makeRunDir } from "../interop/lib/paths.ts";
+import { makeCertificates } from "../test/framework/certificates.ts";
+import { makeRunDir } from "../test/framework/paths.ts";
 import { DAYS, dayload, dayTimes, leadInOf, usageOf, usedSince } from "./day.ts";
 import { type Measures, type Session, withSession } from "./session.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";

@@ -1,10 +1,10 @@
 // Measures lease keepalives with our own load generator: a hundred leases, with ten streams per lease. Every response
 // triggers the next request.
 
-import { callOnce, openAll } from "../interop/lib/load/closed-loop.ts";
-import { Histogram } from "../interop/lib/load/histogram.ts";
-import { leaseGrant, leaseKeepAlive, paths } from "../interop/lib/load/requests.ts";
-import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
+import { callOnce, openAll } from "../test/framework/load/closed-loop.ts";
+import { Histogram } from "../test/framework/load/histogram.ts";
+import { leaseGrant, leaseKeepAlive, paths } from "../test/framework/load/requests.ts";
+import { cpuMs, memoryMb } from "../test/framework/process/process-usage.ts";
 import type { Measures, Session } from "./session.ts";
 
 const connectionCount = 100;

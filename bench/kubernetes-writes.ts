@@ -1,10 +1,10 @@
 // kube-apiserver's create, update and delete, which are transactions, beside Puts of the same size. One watcher receives
 // every change with its previous value, as kube-apiserver's cache did up to Kubernetes 1.37.
 
-import { fixedCount } from "../interop/lib/load/closed-loop.ts";
-import { Connection } from "../interop/lib/load/connection.ts";
-import { Histogram } from "../interop/lib/load/histogram.ts";
-import { countField, fieldOf } from "../interop/lib/load/protobuf.ts";
+import { fixedCount } from "../test/framework/load/closed-loop.ts";
+import { Connection } from "../test/framework/load/connection.ts";
+import { Histogram } from "../test/framework/load/histogram.ts";
+import { countField, fieldOf } from "../test/framework/load/protobuf.ts";
 import {
   keyOf,
   keyPrefix,
@@ -14,8 +14,8 @@ import {
   txnDelete,
   txnPut,
   watchCreate,
-} from "../interop/lib/load/requests.ts";
-import { until } from "../interop/lib/until.ts";
+} from "../test/framework/load/requests.ts";
+import { until } from "../test/framework/until.ts";
 import { type Measures, type Session, usedCpu } from "./session.ts";
 
 const VALUE = Buffer.alloc(256, "v");

@@ -2,14 +2,14 @@
 // such requests one by one, both to the leader. For each request, prints the highest put latency on Cairn and on a
 // real etcd, Cairn's longest event-loop block, and whether the leader changed.
 
-import { readCommandLine } from "../interop/lib/command-line.ts";
-import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
-import { Connection, type Target } from "../interop/lib/load/connection.ts";
-import { countField, fieldOf, message, numberField } from "../interop/lib/load/protobuf.ts";
-import { leaseGrant, paths, put, range } from "../interop/lib/load/requests.ts";
-import { type Filled, type WholePass, wholePasses } from "../interop/lib/load/whole-passes.ts";
-import { runProgram } from "../interop/lib/process/run-program.ts";
-import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
+import { readCommandLine } from "../test/framework/command-line.ts";
+import { callOn, callOnce, fixedCount } from "../test/framework/load/closed-loop.ts";
+import { Connection, type Target } from "../test/framework/load/connection.ts";
+import { countField, fieldOf, message, numberField } from "../test/framework/load/protobuf.ts";
+import { leaseGrant, paths, put, range } from "../test/framework/load/requests.ts";
+import { type Filled, type WholePass, wholePasses } from "../test/framework/load/whole-passes.ts";
+import { runProgram } from "../test/framework/process/run-program.ts";
+import { realEtcd, type ServerCommand, subject } from "../test/framework/server.ts";
 import { type Session, withSession } from "./session.ts";
 
 const LEASE = 77;

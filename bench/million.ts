@@ -1,11 +1,11 @@
 // Measures one server with a million keys: its memory, the time to fill it, take a snapshot and restart, the effect of
 // a compaction on p99 put latency, and the longest event-loop block.
-import { callOnce, closedLoop } from "../interop/lib/load/closed-loop.ts";
-import { Connection } from "../interop/lib/load/connection.ts";
-import { fieldOf } from "../interop/lib/load/protobuf.ts";
-import { compact, keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
-import { memoryMb } from "../interop/lib/process/process-usage.ts";
-import { until } from "../interop/lib/until.ts";
+import { callOnce, closedLoop } from "../test/framework/load/closed-loop.ts";
+import { Connection } from "../test/framework/load/connection.ts";
+import { fieldOf } from "../test/framework/load/protobuf.ts";
+import { compact, keyOf, paths, put, range } from "../test/framework/load/requests.ts";
+import { memoryMb } from "../test/framework/process/process-usage.ts";
+import { until } from "../test/framework/until.ts";
 import { fill, type Measures, type Session } from "./session.ts";
 
 const value256 = Buffer.alloc(256, "w");

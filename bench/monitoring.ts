@@ -1,7 +1,7 @@
 // The health probes and scrapes that every member of a real cluster gets. In a small cluster they are a noticeable
 // part of the load.
 import { Agent } from "node:https";
-import { noResponse, request } from "../interop/lib/http.ts";
+import { noResponse, request } from "../test/framework/http.ts";
 import type { Session } from "./session.ts";
 
 const PROBE_MS = 10_000;

@@ -2,9 +2,9 @@
 // even where a server did not keep up.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
-import { projectRoot } from "../interop/lib/paths.ts";
 import { errorText } from "../src/base/error-text.ts";
+import { readCommandLine, refuse } from "../test/framework/command-line.ts";
+import { projectRoot } from "../test/framework/paths.ts";
 import type { MemorySeries } from "./session.ts";
 
 const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg

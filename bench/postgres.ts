@@ -2,15 +2,15 @@
 // table growth under sustained load. PostgreSQL uses its default settings.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { check, withServer } from "../interop/lib/case.ts";
-import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
-import { withKine } from "../interop/lib/peers/kine.ts";
-import { onJournal, withPostgres } from "../interop/lib/peers/postgres.ts";
-import { mustRun } from "../interop/lib/process/command.ts";
-import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
-import { Server } from "../interop/lib/server.ts";
-import { peer } from "../interop/peers.ts";
 import type { Postgres } from "../src/tools/lab/postgres.ts";
+import { check, withServer } from "../test/framework/case.ts";
+import { makeRunDir, removeRunDir } from "../test/framework/paths.ts";
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { withKine } from "../test/framework/peers/kine.ts";
+import { onJournal, withPostgres } from "../test/framework/peers/postgres.ts";
+import { mustRun } from "../test/framework/process/command.ts";
+import { cpuMs, memoryMb } from "../test/framework/process/process-usage.ts";
+import { Server } from "../test/framework/server.ts";
 import type { Measures } from "./session.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";
 

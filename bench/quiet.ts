@@ -1,14 +1,14 @@
 // What a cluster costs without clients, and whether a member returns the memory that a burst of work took.
 import { setTimeout as delay } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
-import { callOn } from "../interop/lib/load/closed-loop.ts";
-import { Connection, type Target } from "../interop/lib/load/connection.ts";
-import { keyOf, paths, range } from "../interop/lib/load/requests.ts";
-import { mustRun } from "../interop/lib/process/command.ts";
-import { wakeUps } from "../interop/lib/process/process-usage.ts";
-import type { Server } from "../interop/lib/server.ts";
-import { sum } from "../interop/lib/statistics.ts";
-import { peer } from "../interop/peers.ts";
+import { callOn } from "../test/framework/load/closed-loop.ts";
+import { Connection, type Target } from "../test/framework/load/connection.ts";
+import { keyOf, paths, range } from "../test/framework/load/requests.ts";
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { mustRun } from "../test/framework/process/command.ts";
+import { wakeUps } from "../test/framework/process/process-usage.ts";
+import type { Server } from "../test/framework/server.ts";
+import { sum } from "../test/framework/statistics.ts";
 import { DAYS, dayload, dayTimes } from "./day.ts";
 import { MemorySampler } from "./memory.ts";
 import { monitor } from "./monitoring.ts";

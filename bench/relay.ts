@@ -3,10 +3,10 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
-import { freePort } from "../interop/lib/ports.ts";
-import { killOnExit } from "../interop/lib/process/children.ts";
-import { median } from "../interop/lib/statistics.ts";
-import { peer } from "../interop/peers.ts";
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { freePort } from "../test/framework/ports.ts";
+import { killOnExit } from "../test/framework/process/children.ts";
+import { median } from "../test/framework/statistics.ts";
 
 const ECHOES = 21;
 

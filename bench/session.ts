@@ -1,16 +1,16 @@
 // Starts a new server or cluster for one workload, and generates load with etcd's `benchmark` tool or our closed-loop
 // clients. Cairn and etcd must get exactly the same calls.
 import { cpSync, writeFileSync } from "node:fs";
-import type { Certificates } from "../interop/lib/certificates.ts";
-import { Cluster } from "../interop/lib/cluster.ts";
-import { closedLoop, fixedCount, type LoopOptions } from "../interop/lib/load/closed-loop.ts";
-import type { Target } from "../interop/lib/load/connection.ts";
-import { keyOf, paths, txnPut } from "../interop/lib/load/requests.ts";
-import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
-import { mustRun, tail } from "../interop/lib/process/command.ts";
-import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
-import { readTls, type Server, type ServerCommand } from "../interop/lib/server.ts";
-import { peer } from "../interop/peers.ts";
+import type { Certificates } from "../test/framework/certificates.ts";
+import { Cluster } from "../test/framework/cluster.ts";
+import { closedLoop, fixedCount, type LoopOptions } from "../test/framework/load/closed-loop.ts";
+import type { Target } from "../test/framework/load/connection.ts";
+import { keyOf, paths, txnPut } from "../test/framework/load/requests.ts";
+import { makeRunDir, removeRunDir } from "../test/framework/paths.ts";
+import { peer } from "../test/framework/peers/go-programs.ts";
+import { mustRun, tail } from "../test/framework/process/command.ts";
+import { cpuMs, memoryMb } from "../test/framework/process/process-usage.ts";
+import { readTls, type Server, type ServerCommand } from "../test/framework/server.ts";
 import { measureRoundTrip, startRelay } from "./relay.ts";
 
 /** The results of one run, by metric. */

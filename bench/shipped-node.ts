@@ -1,12 +1,12 @@
 // The commands that start the Node that the executable ships, and Cairn on it (decision 180).
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { findCommit, programsOf } from "../interop/lib/commit-build.ts";
-import { cacheDir } from "../interop/lib/paths.ts";
-import { ownProgram } from "../interop/lib/process/own-programs.ts";
-import { type ServerCommand, subject } from "../interop/lib/server.ts";
 import { nodeDir, OWN_ARCHITECTURE } from "../scripts/executable/node-binary.ts";
 import { START_FLAGS } from "../src/node/process/v8-flags.ts";
+import { findCommit, programsOf } from "../test/framework/commit-build.ts";
+import { cacheDir } from "../test/framework/paths.ts";
+import { ownProgram } from "../test/framework/process/own-programs.ts";
+import { type ServerCommand, subject } from "../test/framework/server.ts";
 
 /** Sets the same environment and flags as the shell preamble of bin/etcd. */
 export function shippedNode(flags: readonly string[] = START_FLAGS): string[] {

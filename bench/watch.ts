@@ -1,13 +1,13 @@
 // Two watch workloads with our own generator: a thousand watchers of one key, and the time from a put to its
 // event.
 
-import { callOn, openAll } from "../interop/lib/load/closed-loop.ts";
-import { Connection, type Target } from "../interop/lib/load/connection.ts";
-import { Histogram } from "../interop/lib/load/histogram.ts";
-import { countField } from "../interop/lib/load/protobuf.ts";
-import { keyOf, paths, put, watchCreate } from "../interop/lib/load/requests.ts";
-import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
-import { until } from "../interop/lib/until.ts";
+import { callOn, openAll } from "../test/framework/load/closed-loop.ts";
+import { Connection, type Target } from "../test/framework/load/connection.ts";
+import { Histogram } from "../test/framework/load/histogram.ts";
+import { countField } from "../test/framework/load/protobuf.ts";
+import { keyOf, paths, put, watchCreate } from "../test/framework/load/requests.ts";
+import { cpuMs, memoryMb } from "../test/framework/process/process-usage.ts";
+import { until } from "../test/framework/until.ts";
 import type { Measures, Session } from "./session.ts";
 
 const connectionsOfWatchers = 20;

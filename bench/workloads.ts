@@ -1,8 +1,8 @@
 // The workloads of the benchmark, their metrics, and whether higher or lower values are better. Every workload gets a
 // new server. Names with "own" or "day" use our generators, the others etcd's `benchmark` tool.
 
-import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../interop/lib/load/requests.ts";
-import type { ServerCommand } from "../interop/lib/server.ts";
+import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../test/framework/load/requests.ts";
+import type { ServerCommand } from "../test/framework/server.ts";
 import { catchUp, failover } from "./cluster.ts";
 import { curve, day } from "./day.ts";
 import { distantFollower } from "./distant-follower.ts";

@@ -5,6 +5,16 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { join } from "node:path";
 import { errorText } from "../src/base/error-text.ts";
+import type { Case, Settings } from "../test/framework/case.ts";
+import { readCommandLine } from "../test/framework/command-line.ts";
+import { withFailureLogs } from "../test/framework/failure-logs.ts";
+import { runPooled } from "../test/framework/job-pool.ts";
+import { outputDir } from "../test/framework/paths.ts";
+import { replacePeer } from "../test/framework/peers/go-programs.ts";
+import { withOwnChildren } from "../test/framework/process/children.ts";
+import { executableDir, ownProgram, PROGRAMS_VARIABLE } from "../test/framework/process/own-programs.ts";
+import { runProgram } from "../test/framework/process/run-program.ts";
+import { subject } from "../test/framework/server.ts";
 import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
 import { clientCases, restoredClientCase } from "./cases/api/clientv3.ts";
@@ -116,16 +126,6 @@ import { slowDiskCases } from "./cases/storage/slow-disk.ts";
 import { snapshotCases } from "./cases/storage/snapshot.ts";
 import { soundDirectoryCases } from "./cases/storage/sound-directories.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
-import type { Case, Settings } from "./lib/case.ts";
-import { readCommandLine } from "./lib/command-line.ts";
-import { withFailureLogs } from "./lib/failure-logs.ts";
-import { runPooled } from "./lib/job-pool.ts";
-import { outputDir } from "./lib/paths.ts";
-import { withOwnChildren } from "./lib/process/children.ts";
-import { executableDir, ownProgram, PROGRAMS_VARIABLE } from "./lib/process/own-programs.ts";
-import { runProgram } from "./lib/process/run-program.ts";
-import { subject } from "./lib/server.ts";
-import { replacePeer } from "./peers.ts";
 
 /** Only a case that hangs reaches this timeout. */
 const defaultLimitMs = 300_000;

@@ -1,15 +1,15 @@
 // The operations of the budget, on three members with mutual TLS. Each request is sent alone, and is charged with all
 // that the members do until they are idle again.
 import { join } from "node:path";
-import { makeCertificates } from "../../interop/lib/certificates.ts";
-import type { Connection } from "../../interop/lib/load/connection.ts";
-import { countField, fieldOf } from "../../interop/lib/load/protobuf.ts";
-import * as requests from "../../interop/lib/load/requests.ts";
-import { freePort } from "../../interop/lib/ports.ts";
-import { Server } from "../../interop/lib/server.ts";
-import { sum } from "../../interop/lib/statistics.ts";
 import { computeClusterId, computeMemberId } from "../../src/core/cluster/ids.ts";
 import { nodeDigest } from "../../src/node/digest.ts";
+import { makeCertificates } from "../../test/framework/certificates.ts";
+import type { Connection } from "../../test/framework/load/connection.ts";
+import { countField, fieldOf } from "../../test/framework/load/protobuf.ts";
+import * as requests from "../../test/framework/load/requests.ts";
+import { freePort } from "../../test/framework/ports.ts";
+import { Server } from "../../test/framework/server.ts";
+import { sum } from "../../test/framework/statistics.ts";
 import { type Cost, combined, noCost } from "./counts.ts";
 import { SteppedCluster } from "./stepped-cluster.ts";
 

@@ -3,7 +3,7 @@
 // counts of a start independent of where the checkout is.
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
 import type { Counts } from "./counts.ts";
 
 export type Waste = {

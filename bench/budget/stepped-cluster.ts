@@ -1,8 +1,8 @@
 // Gives the client and the members of a cluster their steps, one at a time and in a fixed order. So what each finds in
 // its sockets, and which timers are due, must never depend on the speed of the machine.
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { Connection } from "../../interop/lib/load/connection.ts";
-import { readTls, type Server } from "../../interop/lib/server.ts";
+import { Connection } from "../../test/framework/load/connection.ts";
+import { readTls, type Server } from "../../test/framework/server.ts";
 import { SteppedMember } from "./stepped-member.ts";
 
 const HEARTBEAT_MILLIS = 100;

@@ -3,11 +3,11 @@
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { projectRoot } from "../../interop/lib/paths.ts";
-import { tail } from "../../interop/lib/process/command.ts";
-import type { Server } from "../../interop/lib/server.ts";
-import { sum } from "../../interop/lib/statistics.ts";
 import { FLUSH_THREAD_NAME } from "../../src/node/flush-thread.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
+import { tail } from "../../test/framework/process/command.ts";
+import type { Server } from "../../test/framework/server.ts";
+import { sum } from "../../test/framework/statistics.ts";
 import { shippedNode } from "../shipped-node.ts";
 import { type Cost, childrenIn, combined, costOfTrace, noCost, straceCommand } from "./counts.ts";
 

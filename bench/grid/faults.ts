@@ -2,10 +2,10 @@
 // the server under test.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { delayFsyncs } from "../../interop/lib/degraded-disk.ts";
-import { mustRun } from "../../interop/lib/process/command.ts";
-import type { Server } from "../../interop/lib/server.ts";
 import { readText } from "../../src/node/read-text.ts";
+import { delayFsyncs } from "../../test/framework/degraded-disk.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import type { Server } from "../../test/framework/server.ts";
 import type { Degree, Resource } from "./cells.ts";
 import type { Cgroup } from "./cgroup.ts";
 

@@ -1,10 +1,10 @@
 // A light load like that of one kube-apiserver on each member: renewals of leases, updates of pods, pages of a list, and a
 // watch with previous values. It is an open loop, so a request that hangs must never hold back the next one.
 import { randomBytes } from "node:crypto";
-import { Connection } from "../../interop/lib/load/connection.ts";
-import { bytesField, fieldOf, fieldsOf, message, numberField } from "../../interop/lib/load/protobuf.ts";
-import { paths, put, range, txnOfPuts, txnPut } from "../../interop/lib/load/requests.ts";
-import type { Server } from "../../interop/lib/server.ts";
+import { Connection } from "../../test/framework/load/connection.ts";
+import { bytesField, fieldOf, fieldsOf, message, numberField } from "../../test/framework/load/protobuf.ts";
+import { paths, put, range, txnOfPuts, txnPut } from "../../test/framework/load/requests.ts";
+import type { Server } from "../../test/framework/server.ts";
 import type { Progress } from "./progress.ts";
 
 const [POD_BYTES, PODS_PER_TXN, PODS_PER_PAGE] = [4000, 100, 20];

@@ -4,15 +4,15 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { withDegradedDisk } from "../../interop/lib/degraded-disk.ts";
-import { makeRunDir, outputDir } from "../../interop/lib/paths.ts";
-import { needsRootAnd } from "../../interop/lib/process/client-program.ts";
-import { ownProgram } from "../../interop/lib/process/own-programs.ts";
-import { runProgram } from "../../interop/lib/process/run-program.ts";
-import { runTask } from "../../interop/lib/process/sandbox.ts";
-import { realEtcd, type ServerCommand } from "../../interop/lib/server.ts";
 import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { withDegradedDisk } from "../../test/framework/degraded-disk.ts";
+import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
+import { needsRootAnd } from "../../test/framework/process/client-program.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
+import { runTask } from "../../test/framework/process/sandbox.ts";
+import { realEtcd, type ServerCommand } from "../../test/framework/server.ts";
 import {
   type Cell,
   type Comparison,

@@ -3,13 +3,13 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { dirname, join, resolve } from "node:path";
-import { readCommandLine } from "../lib/command-line.ts";
-import { makeRunDir, outputDir, removeRunDir } from "../lib/paths.ts";
-import { mustRun, runCommand, tail } from "../lib/process/command.ts";
-import { goModuleDir } from "../lib/process/go-module.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import { runProgram } from "../lib/process/run-program.ts";
-import { peer } from "../peers.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { makeRunDir, outputDir, removeRunDir } from "../../test/framework/paths.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand, tail } from "../../test/framework/process/command.ts";
+import { goModuleDir } from "../../test/framework/process/go-module.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
 import { EMPTY, LEFT_OUT, QUICK } from "./selection.ts";
 
 const USAGE = `npm run conformance -- [words] [options]   runs etcd's tests whose names contain one of the words, or all

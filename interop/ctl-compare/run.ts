@@ -6,15 +6,15 @@
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
-import { makeCertificates } from "../lib/certificates.ts";
-import type { Cluster, ClusterOptions } from "../lib/cluster.ts";
-import { times, withCluster } from "../lib/cluster-case.ts";
-import { makeRunDir } from "../lib/paths.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import { runProgram } from "../lib/process/run-program.ts";
-import { realEtcd, type ServerCommand, subject } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
-import { peer } from "../peers.ts";
+import { makeCertificates } from "../../test/framework/certificates.ts";
+import type { Cluster, ClusterOptions } from "../../test/framework/cluster.ts";
+import { times, withCluster } from "../../test/framework/cluster-case.ts";
+import { makeRunDir } from "../../test/framework/paths.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
+import { realEtcd, type ServerCommand, subject } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import type { Step } from "./step.ts";
 import { clustered, offline, online, secure } from "./steps.ts";
 

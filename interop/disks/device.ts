@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { peer } from "../peers.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
 
 type DeviceCommand =
   /** A flush returns at once, but takes effect only this much later. */

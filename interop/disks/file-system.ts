@@ -3,8 +3,8 @@
 import { appendFileSync, mkdirSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { mustRun, runCommand } from "../lib/process/command.ts";
-import { until } from "../lib/until.ts";
+import { mustRun, runCommand } from "../../test/framework/process/command.ts";
+import { until } from "../../test/framework/until.ts";
 import { type Device, startDevice } from "./device.ts";
 
 /** The repairs are tried in order, from the least destructive. */

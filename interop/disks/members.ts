@@ -1,8 +1,8 @@
 // The members of a cluster in a sandbox. Their ports are fixed, because a prepared store contains its peer URLs.
 import { join } from "node:path";
 import { ServiceClient } from "../../src/client/services/service-client.ts";
-import { Server, type ServerCommand } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
+import { Server, type ServerCommand } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import { type Expected, judge, readHistory, write } from "./history.ts";
 
 export type Site = { readonly dir: string; readonly command: ServerCommand; readonly members: number };

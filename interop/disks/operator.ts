@@ -4,12 +4,12 @@
 import { appendFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { shellWords } from "../../src/base/shell.ts";
-import { describing } from "../lib/member-commands.ts";
-import { nextLines } from "../lib/next-lines.ts";
-import { runCommand, tail } from "../lib/process/command.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import type { Server } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
+import { describing } from "../../test/framework/member-commands.ts";
+import { nextLines } from "../../test/framework/next-lines.ts";
+import { runCommand, tail } from "../../test/framework/process/command.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import type { Server } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import { readHistory } from "./history.ts";
 import { succeeds, withClient } from "./members.ts";
 

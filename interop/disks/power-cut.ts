@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
 import { SeededRandom } from "../../src/sim/random.ts";
-import { mustRun } from "../lib/process/command.ts";
-import type { Server } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import type { Server } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import { type Condition, FileSystem, type FileSystemKind } from "./file-system.ts";
 import { type Expected, LostWrites, write, writeOf } from "./history.ts";
 import {

@@ -3,10 +3,10 @@
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../lib/command-line.ts";
-import { makeRunDir, outputDir, removeRunDir } from "../lib/paths.ts";
-import { runProgram } from "../lib/process/run-program.ts";
-import { type ServerCommand, subject } from "../lib/server.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { makeRunDir, outputDir, removeRunDir } from "../../test/framework/paths.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
+import { type ServerCommand, subject } from "../../test/framework/server.ts";
 import { FILE_SYSTEM_KINDS, type FileSystemKind } from "./file-system.ts";
 import { type Cut, type Outcome, RESULTS } from "./power-cut.ts";
 import { inSandbox, whyNoSandbox } from "./sandbox.ts";

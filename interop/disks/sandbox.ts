@@ -1,9 +1,9 @@
 // Starts the tasks on real disks, each in a sandbox. Every task can use the same ports, and so the same prepared store.
 import { existsSync } from "node:fs";
-import { missingTool, needsRootAnd } from "../lib/process/client-program.ts";
-import type { CommandOptions } from "../lib/process/command.ts";
-import { runTask } from "../lib/process/sandbox.ts";
-import { peer } from "../peers.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { missingTool, needsRootAnd } from "../../test/framework/process/client-program.ts";
+import type { CommandOptions } from "../../test/framework/process/command.ts";
+import { runTask } from "../../test/framework/process/sandbox.ts";
 import type { Tasks } from "./tasks.ts";
 
 /** The argument and the result are passed as JSON. Throws with the task's output if it fails. */

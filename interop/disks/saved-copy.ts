@@ -1,7 +1,7 @@
 // Copies of data directories as a power cut has left them. An unreadable page must not cost the rest of its file.
 import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { runCommand } from "../lib/process/command.ts";
+import { runCommand } from "../../test/framework/process/command.ts";
 
 export const PAGE_BYTES = 4096;
 

@@ -1,5 +1,5 @@
 // The first process of a sandbox. It runs the task that its arguments name, and prints the result as JSON.
-import { serveTask } from "../lib/process/sandbox.ts";
+import { serveTask } from "../../test/framework/process/sandbox.ts";
 import { cutPower, prepareStore, replayCut } from "./power-cut.ts";
 import { SCENARIOS } from "./scenarios.ts";
 

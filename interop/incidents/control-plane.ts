@@ -4,10 +4,10 @@ import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { readFileSync, utimesSync } from "node:fs";
 import { stringify } from "yaml";
 import { type Ca, issue, makeCa, writePair } from "../../src/tools/lab-state/certificates.ts";
-import { type CommandResult, tail } from "../lib/process/command.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import { until } from "../lib/until.ts";
-import { kubectl, realPeer } from "../peers.ts";
+import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
+import { type CommandResult, tail } from "../../test/framework/process/command.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { until } from "../../test/framework/until.ts";
 import type { Machine, Site } from "./machines.ts";
 
 export const FSYNC_DELAY_FILE = "/run/fsync-delay";

@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createInterface } from "node:readline";
-import { createLan, type Lan, Namespaces, RUNNER } from "../lib/namespaces.ts";
-import { cgroupPaths } from "../lib/nodes/cgroups.ts";
-import { type CommandResult, mustRun, runCommand } from "../lib/process/command.ts";
-import { realPeer } from "../peers.ts";
+import { createLan, type Lan, Namespaces, RUNNER } from "../../test/framework/namespaces.ts";
+import { cgroupPaths } from "../../test/framework/nodes/cgroups.ts";
+import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { type CommandResult, mustRun, runCommand } from "../../test/framework/process/command.ts";
 
 const PATH = `${dirname(process.execPath)}:/usr/sbin:/usr/bin:/sbin:/bin`;
 const COMMAND_MILLIS = 180_000;

@@ -2,9 +2,9 @@
 // its machines, and judges the report. The last line is `N passed, N failed`.
 import { resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine } from "../lib/command-line.ts";
-import { runProgram } from "../lib/process/run-program.ts";
-import { realPeer } from "../peers.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
 import { FAULTS, type Fault, type Variant } from "./faults.ts";
 import { type Incident, incidentOf, ROLES, runIncident } from "./incident.ts";
 import { CRITERIA, type Criterion, type Judgement, judge } from "./judge.ts";

@@ -1,8 +1,8 @@
 // Measures what the clients of a cluster notice, with five writes per second through each member.
-import type { Cluster } from "../lib/cluster.ts";
-import { runAlongside } from "../lib/process/alongside.ts";
-import { sum } from "../lib/statistics.ts";
-import { peer } from "../peers.ts";
+import type { Cluster } from "../../test/framework/cluster.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { runAlongside } from "../../test/framework/process/alongside.ts";
+import { sum } from "../../test/framework/statistics.ts";
 
 /** Members count from 0, and times are in seconds since the start. */
 type Write = {

@@ -1,7 +1,7 @@
 // Measures the calls of kube-apiserver on three members that are far apart. A failed call fails the measurement.
-import { equal } from "../lib/case.ts";
-import { mustRun } from "../lib/process/command.ts";
-import { peer } from "../peers.ts";
+import { equal } from "../../test/framework/case.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
 import { bothWays, type Site, startNetwork } from "./switched-network.ts";
 
 type Workload = {

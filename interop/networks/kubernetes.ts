@@ -1,8 +1,8 @@
 // A real kube-apiserver whose only etcd endpoint is a follower, which loses its peers again and again. Each outage is
 // shorter than the election timeout, so no kubectl call may fail.
 import { setTimeout as sleep } from "node:timers/promises";
-import { equal } from "../lib/case.ts";
-import { Kubernetes } from "../lib/peers/kubernetes.ts";
+import { equal } from "../../test/framework/case.ts";
+import { Kubernetes } from "../../test/framework/peers/kubernetes.ts";
 import { CUTS } from "./scenario.ts";
 import { type Site, startNetwork } from "./switched-network.ts";
 

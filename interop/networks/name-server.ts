@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { mustRun } from "../lib/process/command.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
 
 const HEADER_BYTES = 12;
 const TYPE_A = 1;

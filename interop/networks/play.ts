@@ -3,10 +3,10 @@
 import { appendFileSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { check, match } from "../lib/case.ts";
-import { runAlongside } from "../lib/process/alongside.ts";
-import { until } from "../lib/until.ts";
-import { peer } from "../peers.ts";
+import { check, match } from "../../test/framework/case.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { runAlongside } from "../../test/framework/process/alongside.ts";
+import { until } from "../../test/framework/until.ts";
 import { type Availability, measureAvailability } from "./availability.ts";
 import { CALM_SECONDS, CUTS, type Scenario } from "./scenario.ts";
 import { type Site, startNetwork } from "./switched-network.ts";

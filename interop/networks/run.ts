@@ -3,11 +3,11 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../lib/command-line.ts";
-import { makeRunDir, outputDir } from "../lib/paths.ts";
-import { runProgram } from "../lib/process/run-program.ts";
-import { realEtcd, subject } from "../lib/server.ts";
-import { median, sum } from "../lib/statistics.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
+import { realEtcd, subject } from "../../test/framework/server.ts";
+import { median, sum } from "../../test/framework/statistics.ts";
 import { RTTS_MILLIS, WORKLOADS } from "./distances.ts";
 import type { Outcome } from "./play.ts";
 import { onNetwork, whyNoNetwork } from "./sandbox.ts";

@@ -1,8 +1,8 @@
 // Starts the tasks of the network rig, each in a sandbox that no packet can leave.
 import { existsSync } from "node:fs";
-import { needsRootAnd } from "../lib/process/client-program.ts";
-import { runTask } from "../lib/process/sandbox.ts";
-import { type PeerName, peer } from "../peers.ts";
+import { type PeerName, peer } from "../../test/framework/peers/go-programs.ts";
+import { needsRootAnd } from "../../test/framework/process/client-program.ts";
+import { runTask } from "../../test/framework/process/sandbox.ts";
 import type { Tasks } from "./tasks.ts";
 
 const PROGRAMS: Record<keyof Tasks, readonly PeerName[]> = {

@@ -1,5 +1,5 @@
 // What a seed draws: a cluster, the quality of its links, and outages. It never depends on the server under test.
-import { random } from "../lib/random.ts";
+import { random } from "../../test/framework/random.ts";
 import type { Link, Quality } from "./switched-network.ts";
 
 /** Which links an outage cuts. The roles are those at its start. */

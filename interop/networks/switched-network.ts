@@ -4,12 +4,12 @@ import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { Cluster } from "../lib/cluster.ts";
-import type { Place } from "../lib/network.ts";
-import { mustRun } from "../lib/process/command.ts";
-import type { ServerCommand } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
-import { peer } from "../peers.ts";
+import { Cluster } from "../../test/framework/cluster.ts";
+import type { Place } from "../../test/framework/network.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import type { ServerCommand } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import { NameServer } from "./name-server.ts";
 
 /** A link without any of these is perfect. */

@@ -1,5 +1,5 @@
 // The first process of a sandbox of the network rig.
-import { serveTask } from "../lib/process/sandbox.ts";
+import { serveTask } from "../../test/framework/process/sandbox.ts";
 import { measureDistances } from "./distances.ts";
 import { interruptKubernetes } from "./kubernetes.ts";
 import { playScenario } from "./play.ts";

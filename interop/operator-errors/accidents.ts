@@ -2,9 +2,9 @@
 // keys "a", "b" and "c" are written in this order, and "c" is not in any backup.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { check } from "../lib/case.ts";
-import { until } from "../lib/until.ts";
-import { realPeer } from "../peers.ts";
+import { check } from "../../test/framework/case.ts";
+import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { until } from "../../test/framework/until.ts";
 import { LIMIT_MS, type Machine } from "./machine.ts";
 import { caughtUp, dataFiles, dataOf, offsetOf, overwrite, type Site, succeed, wipe, write } from "./site.ts";
 

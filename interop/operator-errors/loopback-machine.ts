@@ -5,7 +5,7 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import { until } from "../lib/until.ts";
+import { until } from "../../test/framework/until.ts";
 import { type GatewayResponse, request, type View, viewOf } from "./gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "./machine.ts";
 import type { Step } from "./page.ts";

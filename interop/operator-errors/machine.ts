@@ -2,8 +2,8 @@
 import type { ChildProcess } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { killOnExit } from "../lib/process/children.ts";
-import { until } from "../lib/until.ts";
+import { killOnExit } from "../../test/framework/process/children.ts";
+import { until } from "../../test/framework/until.ts";
 import type { GatewayResponse, View } from "./gateway.ts";
 import type { Step } from "./page.ts";
 

@@ -1,8 +1,8 @@
 // The operator of one trial, who types the steps and does what the commands say, and the invariants that are checked after
 // every command (decision 161). On a slow host a wrong response may go unnoticed, but slowness must never fail the trial.
 import { realpathSync } from "node:fs";
-import { check } from "../lib/case.ts";
-import { until } from "../lib/until.ts";
+import { check } from "../../test/framework/case.ts";
+import { until } from "../../test/framework/until.ts";
 import { type Accident, NEWEST } from "./accidents.ts";
 import type { Reboot } from "./catalog.ts";
 import type { View } from "./gateway.ts";

@@ -1,7 +1,7 @@
 // Reads the commands of the recovery procedures, and the `Next` lines that a command prints. The tests must have no copy
 // of either.
-import { documentedProcedures } from "../lib/documented.ts";
-import { nextLines } from "../lib/next-lines.ts";
+import { documentedProcedures } from "../../test/framework/documented.ts";
+import { nextLines } from "../../test/framework/next-lines.ts";
 
 export type Step = {
   readonly command: string;

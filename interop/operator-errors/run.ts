@@ -2,9 +2,9 @@
 // mistake. The last line is `N passed, N failed`.
 
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine } from "../lib/command-line.ts";
-import { PRIVATE_NETWORK, runInPrivateNetwork } from "../lib/namespaces.ts";
-import { runProgram } from "../lib/process/run-program.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
 import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
 
 const USAGE = `npm run campaign -- operator-errors [SEED...] [options]   runs these seeds, or a range

@@ -1,6 +1,6 @@
 // One trial: a failure on some installation, and its recovery procedure with at most one mistake (decision 161).
-import { check } from "../lib/case.ts";
-import { random } from "../lib/random.ts";
+import { check } from "../../test/framework/case.ts";
+import { random } from "../../test/framework/random.ts";
 import { ACCIDENTS, type Accident, NEWEST } from "./accidents.ts";
 import { OPERATOR_ERRORS, type Pick } from "./catalog.ts";
 import { programsOf, withInstallation } from "./installation/build.ts";

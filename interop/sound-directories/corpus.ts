@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { mustRun } from "../lib/process/command.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
 import type { State } from "./state.ts";
 import type { WriterName } from "./writers.ts";
 

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
 import { compare, op } from "../../src/client/services/kv.ts";
 import { SeededRandom } from "../../src/sim/random.ts";
-import { makeRunDir, removeRunDir } from "../lib/paths.ts";
-import { mustRun, tail } from "../lib/process/command.ts";
-import { Server } from "../lib/server.ts";
-import { until } from "../lib/until.ts";
+import { makeRunDir, removeRunDir } from "../../test/framework/paths.ts";
+import { mustRun, tail } from "../../test/framework/process/command.ts";
+import { Server } from "../../test/framework/server.ts";
+import { until } from "../../test/framework/until.ts";
 import { copySparse, type Event, isFullSize, sampleName, shortenWal, writeSample } from "./corpus.ts";
 import { expectNoAlarm } from "./judge.ts";
 import {

@@ -16,11 +16,11 @@ import { readCairn } from "../../src/tools/host/data-directory/cairn-contents.ts
 import type { DirectoryFacts } from "../../src/tools/host/data-directory/facts.ts";
 import { inspectDirectory } from "../../src/tools/host/data-directory/inspect.ts";
 import { withSalvaged } from "../../src/tools/host/data-directory/salvage.ts";
-import { check } from "../lib/case.ts";
-import { makeRunDir, removeRunDir } from "../lib/paths.ts";
-import { mustRun } from "../lib/process/command.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import { until } from "../lib/until.ts";
+import { check } from "../../test/framework/case.ts";
+import { makeRunDir, removeRunDir } from "../../test/framework/paths.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { until } from "../../test/framework/until.ts";
 import { copySparse, isFullSize, readSample, type Sample } from "./corpus.ts";
 import { expectState, type State, snapshotState, storeState } from "./state.ts";
 

@@ -15,7 +15,7 @@ import {
   encodeLockRequest,
   encodeUnlockRequest,
 } from "../../src/wire/generated/v3lockpb.ts";
-import { until } from "../lib/until.ts";
+import { until } from "../../test/framework/until.ts";
 import type { Event } from "./corpus.ts";
 import { attempt, PASSWORD, refusalOf, type Session } from "./session.ts";
 

@@ -3,10 +3,10 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../lib/command-line.ts";
-import { makeRunDir, outputDir } from "../lib/paths.ts";
-import { freePort } from "../lib/ports.ts";
-import { runProgram } from "../lib/process/run-program.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
+import { freePort } from "../../test/framework/ports.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
 import { copySparse, EVENTS, readSample, type Sample, sampleFolders } from "./corpus.ts";
 import { writeHistory } from "./history.ts";
 import { CHECKS, type Failure, judge } from "./judge.ts";

@@ -5,7 +5,7 @@ import {
   decodeAuthenticateResponse,
   encodeAuthenticateRequest,
 } from "../../src/wire/generated/etcdserverpb.ts";
-import { RawClient } from "../lib/raw-client.ts";
+import { RawClient } from "../../test/framework/raw-client.ts";
 
 export const PASSWORD = "secret";
 const TIMEOUT_MILLIS = 20_000;

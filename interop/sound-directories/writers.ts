@@ -1,9 +1,9 @@
 // The servers that write the directories, each with the restore command of its own version.
 import { join } from "node:path";
-import { debianEtcdFiles } from "../lib/peers/debian-etcd.ts";
-import { ownProgram } from "../lib/process/own-programs.ts";
-import { realEtcd, type ServerCommand, subject } from "../lib/server.ts";
-import { peer } from "../peers.ts";
+import { debianEtcdFiles } from "../../test/framework/peers/debian-etcd.ts";
+import { peer } from "../../test/framework/peers/go-programs.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { realEtcd, type ServerCommand, subject } from "../../test/framework/server.ts";
 
 export const WRITERS = ["3.4", "3.5", "3.6", "3.7", "cairn"] as const;
 export type WriterName = (typeof WRITERS)[number];

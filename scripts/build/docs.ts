@@ -3,10 +3,10 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, posix, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { serveFolder } from "../../interop/lib/folder-server.ts";
-import { makeRunDir, projectRoot, removeRunDirs } from "../../interop/lib/paths.ts";
-import { mustRun } from "../../interop/lib/process/command.ts";
-import { tool } from "../../interop/lib/process/packed.ts";
+import { serveFolder } from "../../test/framework/folder-server.ts";
+import { makeRunDir, projectRoot, removeRunDirs } from "../../test/framework/paths.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import { tool } from "../../test/framework/process/packed.ts";
 
 const USAGE = `npm run docs -- [FOLDER] [options]   builds the documentation site, by default in dist/site
   --serve       then serve it on the loopback address, until Ctrl-C

@@ -1,6 +1,6 @@
 // `npm run campaign`: starts one of the random or exhaustive checks that have a runner of their own.
 import { fileURLToPath } from "node:url";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 
 const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string])[] = [
   ["calls", "scripts/fuzz/calls", "random calls and frames, sent to real members"],

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { eachMapping, TraceMap } from "@jridgewell/trace-mapping";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const DIST_URL = new URL("../..", import.meta.url).href;

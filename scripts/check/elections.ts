@@ -1,6 +1,6 @@
 // `npm run campaign -- elections`: simulates each failover with Cairn's rules and with etcd's, and fails if only etcd's
 // elect a leader. It also measures what each rule gains. The last line is `N passed, N failed`.
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+
 import { failover, LIMIT_MILLIS } from "../../src/member/consensus/testing/failover.ts";
 import {
   describeLayout,
@@ -9,6 +9,7 @@ import {
   layoutOf,
 } from "../../src/member/consensus/testing/layout.ts";
 import { RULES } from "../../src/member/consensus/testing/voter.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 
 const USAGE = `npm run campaign -- elections [options]   compares failovers under Cairn's and etcd's election rules
 

@@ -3,8 +3,8 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
 import { PARTS, type Part } from "./long-parts.ts";
 
 const USAGE = `npm run long -- [PART...] [options]   runs these parts, those that are "nightly" or "weekly", or all

@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
 
 type Property = "neverReplaced" | "readIsFresh" | "neverTaken";
 type Instance = { readonly bounds: string; readonly variants?: Readonly<Record<string, Property>> };

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { transformSync } from "esbuild";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
 import { GUARANTEE_BUGS, type GuaranteeBug } from "./planted-guarantees.ts";
 
@@ -32,7 +32,7 @@ const { values } = readCommandLine(USAGE, {
 
 function copyOfTheBuild(): string {
   const directory = mkdtempSync(join(tmpdir(), "planted-"));
-  for (const name of ["dist", "package.json", "bin", "deploy", "docs", "interop", "src"])
+  for (const name of ["dist", "package.json", "bin", "deploy", "docs", "interop", "src", "test"])
     cpSync(join(ROOT, name), join(directory, name), { recursive: true });
   symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
   return directory;

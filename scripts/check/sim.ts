@@ -3,9 +3,9 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { nodeDigest } from "../../src/node/digest.ts";
 import { type SimulationResult, simulate } from "../../src/sim/simulation.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 
 type Report = SimulationResult & Task;
 

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "node:test";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
 import { failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
 import { entryOf, groupTests } from "./test-groups.ts";
 

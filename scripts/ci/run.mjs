@@ -97,7 +97,7 @@ if (values["dry-run"]) {
   process.exit(0);
 }
 install();
-// The stages of one run share one build of the release; see interop/lib/process/release.ts.
+// The stages of one run share one build of the release; see test/framework/process/release.ts.
 process.env.CAIRN_RELEASE_DIR = `${process.cwd()}/.cache/release-${process.pid}`;
 process.on("exit", () => rmSync(process.env.CAIRN_RELEASE_DIR, { recursive: true, force: true }));
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => stopSteps(signal));

@@ -2,9 +2,9 @@
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
 import { EXECUTABLE_ROOT, LAUNCHER_ASSET } from "../../src/node/process/executable-layout.ts";
 import { START_FLAGS } from "../../src/node/process/v8-flags.ts";
+import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
 import { type Contents, collectContents, programsIn } from "./assets.ts";
 import { NODE_VERSION, nodeDir, OWN_ARCHITECTURE } from "./node-binary.ts";
 

@@ -2,8 +2,8 @@
 // dist/executable/linux-ARCH (decision 124).
 import { statSync } from "node:fs";
 import { join, relative } from "node:path";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
 import { buildExecutables } from "./build.ts";
 import { canBuild, OWN_ARCHITECTURE } from "./node-binary.ts";
 

@@ -6,12 +6,12 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
-import { removeRunDirs } from "../../interop/lib/paths.ts";
-import { killAll } from "../../interop/lib/process/children.ts";
-import { memoryMb } from "../../interop/lib/process/process-usage.ts";
-import { type ServerCommand, subject } from "../../interop/lib/server.ts";
 import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { removeRunDirs } from "../../test/framework/paths.ts";
+import { killAll } from "../../test/framework/process/children.ts";
+import { memoryMb } from "../../test/framework/process/process-usage.ts";
+import { type ServerCommand, subject } from "../../test/framework/server.ts";
 import type { Measured } from "./calls/bystander.ts";
 import { conversationOf } from "./calls/conversation.ts";
 import { Exchange, type Outcomes } from "./calls/exchange.ts";

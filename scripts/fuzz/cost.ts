@@ -1,15 +1,15 @@
 // `npm run campaign -- cost`: grows inputs for every listener and RPC of a real member process, and fails when their cost
 // grows superlinearly or stalls the member. It must survive a member that freezes or exits.
 import { join, resolve } from "node:path";
-import { makeCertificates } from "../../interop/lib/certificates.ts";
-import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { allInputs, roundsOf } from "../../interop/lib/cost/catalog.ts";
-import { crowdInputs } from "../../interop/lib/cost/crowd-inputs.ts";
-import { type Input, nameOf } from "../../interop/lib/cost/input.ts";
-import { makeRunDir, removeRunDirs } from "../../interop/lib/paths.ts";
-import { killAll } from "../../interop/lib/process/children.ts";
-import { ownProgram } from "../../interop/lib/process/own-programs.ts";
 import { errorText } from "../../src/base/error-text.ts";
+import { makeCertificates } from "../../test/framework/certificates.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { allInputs, roundsOf } from "../../test/framework/cost/catalog.ts";
+import { crowdInputs } from "../../test/framework/cost/crowd-inputs.ts";
+import { type Input, nameOf } from "../../test/framework/cost/input.ts";
+import { makeRunDir, removeRunDirs } from "../../test/framework/paths.ts";
+import { killAll } from "../../test/framework/process/children.ts";
+import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import { Meter } from "./cost/meter.ts";
 import {
   type Cost,

@@ -2,8 +2,8 @@
 // checks that memory does not grow. The last line is `N passed, N failed`.
 
 import { setImmediate as turn } from "node:timers/promises";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { Life } from "../../src/server/grpc/testing/fuzz.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
 
 const USAGE = `npm run campaign -- edge [--minutes N] [--seed S]   fuzzes the network code, by default for a minute`;
 

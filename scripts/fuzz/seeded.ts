@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { run } from "node:test";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
 import { failureText, selectTests, sourceOf } from "../check/test-files.ts";
 
 const MINUTES_DEFAULT = 1;

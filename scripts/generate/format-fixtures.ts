@@ -18,12 +18,12 @@ import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { generateIdentity } from "age-encryption";
-import { FIXTURE_KEYS, FIXTURES, treeOf, writeFixture } from "../../interop/lib/format-fixtures.ts";
-import { projectRoot } from "../../interop/lib/paths.ts";
-import { journalFlags, onJournal, withPostgres } from "../../interop/lib/peers/postgres.ts";
-import { mustRun, runCommand } from "../../interop/lib/process/command.ts";
-import { Server } from "../../interop/lib/server.ts";
 import { TABLES } from "../../src/node/postgres/schema.ts";
+import { FIXTURE_KEYS, FIXTURES, treeOf, writeFixture } from "../../test/framework/format-fixtures.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
+import { journalFlags, onJournal, withPostgres } from "../../test/framework/peers/postgres.ts";
+import { mustRun, runCommand } from "../../test/framework/process/command.ts";
+import { Server } from "../../test/framework/server.ts";
 
 const [release = "", checkout = projectRoot] = process.argv.slice(2);
 if (release === "" || existsSync(join(FIXTURES, release)))

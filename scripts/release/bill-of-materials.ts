@@ -2,8 +2,8 @@
 // no manual list: the bundlers, Node and apt report what they included.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { cacheDir } from "../../interop/lib/paths.ts";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
+import { cacheDir } from "../../test/framework/paths.ts";
 import { packagesIn } from "../build/licenses.ts";
 import { NODE_VERSION, nodeDir, OWN_ARCHITECTURE } from "../executable/node-binary.ts";
 import { sha256Of } from "./archive.ts";

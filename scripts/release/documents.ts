@@ -1,7 +1,7 @@
 // Copies the documents that ship with Cairn. A copy must never link to a file that was not copied.
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
 
 /** As in "files" of package.json. */
 export function copyDocuments(target: string): void {

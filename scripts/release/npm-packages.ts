@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
 import { LICENSES_FILE } from "../build/licenses.ts";
 import { type Artifact, npmComponents } from "./bill-of-materials.ts";
 import { copyDocuments, dropMissingLinks } from "./documents.ts";

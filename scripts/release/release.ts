@@ -2,10 +2,10 @@
 // It publishes nothing, and may delete only files that an earlier release wrote.
 import * as fs from "node:fs";
 import { join, relative, resolve } from "node:path";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
-import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
+import { readCommandLine } from "../../test/framework/command-line.ts";
+import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
 import { buildExecutables } from "../executable/build.ts";
 import { ARCHITECTURES, canBuild, nodeDir } from "../executable/node-binary.ts";
 import { sha256Of, writeArchive } from "./archive.ts";

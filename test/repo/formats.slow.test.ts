@@ -8,16 +8,6 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import {
-  expectedIn,
-  FIXTURE_KEYS,
-  FIXTURES,
-  treeOf,
-  unpackFixture,
-} from "../../interop/lib/format-fixtures.ts";
-import { runCommand } from "../../interop/lib/process/command.ts";
-import { ownProgram } from "../../interop/lib/process/own-programs.ts";
-import { until } from "../../interop/lib/until.ts";
 import { revision as revisionOf } from "../../src/base/brand.ts";
 import { isEtcdError } from "../../src/base/errors.ts";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
@@ -59,6 +49,10 @@ import { findingOf } from "../../src/tools/doctor/testing/finding-cases.ts";
 import { healthy, withDown, withNode } from "../../src/tools/doctor/testing/observe.ts";
 import { inspectBeforeChange } from "../../src/tools/host/data-directory/guards.ts";
 import { inspectDirectory } from "../../src/tools/host/data-directory/inspect.ts";
+import { expectedIn, FIXTURE_KEYS, FIXTURES, treeOf, unpackFixture } from "../framework/format-fixtures.ts";
+import { runCommand } from "../framework/process/command.ts";
+import { ownProgram } from "../framework/process/own-programs.ts";
+import { until } from "../framework/until.ts";
 
 /** The SHA-256 of each release's fixtures, oldest first. Existing lines must never change. */
 const RELEASES: Readonly<Record<string, string>> = {

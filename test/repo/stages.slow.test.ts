@@ -6,10 +6,10 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { withFailureLogs } from "../../interop/lib/failure-logs.ts";
-import { makeRunDir, removeRunDir } from "../../interop/lib/paths.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
 import { temporaryDirectory } from "../../src/node/testing/temporary-directory.ts";
+import { withFailureLogs } from "../framework/failure-logs.ts";
+import { makeRunDir, removeRunDir } from "../framework/paths.ts";
 
 const load = (name: string) => import(pathToFileURL(projectFile(`scripts/ci/${name}.mjs`)).href);
 const step = (line: string, code = 0): string =>

@@ -13,16 +13,16 @@ import {
   decodeWatchResponse,
   encodeAuthenticateRequest,
 } from "../../../src/wire/generated/etcdserverpb.ts";
-import { type Case, check, equal, type Settings, withBoth } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { RawClient } from "../../lib/raw-client.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings, withBoth } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { RawClient } from "../../../test/framework/raw-client.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { type AuthRequest, authRequests, EMPTY_LEASE, USED_LEASE } from "./auth-requests.ts";
 
 const [READ, WRITE, READWRITE] = [0, 1, 2];

@@ -1,9 +1,9 @@
 // Runs the Go program of interop/go/clientv3 against the server under test, with and without TLS. The program
 // prints its own list of cases.
-import { restoreInPlace } from "../../lib/backup.ts";
-import { type Case, check, withServer } from "../../lib/case.ts";
-import { runCommand, tail } from "../../lib/process/command.ts";
-import { peer } from "../../peers.ts";
+import { restoreInPlace } from "../../../test/framework/backup.ts";
+import { type Case, check, withServer } from "../../../test/framework/case.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { runCommand, tail } from "../../../test/framework/process/command.ts";
 
 function suite(tls: boolean, isRestored = false): Case {
   return {

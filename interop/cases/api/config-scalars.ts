@@ -5,10 +5,10 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { readConfigFile } from "../../../src/config/config-file.ts";
 import { FlagValues } from "../../../src/config/flag-values.ts";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 /** The fields that interop/go/differential/config.go prints, with their getters. */
 const FIELDS = [

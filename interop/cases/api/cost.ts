@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { decodeStatusResponse } from "../../../src/wire/generated/etcdserverpb.ts";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { allInputs, roundsOf } from "../../lib/cost/catalog.ts";
-import { Delivery } from "../../lib/cost/delivery.ts";
-import { type Input, nameOf, type Target } from "../../lib/cost/input.ts";
+import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { allInputs, roundsOf } from "../../../test/framework/cost/catalog.ts";
+import { Delivery } from "../../../test/framework/cost/delivery.ts";
+import { type Input, nameOf, type Target } from "../../../test/framework/cost/input.ts";
 import {
   callAs,
   clearScratch,
@@ -16,11 +16,11 @@ import {
   type Member,
   prepareTarget,
   startMembers,
-} from "../../lib/cost/setup.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { tail } from "../../lib/process/command.ts";
-import { memoryMb } from "../../lib/process/process-usage.ts";
+} from "../../../test/framework/cost/setup.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { tail } from "../../../test/framework/process/command.ts";
+import { memoryMb } from "../../../test/framework/process/process-usage.ts";
 
 /** Each of these inputs once stalled or crashed a member, so they run with every seed. */
 const ALWAYS = [

@@ -1,11 +1,11 @@
 // Starts a real etcd and the server under test with the same advertised URLs, and runs the Go program `differential`,
 // which sends the same random requests to both and compares the responses. In a mixed cluster it compares the members.
-import { type Case, check, type Settings, withServer } from "../../lib/case.ts";
-import { Cluster } from "../../lib/cluster.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { runCommand, tail } from "../../lib/process/command.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { Cluster } from "../../../test/framework/cluster.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { runCommand, tail } from "../../../test/framework/process/command.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
 
 const advertise = { client: "http://127.0.0.1:24599", peer: "http://127.0.0.1:24598" };
 

@@ -1,9 +1,9 @@
 // Runs h2spec against the client port of the server under test, with and without TLS. Every case must pass.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, withServer } from "../../lib/case.ts";
-import { runCommand, tail } from "../../lib/process/command.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, withServer } from "../../../test/framework/case.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { runCommand, tail } from "../../../test/framework/process/command.ts";
 
 /** Names of the failed cases, with their section. */
 function failuresOf(report: string): string[] {

@@ -4,10 +4,10 @@
 
 import { connect as http2Connect } from "node:http2";
 import { WebSocket } from "ws";
-import { type Case, check, equal, match, withBoth, withServer } from "../../lib/case.ts";
-import { type HttpResponse, request } from "../../lib/http.ts";
-import { readTls, type Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, withBoth, withServer } from "../../../test/framework/case.ts";
+import { type HttpResponse, request } from "../../../test/framework/http.ts";
+import { readTls, type Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 type Step = readonly [path: string, body: string | Buffer, headers?: Readonly<Record<string, string>>];
 

@@ -4,15 +4,23 @@
 import { spawnSync } from "node:child_process";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { callOnce, fixedCount } from "../../lib/load/closed-loop.ts";
-import { fieldOf } from "../../lib/load/protobuf.ts";
-import { compact, keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../../lib/load/requests.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { memoryMb } from "../../lib/process/process-usage.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import { callOnce, fixedCount } from "../../../test/framework/load/closed-loop.ts";
+import { fieldOf } from "../../../test/framework/load/protobuf.ts";
+import {
+  compact,
+  keyOf,
+  keyPrefix,
+  keyPrefixEnd,
+  paths,
+  put,
+  range,
+} from "../../../test/framework/load/requests.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { memoryMb } from "../../../test/framework/process/process-usage.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const valueBytes = 10_000;
 const growthMaxMb = 256;

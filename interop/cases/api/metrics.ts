@@ -1,12 +1,12 @@
 // Compares metrics and health pages with a real etcd after the same requests. Every metric of etcd must exist
 // with the same name, type and labels, except those of the Go runtime. Additional metrics must be named
 // cairn_*.
-import { type Case, check, equal, withBoth, withServer } from "../../lib/case.ts";
-import { fillMixed } from "../../lib/load/fill.ts";
-import { type CommandResult, runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, withBoth, withServer } from "../../../test/framework/case.ts";
+import { fillMixed } from "../../../test/framework/load/fill.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { type CommandResult, runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const compared = /^(etcd|grpc|os|process|promhttp)_/;
 const allowed = /^(cairn|go|nodejs|process)_/;

@@ -2,15 +2,15 @@
 // with other writes. The load runs in separate threads. The cases check that nothing crashes and that requests are
 // rejected cleanly; latencies depend on the host and are only printed.
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { callOn, callOnce, fixedCount, openAll } from "../../lib/load/closed-loop.ts";
-import { Connection } from "../../lib/load/connection.ts";
-import { type Flood, flood } from "../../lib/load/flood.ts";
-import { Histogram } from "../../lib/load/histogram.ts";
-import { leaseGrant, leaseKeepAlive, paths, put, range } from "../../lib/load/requests.ts";
-import { withLimitedServer } from "../../lib/memory-limit.ts";
-import { memoryMb } from "../../lib/process/process-usage.ts";
-import type { Server, ServerCommand } from "../../lib/server.ts";
+import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import { callOn, callOnce, fixedCount, openAll } from "../../../test/framework/load/closed-loop.ts";
+import { Connection } from "../../../test/framework/load/connection.ts";
+import { type Flood, flood } from "../../../test/framework/load/flood.ts";
+import { Histogram } from "../../../test/framework/load/histogram.ts";
+import { leaseGrant, leaseKeepAlive, paths, put, range } from "../../../test/framework/load/requests.ts";
+import { withLimitedServer } from "../../../test/framework/memory-limit.ts";
+import { memoryMb } from "../../../test/framework/process/process-usage.ts";
+import type { Server, ServerCommand } from "../../../test/framework/server.ts";
 
 const MEMORY_BYTES = 512 * 1024 ** 2;
 const LISTED_KEYS = 5_000;

@@ -3,12 +3,12 @@
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
 import { ROW_BYTES } from "../../../src/core/mvcc/prefix-sizes.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../lib/peers/postgres.ts";
-import { etcdctl, realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { etcdctl, realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const QUOTA_BYTES = 1024 ** 2;
 const VALUE = "x".repeat(2000);

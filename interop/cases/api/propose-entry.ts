@@ -3,8 +3,8 @@
 
 import { MessageType } from "../../../src/core/raft/message.ts";
 import { createEntry, createMessage, encodeMessage } from "../../../src/wire/generated/raftpb.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { request } from "../../lib/http.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { request } from "../../../test/framework/http.ts";
 
 const HEADERS = { "X-Server-Version": "3.7.4", "X-Min-Cluster-Version": "3.0.0" };
 

@@ -2,12 +2,12 @@
 // run in front of the server under test and of a real etcd.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { mustRun, runCommand, tail } from "../../lib/process/command.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
 import { type ProxyKind, withProxy } from "./proxy.ts";
 
 const KINDS: readonly ProxyKind[] = ["gateway", "grpc-proxy"];

@@ -1,10 +1,10 @@
 // Runs `etcd gateway start` or `etcd grpc-proxy start` in front of a cluster, and stops it after the test.
 import { spawn } from "node:child_process";
 import { errorText } from "../../../src/base/error-text.ts";
-import { freePort } from "../../lib/ports.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { tail } from "../../lib/process/command.ts";
-import type { ServerCommand } from "../../lib/server.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { tail } from "../../../test/framework/process/command.ts";
+import type { ServerCommand } from "../../../test/framework/server.ts";
 
 export type ProxyKind = "gateway" | "grpc-proxy";
 

@@ -1,15 +1,15 @@
 // Tests behaviour when the quota is full. With only Cairn members, a real kube-apiserver can still delete pods, remove
 // finalizers and renew leases, and can create objects again after deletions. A real etcd rejects these writes, so it
 // fails that case. In a cluster with an etcd member, all members follow etcd's rules.
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const QUOTA_BYTES = 24 * 1024 ** 2;
 const COMPACTION_SECONDS = 5;

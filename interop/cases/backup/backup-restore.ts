@@ -10,15 +10,15 @@ import {
   mustRunOn,
   PROMPT,
   withBackup,
-} from "../../lib/backup.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+} from "../../../test/framework/backup.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 type Values = Record<string, string>;
 type Informer = { readonly revisions: number[]; holds(values: Values): Promise<unknown> };

@@ -6,12 +6,12 @@ import { buffer } from "node:stream/consumers";
 import { openS3Store } from "../../../src/tools/backup/store/s3.ts";
 import { PART_BYTES } from "../../../src/tools/backup/store/s3-writer.ts";
 import type { Body, Store } from "../../../src/tools/backup/store/store.ts";
-import { cairn, makeKey, SHORT_INTERVALS, withBackup } from "../../lib/backup.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { withBackupLoad } from "../../lib/load/backup-load.ts";
-import { FAULTS, type S3Server, s3CannotRun, withS3 } from "../../lib/peers/s3-server.ts";
-import { random } from "../../lib/random.ts";
-import type { Server } from "../../lib/server.ts";
+import { cairn, makeKey, SHORT_INTERVALS, withBackup } from "../../../test/framework/backup.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { withBackupLoad } from "../../../test/framework/load/backup-load.ts";
+import { FAULTS, type S3Server, s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
+import { random } from "../../../test/framework/random.ts";
+import type { Server } from "../../../test/framework/server.ts";
 
 function bodyOf(bytes: Uint8Array): Body {
   return { size: bytes.length, read: (offset, length) => bytes.subarray(offset, offset + length) };

@@ -18,20 +18,20 @@ import {
   restoreFlags,
   SHORT_INTERVALS,
   withBackup,
-} from "../../lib/backup.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { makeCertificates, replaceFiles } from "../../lib/certificates.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { type BackupLoad, withBackupLoad } from "../../lib/load/backup-load.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { random } from "../../lib/random.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { withVolume } from "../../lib/volume.ts";
-import { peer } from "../../peers.ts";
+} from "../../../test/framework/backup.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { makeCertificates, replaceFiles } from "../../../test/framework/certificates.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { type BackupLoad, withBackupLoad } from "../../../test/framework/load/backup-load.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { random } from "../../../test/framework/random.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
+import { withVolume } from "../../../test/framework/volume.ts";
 
 type Scene = {
   readonly cluster: Cluster;

@@ -13,11 +13,11 @@ import { directoryCopy } from "../../../src/tools/host/copies/directory.ts";
 import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import { snapshotCopy } from "../../../src/tools/host/copies/snapshot.ts";
 import { readAndCompare } from "../../../src/tools/host/copies/sources.ts";
-import { type Case, equal } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, equal } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const directoryOf = (dataDirectory: string) => directoryCopy({ dataDirectory, walDirectory: "" });
 

@@ -10,17 +10,17 @@ import {
   restoreFlags,
   runOn,
   withBackup,
-} from "../../lib/backup.ts";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { needsRootAnd } from "../../lib/process/client-program.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { etcdctl, Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+} from "../../../test/framework/backup.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { etcdctl, Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 async function keysOn(server: Server): Promise<string[]> {
   return (await etcdctl(server, "get", "", "--prefix", "--keys-only")).split("\n").filter(Boolean);

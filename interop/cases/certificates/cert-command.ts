@@ -3,17 +3,17 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { certificatesIn, replaceFile } from "../../lib/certificates.ts";
-import { times, underLoad } from "../../lib/cluster-case.ts";
-import { nextLines } from "../../lib/next-lines.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { type CommandResult, mustRun, runCommand, tail } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { certificatesIn, replaceFile } from "../../../test/framework/certificates.ts";
+import { times, underLoad } from "../../../test/framework/cluster-case.ts";
+import { nextLines } from "../../../test/framework/next-lines.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { type CommandResult, mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /** Three phases on three members, with restarts and repetitions, take at most this many commands. */
 const COMMANDS_MAX = 30;

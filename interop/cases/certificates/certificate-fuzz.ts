@@ -4,13 +4,13 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { certificatesInPem, parseCertificate } from "../../../src/node/x509/certificate.ts";
 import { CLIENT_USAGE, SERVER_USAGE, Verifier, type VerifyOptions } from "../../../src/node/x509/verifier.ts";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { mustRun, tail } from "../../lib/process/command.ts";
-import { Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { mustRun, tail } from "../../../test/framework/process/command.ts";
+import { Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 /** One line of output from interop/go/certfuzz. */
 type Shown = {

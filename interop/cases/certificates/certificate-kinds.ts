@@ -4,14 +4,14 @@ import { readFileSync, writeFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { connect, createServer, type Server as TlsServer } from "node:tls";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
-import { type Certificates, makeCertificates } from "../../lib/certificates.ts";
-import { compareHashes, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Certificates, makeCertificates } from "../../../test/framework/certificates.ts";
+import { compareHashes, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 type Kind = { readonly name: string; readonly trusted: string; readonly sent: string; readonly key: string };
 

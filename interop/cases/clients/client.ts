@@ -6,11 +6,11 @@ import { Client } from "../../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../../src/client/testing/behaviours.ts";
 import { runChaos } from "../../../src/client/testing/chaos.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { debianEtcdFiles, needsDebianEtcd } from "../../lib/peers/debian-etcd.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import { debianEtcdFiles, needsDebianEtcd } from "../../../test/framework/peers/debian-etcd.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 async function debianEtcd(): Promise<ServerCommand> {
   return { label: "etcd-3.4", argv: [join(await debianEtcdFiles(), "usr/bin/etcd")] };

@@ -1,9 +1,9 @@
 // Tests the shell completion scripts in real shells, using the commands in bin/ or the binary given by `--executable`.
 import { dirname } from "node:path";
 import { COMPLETED_LINES, completeInShell } from "../../../src/cli/testing/shells.ts";
-import { type Case, equal } from "../../lib/case.ts";
-import { missingTool } from "../../lib/process/client-program.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
+import { type Case, equal } from "../../../test/framework/case.ts";
+import { missingTool } from "../../../test/framework/process/client-program.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 
 export const completionCases: readonly Case[] = (["zsh", "fish"] as const).map((shell) => ({
   name: `completion: Tab completes lines in ${shell}`,

@@ -1,15 +1,15 @@
 // The real etcdctl on three members, once through a follower and once through the leader. Each command must give the
 // same output as with etcd, whichever member receives it. Also passes on a real etcd.
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { type CommandResult, mustRun, runCommand } from "../../lib/process/command.ts";
-import type { ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { type CommandResult, mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import type { ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 interface Session {
   readonly cluster: Cluster;

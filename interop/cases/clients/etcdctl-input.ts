@@ -3,13 +3,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
-import { type Case, equal, match, withServer } from "../../lib/case.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { missingTool } from "../../lib/process/client-program.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import type { ServerCommand } from "../../lib/server.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, equal, match, withServer } from "../../../test/framework/case.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { missingTool } from "../../../test/framework/process/client-program.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import type { ServerCommand } from "../../../test/framework/server.ts";
 
 /** A command, followed by pairs of expected output and the keystrokes to send after that output. */
 type Dialogue = readonly [command: string, ...steps: string[]];

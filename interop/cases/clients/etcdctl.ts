@@ -1,10 +1,10 @@
 // The real etcdctl against the server under test, with and without TLS: everyday commands must give the same output as
 // with etcd.
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
-import { peer, realPeer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { peer, realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 type Etcdctl = (...args: string[]) => Promise<string>;
 

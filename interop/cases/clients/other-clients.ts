@@ -1,11 +1,15 @@
 // Clients in other languages log in, write, renew leases, lock and elect. Each program must print the same on a
 // real etcd and on the server under test.
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { alsoOnEtcd, restoreInPlace } from "../../lib/backup.ts";
-import { type Case, check, equal, withBoth, withServer } from "../../lib/case.ts";
-import { buildClient, type ClientProgram, missingTool } from "../../lib/process/client-program.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { readTls, type Server } from "../../lib/server.ts";
+import { alsoOnEtcd, restoreInPlace } from "../../../test/framework/backup.ts";
+import { type Case, check, equal, withBoth, withServer } from "../../../test/framework/case.ts";
+import {
+  buildClient,
+  type ClientProgram,
+  missingTool,
+} from "../../../test/framework/process/client-program.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { readTls, type Server } from "../../../test/framework/server.ts";
 
 const READWRITE = 2;
 

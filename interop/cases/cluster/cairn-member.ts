@@ -16,8 +16,8 @@ import type { Fields, Logger } from "../../../src/ports/logger.ts";
 import { Metronome } from "../../../src/ports/metronome.ts";
 import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../../../src/server/peer/network.ts";
 import { SIM_MEMBER_OPTIONS } from "../../../src/sim/machine.ts";
-import { hashKv } from "../../lib/load/fill.ts";
-import type { Server } from "../../lib/server.ts";
+import { hashKv } from "../../../test/framework/load/fill.ts";
+import type { Server } from "../../../test/framework/server.ts";
 
 export interface CairnMemberOptions {
   readonly name: string;

@@ -3,18 +3,23 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import { type Certificates, makeCertificates, replaceFile, replaceFiles } from "../../lib/certificates.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { noResponse, request } from "../../lib/http.ts";
-import type { ClusterLoad } from "../../lib/load/cluster-load.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import {
+  type Certificates,
+  makeCertificates,
+  replaceFile,
+  replaceFiles,
+} from "../../../test/framework/certificates.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { noResponse, request } from "../../../test/framework/http.ts";
+import type { ClusterLoad } from "../../../test/framework/load/cluster-load.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const clients = ["--clients", "4", "--think", "5ms"];
 

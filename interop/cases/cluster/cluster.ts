@@ -1,12 +1,12 @@
 // Clusters of real processes: three members under test, and mixed clusters with real etcd. Members are replaced one by
 // one under load, and killed at random. The load checks the responses; HashKV compares the members' data.
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { random } from "../../lib/random.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { random } from "../../../test/framework/random.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 async function survivesEach(cluster: Cluster): Promise<void> {
   await underLoad(cluster, [], async (load) => {

@@ -1,9 +1,9 @@
 // Clients that write, watch and abandon a lease while one member of their cluster has a fault. They use the JSON gateway,
 // because clientv3 would hide a broken watch by resuming it.
-import { check, equal } from "../../lib/case.ts";
-import type { ClusterMember } from "../../lib/cluster.ts";
-import { noResponse, request } from "../../lib/http.ts";
-import { until } from "../../lib/until.ts";
+import { check, equal } from "../../../test/framework/case.ts";
+import type { ClusterMember } from "../../../test/framework/cluster.ts";
+import { noResponse, request } from "../../../test/framework/http.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /** Longer than the intervals at which a faulty member proposes entries, so that a restarted TTL never runs out. */
 const TTL_SECONDS = 5;

@@ -1,11 +1,11 @@
 // One degraded member: leadership transfers under load, and a member whose fsyncs stall, among Cairn members and beside etcd.
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { delayFsyncs, withDegradedDisk } from "../../lib/degraded-disk.ts";
-import { request } from "../../lib/http.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { delayFsyncs, withDegradedDisk } from "../../../test/framework/degraded-disk.ts";
+import { request } from "../../../test/framework/http.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const CLIENTS = ["--clients", "6", "--think", "2ms", "--attempt", "5s"];
 

@@ -1,12 +1,12 @@
 // Members that find each other through etcd's discovery service: they get only a token and the address of the etcd that
 // holds the registry. The cases run with and without a real etcd member.
-import { type Case, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 async function discovering(
   registryCommand: ServerCommand,

@@ -2,14 +2,14 @@
 // acknowledged write may be lost. Prints how long the cluster accepted no writes; etcd's default election
 // timeout is one second.
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import type { ClusterLoad } from "../../lib/load/cluster-load.ts";
-import { Network } from "../../lib/network.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { until } from "../../lib/until.ts";
-import { withVolume } from "../../lib/volume.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import type { ClusterLoad } from "../../../test/framework/load/cluster-load.ts";
+import { Network } from "../../../test/framework/network.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
+import { withVolume } from "../../../test/framework/volume.ts";
 
 const electionMillis = 1000;
 /** Writes count as resumed after this many acknowledgements. */

@@ -4,14 +4,14 @@
 import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { flipValue, forgeValue } from "../../../src/tools/lab/engine/data-faults.ts";
-import { type Case, check, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { describing } from "../../lib/member-commands.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { describing } from "../../../test/framework/member-commands.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 async function fill(cluster: Cluster, keys: number): Promise<void> {
   for (let n = 0; n < keys; n++) await cluster.etcdctl(["put", `key${n}`, `value ${n}`]);

@@ -4,16 +4,20 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
 import { orProblem } from "../../../src/tools/host/cluster/ask.ts";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { treeOf } from "../../lib/format-fixtures.ts";
-import { describing, type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
-import { needsRootAnd } from "../../lib/process/client-program.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember, ClusterOptions } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { treeOf } from "../../../test/framework/format-fixtures.ts";
+import {
+  describing,
+  type MemberCommands,
+  withMemberCommands,
+} from "../../../test/framework/member-commands.ts";
+import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const LIMIT_MILLIS = 600_000;
 const DONE = /^Done\. Nothing is left to do\.$/m;

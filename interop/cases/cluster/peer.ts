@@ -8,15 +8,15 @@ import { newCluster } from "../../../src/member/membership/initial-cluster.ts";
 import { EtcdFault } from "../../../src/member/requests/fault.ts";
 import { nodeDigest } from "../../../src/node/digest.ts";
 import { NO_TLS } from "../../../src/server/peer/testing/no-tls.ts";
-import { type Case, equal, match } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { request } from "../../lib/http.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { request } from "../../../test/framework/http.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { CairnMember, peerFlags } from "./cairn-member.ts";
 
 interface Pair {

@@ -7,8 +7,8 @@ import { ConfChangeEnv } from "../../../src/core/raft/testing/confchange.ts";
 import { interact } from "../../../src/core/raft/testing/interaction.ts";
 import { InteractionEnv } from "../../../src/core/raft/testing/interaction-env.ts";
 import { runQuorum } from "../../../src/core/raft/testing/quorum.ts";
-import { type Case, check } from "../../lib/case.ts";
-import { goModuleDir } from "../../lib/process/go-module.ts";
+import { type Case, check } from "../../../test/framework/case.ts";
+import { goModuleDir } from "../../../test/framework/process/go-module.ts";
 
 type Runner = (directive: Directive) => string;
 

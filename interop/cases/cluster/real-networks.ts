@@ -1,8 +1,8 @@
 // One short scenario of the network rig (decision 345). It checks what must hold however slow the machine is, and leaves
 // the comparison of times to `npm run campaign -- networks`.
-import { type Case, check } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { realEtcd } from "../../lib/server.ts";
+import { type Case, check } from "../../../test/framework/case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
 import { onNetwork, whyNoNetwork } from "../../networks/sandbox.ts";
 
 export const realNetworkCases: readonly Case[] = [

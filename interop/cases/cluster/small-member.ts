@@ -1,17 +1,17 @@
 // One member runs in a cgroup that is too small for the cluster's data. No write on the others may fail, the kernel must
 // not kill it, and it must return. With equal limits, a flood must still end in NOSPACE with a working quorum.
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { fixedCount } from "../../lib/load/closed-loop.ts";
-import { paths, put, txnOfPuts } from "../../lib/load/requests.ts";
-import { withMemoryLimit } from "../../lib/memory-limit.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { memoryMb } from "../../lib/process/process-usage.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { fixedCount } from "../../../test/framework/load/closed-loop.ts";
+import { paths, put, txnOfPuts } from "../../../test/framework/load/requests.ts";
+import { withMemoryLimit } from "../../../test/framework/memory-limit.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { memoryMb } from "../../../test/framework/process/process-usage.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const MIB = 2 ** 20;
 /** Its memory quota is 29 MiB. */

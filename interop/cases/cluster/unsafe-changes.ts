@@ -2,12 +2,12 @@
 // others run etcd, which reports no conditions. Each fault begins in an idle cluster, just before the request.
 import { testLearner } from "../../../src/tools/host/cluster/ask-health.ts";
 import { probe } from "../../../src/tools/host/cluster/survey.ts";
-import { type Case, match } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { delayFsyncs, serverPid, withDegradedDisk } from "../../lib/degraded-disk.ts";
-import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, match } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { delayFsyncs, serverPid, withDegradedDisk } from "../../../test/framework/degraded-disk.ts";
+import { realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const FAULTS: Readonly<Record<string, (server: Server, isActive: boolean) => void>> = {
   stalled: (server, isActive) => delayFsyncs(server, isActive ? "stall" : 0),

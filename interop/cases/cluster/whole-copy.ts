@@ -2,9 +2,9 @@
 // a leader of Cairn or etcd (decision 304).
 import { readdirSync, truncateSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check } from "../../lib/case.ts";
-import { withCluster } from "../../lib/cluster-case.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
+import { type Case, check } from "../../../test/framework/case.ts";
+import { withCluster } from "../../../test/framework/cluster-case.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
 
 function takesCopy(subject: ServerCommand, peer: ServerCommand): Promise<void> {
   return withCluster(

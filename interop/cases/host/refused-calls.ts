@@ -4,11 +4,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { needsRootAnd } from "../../lib/process/client-program.ts";
-import type { Server, ServerCommand } from "../../lib/server.ts";
+import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import type { Server, ServerCommand } from "../../../test/framework/server.ts";
 import { failedUses, post } from "./uses.ts";
 
 /** Long enough for the member's periodic work, such as reading its limits and dialing a peer. */

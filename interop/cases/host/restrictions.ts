@@ -1,13 +1,13 @@
 // A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
 import { randomBytes } from "node:crypto";
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { MEMORY_LIMIT_FILE, withCgroup } from "../../lib/memory-limit.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
-import { needsRootAnd } from "../../lib/process/client-program.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { MEMORY_LIMIT_FILE, withCgroup } from "../../../test/framework/memory-limit.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
+import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { failedUses, post } from "./uses.ts";
 
 const MIB = 2 ** 20;

@@ -1,8 +1,8 @@
 // The requests that make a member ask its host for something: threads, /proc, name servers and new connections.
 import { randomUUID } from "node:crypto";
 import { Agent } from "node:http";
-import { type HttpResponse, noResponse, request } from "../../lib/http.ts";
-import type { Server } from "../../lib/server.ts";
+import { type HttpResponse, noResponse, request } from "../../../test/framework/http.ts";
+import type { Server } from "../../../test/framework/server.ts";
 
 const agent = new Agent({ keepAlive: true });
 

@@ -3,14 +3,14 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { documentedBlocks } from "../../lib/documented.ts";
-import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL } from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, type Typed, withOperator } from "../../lib/nodes/operator.ts";
-import { linuxReleaseDir } from "../../lib/process/release.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { documentedBlocks } from "../../../test/framework/documented.ts";
+import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL } from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { type Operator, type Typed, withOperator } from "../../../test/framework/nodes/operator.ts";
+import { linuxReleaseDir } from "../../../test/framework/process/release.ts";
 import { exhaustDisk, wipe } from "./runbook.ts";
 
 const ARCHIVE = `cairn-${CAIRN_VERSION}-linux-amd64.tar.gz`;

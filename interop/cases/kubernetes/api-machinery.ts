@@ -1,10 +1,10 @@
 // Runs the API machinery tests of Kubernetes' conformance suite, with its own e2e.test, against the cluster of a rig.
 import { readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
-import { check, equal, say } from "../../lib/case.ts";
-import { keepLog } from "../../lib/failure-logs.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { realPeer } from "../../peers.ts";
+import { check, equal, say } from "../../../test/framework/case.ts";
+import { keepLog } from "../../../test/framework/failure-logs.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 
 const FOCUS = "sig-api-machinery && Conformance";
 /** These start a server from the image agnhost or sample-apiserver, which the rig's registry lacks. */

@@ -3,15 +3,15 @@
 // build than any other external test binary.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { restoreInPlace } from "../../lib/backup.ts";
-import { type Case, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { restoreInPlace } from "../../../test/framework/backup.ts";
+import { type Case, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import type { Cluster, ClusterMember, ClusterOptions } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 

@@ -2,14 +2,14 @@
 // that, and from any other the printed commands must lead back, without one refusal.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { documented } from "../../lib/documented.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, recoveryPage, withOperator } from "../../lib/nodes/operator.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { type Operator, recoveryPage, withOperator } from "../../../test/framework/nodes/operator.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 const UNIT = "/etc/systemd/system/etcd.service";
 const PID = "systemctl show etcd --value -p MainPID";

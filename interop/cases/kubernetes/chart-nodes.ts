@@ -1,12 +1,12 @@
 // Runs the Helm chart on three real nodes, with the commands of docs/kubernetes.md as printed. Unlike in chart-pods.ts,
 // Kubernetes itself schedules the pods, mounts their volumes, resolves their names and routes to the Service.
-import { type Case, check, equal } from "../../lib/case.ts";
-import { documented, documentedBlocks } from "../../lib/documented.ts";
-import { checkCluster, formCluster, installAddons } from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { documented, documentedBlocks } from "../../../test/framework/documented.ts";
+import { checkCluster, formCluster, installAddons } from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const PAGE = "kubernetes.md";
 const MEMBERS = ["cairn-0", "cairn-1", "cairn-2"];

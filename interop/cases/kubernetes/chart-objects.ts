@@ -3,9 +3,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { goModuleDir } from "../../lib/process/go-module.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { goModuleDir } from "../../../test/framework/process/go-module.ts";
 import { CHART, needsHelm, Release, withApiServer } from "./helm.ts";
 import { admitPod, type Workload } from "./pods.ts";
 

@@ -5,12 +5,12 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { needsPostgres, withPostgres } from "../../lib/peers/postgres.ts";
-import { s3CannotRun, withS3 } from "../../lib/peers/s3-server.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { needsPostgres, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
 import { CHART, needsHelm, Release, withApiServer } from "./helm.ts";
 import { Pods } from "./pods.ts";
 

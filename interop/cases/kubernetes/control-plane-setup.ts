@@ -3,13 +3,13 @@
 import type { ChildProcess } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Kubernetes, spawnLogged } from "../../lib/peers/kubernetes.ts";
-import { buildClient, type ClientProgram } from "../../lib/process/client-program.ts";
-import { tail } from "../../lib/process/command.ts";
-import { goModuleDir } from "../../lib/process/go-module.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes, spawnLogged } from "../../../test/framework/peers/kubernetes.ts";
+import { buildClient, type ClientProgram } from "../../../test/framework/process/client-program.ts";
+import { tail } from "../../../test/framework/process/command.ts";
+import { goModuleDir } from "../../../test/framework/process/go-module.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 export const kubernetesRelease: ClientProgram = {
   folder: "control-plane",

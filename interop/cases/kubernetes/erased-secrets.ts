@@ -3,17 +3,17 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Case, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { documented } from "../../lib/documented.ts";
-import { type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import { type MemberCommands, withMemberCommands } from "../../../test/framework/member-commands.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const PLAIN = "a-plain-password";
 

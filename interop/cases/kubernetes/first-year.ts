@@ -2,8 +2,8 @@
 // writes through every API server. No acknowledged write may be lost, and the final reset must leave no data.
 import { realpathSync } from "node:fs";
 import { SERVER_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match, say } from "../../lib/case.ts";
-import { documented } from "../../lib/documented.ts";
+import { type Case, check, equal, match, say } from "../../../test/framework/case.ts";
+import { documented } from "../../../test/framework/documented.ts";
 import {
   checkCluster,
   formCluster,
@@ -12,21 +12,26 @@ import {
   SERVERS,
   voters,
   waitForNode,
-} from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, recoveryPage, withOperator } from "../../lib/nodes/operator.ts";
+} from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { type Operator, recoveryPage, withOperator } from "../../../test/framework/nodes/operator.ts";
 import {
   addEarlierKubernetes,
   CAIRN_REPOSITORY,
   CAIRN_TAG,
   EARLIER_KUBERNETES_VERSION,
   KUBERNETES_VERSION,
-} from "../../lib/nodes/software.ts";
-import { longestGap, requireAllWrites, startWriters, written } from "../../lib/nodes/writers.ts";
-import { earlierImageArchive } from "../../lib/process/release.ts";
-import { realPeer } from "../../peers.ts";
+} from "../../../test/framework/nodes/software.ts";
+import {
+  longestGap,
+  requireAllWrites,
+  startWriters,
+  written,
+} from "../../../test/framework/nodes/writers.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { earlierImageArchive } from "../../../test/framework/process/release.ts";
 import { earlierCommit, needsHistory } from "../storage/earlier-version.ts";
 import { runApiMachineryTests } from "./api-machinery.ts";
 import { configureImage, renewCertificates, runningImage, upgrade } from "./nodes.ts";

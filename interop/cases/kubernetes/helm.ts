@@ -3,13 +3,17 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { check, withServer } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { buildClient, type ClientProgram, missingTool } from "../../lib/process/client-program.ts";
-import { type CommandResult, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { until } from "../../lib/until.ts";
+import { check, withServer } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import {
+  buildClient,
+  type ClientProgram,
+  missingTool,
+} from "../../../test/framework/process/client-program.ts";
+import { type CommandResult, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { until } from "../../../test/framework/until.ts";
 import type { Workload } from "./pods.ts";
 
 export const CHART = join(projectRoot, "deploy/helm/cairn");

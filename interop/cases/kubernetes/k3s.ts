@@ -1,11 +1,11 @@
 // Follows the two documented ways to run the real k3s on Cairn: as a new cluster's external datastore
 // (docs/install.md), and by moving its SQLite database to a replica on PostgreSQL (docs/postgres.md).
 import { findPostgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, equal, match } from "../../lib/case.ts";
-import { documented } from "../../lib/documented.ts";
-import { configureK3s, installDatastore, installK3s, waitForK3s } from "../../lib/nodes/k3s.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
+import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import { configureK3s, installDatastore, installK3s, waitForK3s } from "../../../test/framework/nodes/k3s.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
 
 const CREATE = "kubectl create configmap kept --from-literal=a=b";
 const VERSION = "kubectl get configmap kept -o jsonpath='{.data.a} {.metadata.resourceVersion}'";

@@ -2,15 +2,15 @@
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import { Nodes } from "../../lib/nodes/nodes.ts";
-import { needsNodes } from "../../lib/nodes/software.ts";
-import { makeRunDir, projectRoot } from "../../lib/paths.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { linuxReleaseDir } from "../../lib/process/release.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { needsNodes } from "../../../test/framework/nodes/software.ts";
+import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { linuxReleaseDir } from "../../../test/framework/process/release.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /** The settings that the kubelet, systemd and the nodes' network would change if they could. */
 const SYSCTLS = [
@@ -54,7 +54,7 @@ async function killRunner(): Promise<void> {
   const dir = join(makeRunDir("killed"), "rig");
   const before = await hostState();
   const args = ["up", dir, "--nodes=1", `--release=${await linuxReleaseDir()}`];
-  const runner = spawn(process.execPath, [join(projectRoot, "dist/interop/lib/nodes/main.js"), ...args]);
+  const runner = spawn(process.execPath, [join(projectRoot, "dist/test/framework/nodes/main.js"), ...args]);
   killOnExit(runner);
   let output = "";
   for (const stream of [runner.stdout, runner.stderr]) stream.on("data", (chunk) => (output += chunk));

@@ -1,9 +1,9 @@
 // Runs the real kubeadm on real nodes, with Cairn's image and with etcd's: init, join, reset, certs renew and upgrade.
 // The doctor and the backup run on those nodes as their pages describe.
 import { parse, stringify } from "yaml";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Finding } from "../../lib/doctor.ts";
-import { documented } from "../../lib/documented.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Finding } from "../../../test/framework/doctor.ts";
+import { documented } from "../../../test/framework/documented.ts";
 import {
   checkCluster,
   ETCDCTL,
@@ -13,11 +13,16 @@ import {
   type ServerName,
   voters,
   waitForNode,
-} from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, KUBERNETES_VERSION } from "../../lib/nodes/software.ts";
+} from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import {
+  CAIRN_REPOSITORY,
+  CAIRN_TAG,
+  ETCD_TAG,
+  KUBERNETES_VERSION,
+} from "../../../test/framework/nodes/software.ts";
 
 const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const SERVER_CERTIFICATE = "/etc/kubernetes/pki/etcd/server.crt";

@@ -1,11 +1,11 @@
 // The doctor on three kubeadm nodes behind HAProxy and keepalived, where a broken node does not stop kubectl.
 // `npm run campaign -- request-path` has many more faults, on single nodes.
-import { type Case, equal, match } from "../../lib/case.ts";
-import { install } from "../../lib/nodes/installations.ts";
-import { LOCAL_KUBECTL } from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
+import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { install } from "../../../test/framework/nodes/installations.ts";
+import { LOCAL_KUBECTL } from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
 
 const MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 const KILL = "pkill -KILL -x kube-apiserver";

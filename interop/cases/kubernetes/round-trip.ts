@@ -3,14 +3,19 @@
 // same hash of all keys as the two others.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, say } from "../../lib/case.ts";
-import { checkCluster, ETCDCTL, formCluster, voters } from "../../lib/nodes/kubeadm.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, recoveryPage, withOperator } from "../../lib/nodes/operator.ts";
-import { CAIRN_REPOSITORY, CAIRN_TAG, OLD_ETCD_TAG } from "../../lib/nodes/software.ts";
-import { longestGap, requireAllWrites, startWriters, written } from "../../lib/nodes/writers.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, check, equal, say } from "../../../test/framework/case.ts";
+import { checkCluster, ETCDCTL, formCluster, voters } from "../../../test/framework/nodes/kubeadm.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { type Operator, recoveryPage, withOperator } from "../../../test/framework/nodes/operator.ts";
+import { CAIRN_REPOSITORY, CAIRN_TAG, OLD_ETCD_TAG } from "../../../test/framework/nodes/software.ts";
+import {
+  longestGap,
+  requireAllWrites,
+  startWriters,
+  written,
+} from "../../../test/framework/nodes/writers.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { runningImage } from "./nodes.ts";
 
 /** `version` is the cluster's at the end. */

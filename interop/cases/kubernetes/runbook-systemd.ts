@@ -2,13 +2,18 @@
 // in its sandbox and with TLS. The procedures run on Cairn, and after a switch on etcd.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { documented } from "../../lib/documented.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, recoveryPage, type Typed, withOperator } from "../../lib/nodes/operator.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import {
+  type Operator,
+  recoveryPage,
+  type Typed,
+  withOperator,
+} from "../../../test/framework/nodes/operator.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 
 const THREE: readonly NodeName[] = ["cp1", "cp2", "cp3"];
 const ETCDCTL =

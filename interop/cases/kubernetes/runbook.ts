@@ -3,7 +3,7 @@
 // commands that the page, the doctor or another command has printed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../lib/case.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
 import {
   checkCluster,
   ETCDCTL,
@@ -12,13 +12,18 @@ import {
   LOCAL_KUBECTL,
   voters,
   waitForNode,
-} from "../../lib/nodes/kubeadm.ts";
-import type { NodeName } from "../../lib/nodes/layout.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { type Operator, recoveryPage, type Typed, withOperator } from "../../lib/nodes/operator.ts";
-import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG } from "../../lib/nodes/software.ts";
-import { projectRoot } from "../../lib/paths.ts";
+} from "../../../test/framework/nodes/kubeadm.ts";
+import type { NodeName } from "../../../test/framework/nodes/layout.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import {
+  type Operator,
+  recoveryPage,
+  type Typed,
+  withOperator,
+} from "../../../test/framework/nodes/operator.ts";
+import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG } from "../../../test/framework/nodes/software.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
 import { backupFollows, runningImage, startBackup } from "./nodes.ts";
 
 const THREE: readonly NodeName[] = ["cp1", "cp2", "cp3"];

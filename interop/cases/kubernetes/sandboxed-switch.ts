@@ -1,10 +1,10 @@
 // Switches real etcd to Cairn under real systemd, from a unit whose sandbox etcd tolerates and Node does not.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal, match } from "../../lib/case.ts";
-import { nodeCase } from "../../lib/nodes/node-case.ts";
-import type { Nodes } from "../../lib/nodes/nodes.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 
 const UNIT = `[Service]
 Type=notify

@@ -1,8 +1,8 @@
 // The faults of the soak (decision 181). Each leaves a quorum, and ends before it resolves. None but the rolling restart
 // may restart the first member, because a restart hides leaks.
 import { setTimeout as delay } from "node:timers/promises";
-import type { BackupProcess } from "../../lib/backup.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
+import type { BackupProcess } from "../../../test/framework/backup.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 
 /** Longer than a controller's lease renewal deadline, so that the controller cannot depend on the member's restart. */
 const DOWN_MS = 15_000;

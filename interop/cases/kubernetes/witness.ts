@@ -2,7 +2,7 @@
 // call proves nothing, but an acknowledged key and the key of a renewed lease must be there.
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../src/client/client.ts";
-import { equal } from "../../lib/case.ts";
+import { equal } from "../../../test/framework/case.ts";
 
 const PREFIX = "/witness/";
 const LEASES = 5;

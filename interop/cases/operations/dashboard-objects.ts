@@ -7,11 +7,11 @@ import { parse, parseAllDocuments } from "yaml";
 import type { Value } from "../../../src/tools/dashboard/page/api.ts";
 import { describeValue } from "../../../src/tools/dashboard/server/value.ts";
 import type { caller } from "../../../src/tools/dashboard/testing/caller.ts";
-import { check, equal } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import type { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { peer } from "../../peers.ts";
+import { check, equal } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import type { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 type Call = ReturnType<typeof caller>;
 type Metadata = { name: string; namespace?: string; labels?: object; resourceVersion?: string };

@@ -3,8 +3,8 @@ import type { Page } from "playwright-core";
 import type { Client } from "../../../src/client/client.ts";
 import { op } from "../../../src/client/services/kv.ts";
 import { storedObject } from "../../../src/tools/dashboard/testing/objects.ts";
-import { equal } from "../../lib/case.ts";
-import { press, screenshot } from "../../lib/peers/browser.ts";
+import { equal } from "../../../test/framework/case.ts";
+import { press, screenshot } from "../../../test/framework/peers/browser.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const SCAN_MILLIS = 600_000;

@@ -11,18 +11,26 @@ import { leafInPem } from "../../../src/node/x509/certificate.ts";
 import { caller } from "../../../src/tools/dashboard/testing/caller.ts";
 import { storedObject } from "../../../src/tools/dashboard/testing/objects.ts";
 import { enableUsers } from "../../../src/tools/dashboard/testing/users.ts";
-import { type BackupProcess, withBackup } from "../../lib/backup.ts";
-import { type Case, check, equal, match, type Settings, withBoth, withServer } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { withDashboard } from "../../lib/dashboard.ts";
-import { makeRunDir, projectRoot } from "../../lib/paths.ts";
-import { needsChromium, press, screenshot, withPage } from "../../lib/peers/browser.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { freePort } from "../../lib/ports.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { readTls, type Server } from "../../lib/server.ts";
+import { type BackupProcess, withBackup } from "../../../test/framework/backup.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  withBoth,
+  withServer,
+} from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
+import { needsChromium, press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { readTls, type Server } from "../../../test/framework/server.ts";
 import { compareWithCodecs, compareWithKubectl, writeObjects } from "./dashboard-objects.ts";
 import {
   fillForTour,

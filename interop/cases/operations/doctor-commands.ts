@@ -4,17 +4,17 @@ import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { join } from "node:path";
 import { callsOf } from "../../../src/tools/doctor/testing/command-lines.ts";
 import { recordExamples } from "../../../src/tools/doctor/testing/examples.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { doctor } from "../../lib/doctor.ts";
-import { checkApiMetrics, FAULT_METRICS } from "../../lib/doctor-metrics.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { kubectl, peer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { doctor } from "../../../test/framework/doctor.ts";
+import { checkApiMetrics, FAULT_METRICS } from "../../../test/framework/doctor-metrics.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
 
 /** On a cluster that is thrown away. */
 const HARMLESS =

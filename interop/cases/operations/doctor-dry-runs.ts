@@ -4,14 +4,14 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ALLOWED, parseCommand } from "../../../src/tools/doctor/attempt/command-line.ts";
 import { tryCommand } from "../../../src/tools/doctor/attempt/run.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { withCluster } from "../../lib/cluster-case.ts";
-import { doctor } from "../../lib/doctor.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { kubectl } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { withCluster } from "../../../test/framework/cluster-case.ts";
+import { doctor } from "../../../test/framework/doctor.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { kubectl } from "../../../test/framework/peers/go-programs.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
 
 const WRITES =
   `create configmap a|create secret generic a --from-literal=a=b|create secret tls a --cert CERT --key KEY

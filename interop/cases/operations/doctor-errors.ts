@@ -5,10 +5,10 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { lookUpError } from "../../../src/tools/doctor/errors/table.ts";
-import { type Case, equal, withServer } from "../../lib/case.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { kubectl, peer } from "../../peers.ts";
+import { type Case, equal, withServer } from "../../../test/framework/case.ts";
+import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
 
 /** The expected meaning, a command line whose words have no spaces, and its environment. */
 type Trial = readonly [RegExp, string, Record<string, string>?];

@@ -1,15 +1,15 @@
 // Runs `cairn doctor` on healthy clusters of Cairn and of real etcd. It must report nothing more severe than a note,
 // even on a busy host, must change nothing, and must give the same findings for an archive as for the live cluster.
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import type { Cluster, ClusterOptions } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { doctor, type Finding } from "../../lib/doctor.ts";
-import { checkMemberMetrics } from "../../lib/doctor-metrics.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import type { Cluster, ClusterOptions } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { doctor, type Finding } from "../../../test/framework/doctor.ts";
+import { checkMemberMetrics } from "../../../test/framework/doctor-metrics.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const LIMIT_MILLIS = 300_000;
 /** A few calls per second and client, as from a small Kubernetes cluster. */

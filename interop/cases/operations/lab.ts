@@ -11,16 +11,20 @@ import { restore } from "../../../src/tools/lab/engine/backup.ts";
 import { Lab } from "../../../src/tools/lab/engine/lab.ts";
 import { degradedMembers } from "../../../src/tools/lab/engine/readiness.ts";
 import { paths, readState } from "../../../src/tools/lab-state/layout.ts";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import { withDashboard } from "../../lib/dashboard.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
-import { needsPostgres } from "../../lib/peers/postgres.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { buildClient, type ClientProgram, missingTool } from "../../lib/process/client-program.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { needsPostgres } from "../../../test/framework/peers/postgres.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import {
+  buildClient,
+  type ClientProgram,
+  missingTool,
+} from "../../../test/framework/process/client-program.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { until } from "../../../test/framework/until.ts";
 import { blocksOf } from "../release/examples.ts";
 
 const LIMIT_MILLIS = 300_000;

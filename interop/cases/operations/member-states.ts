@@ -2,16 +2,16 @@
 // state that the case has caused, and the doctor must never advise starting a member that runs.
 import { rmSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { type Case, check, equal } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { doctor, type Finding } from "../../lib/doctor.ts";
-import { type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { realEtcd } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, check, equal } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { doctor, type Finding } from "../../../test/framework/doctor.ts";
+import { type MemberCommands, withMemberCommands } from "../../../test/framework/member-commands.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { realEtcd } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /** On a busy machine, the doctor extends its own timeout. */
 const LIMIT = { timeoutMs: 240_000 };

@@ -12,10 +12,10 @@ import {
   type Observation,
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { doctor, type Finding } from "../../lib/doctor.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { doctor, type Finding } from "../../../test/framework/doctor.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
 import { LIMIT_MS, type Machine, USERS } from "../../operator-errors/machine.ts";
 import { nextSteps } from "../../operator-errors/page.ts";
 import {

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { openPostgresJournal, type PostgresJournalOptions } from "../../../src/node/postgres/open.ts";
 import { type Journal, JournalError, type JournalRow } from "../../../src/ports/journal.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { needsPostgres } from "../../lib/peers/postgres.ts";
-import { freePort } from "../../lib/ports.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { until } from "../../lib/until.ts";
+import { needsPostgres } from "../../../test/framework/peers/postgres.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { killOnExit } from "../../../test/framework/process/children.ts";
+import { until } from "../../../test/framework/until.ts";
 
 export type Open = (url: string, options?: Partial<PostgresJournalOptions>) => Promise<Journal>;
 

@@ -4,19 +4,24 @@ import { rmSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, compare, op } from "../../../src/client/index.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import type { ClusterLoad } from "../../lib/load/cluster-load.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { needsPostgres, onJournal, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { processTree } from "../../lib/process/process-usage.ts";
-import { random } from "../../lib/random.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { withVolume } from "../../lib/volume.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import type { ClusterLoad } from "../../../test/framework/load/cluster-load.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import {
+  needsPostgres,
+  onJournal,
+  withPostgres,
+  withPostgresPair,
+} from "../../../test/framework/peers/postgres.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { processTree } from "../../../test/framework/process/process-usage.ts";
+import { random } from "../../../test/framework/random.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
+import { withVolume } from "../../../test/framework/volume.ts";
 import { withCheckedHistory } from "./history.ts";
 
 const SCHEMA = "failover";

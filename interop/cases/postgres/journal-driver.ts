@@ -5,9 +5,9 @@ import pg from "pg";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
 import type { Journal, JournalSnapshot } from "../../../src/ports/journal.ts";
 import { type Postgres, type PostgresPair, postgresUrl } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
-import { freePort } from "../../lib/ports.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
+import { freePort } from "../../../test/framework/ports.ts";
 import {
   append,
   backends,

@@ -5,19 +5,19 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { fillMixed, hashKv, type KvHash } from "../../lib/load/fill.ts";
-import { makeRunDir } from "../../lib/paths.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { fillMixed, hashKv, type KvHash } from "../../../test/framework/load/fill.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
 import {
   journalFlags,
   needsPostgres,
   onJournal,
   withPostgres,
   withPostgresPair,
-} from "../../lib/peers/postgres.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+} from "../../../test/framework/peers/postgres.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
 import { cairnJournal, etcdctl, withRestored } from "./moves.ts";
 
 const ROOT = "--user=root:secret";

@@ -5,8 +5,8 @@ import pg from "pg";
 import { type Journal, TRIMMED_HASHES_MAX } from "../../../src/ports/journal.ts";
 import { type Fields, silentLogger } from "../../../src/ports/logger.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import {
   append,
   changeSetting,

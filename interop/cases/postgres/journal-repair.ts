@@ -1,10 +1,15 @@
 // Replicas on a real PostgreSQL need no operator after a lagging standby is promoted, or while a copy of the database
 // has replicas of its own.
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { needsPostgres, onJournal, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  needsPostgres,
+  onJournal,
+  withPostgres,
+  withPostgresPair,
+} from "../../../test/framework/peers/postgres.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { etcdctl } from "./moves.ts";
 
 const LOST_WRITES = 5;

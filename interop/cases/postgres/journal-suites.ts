@@ -1,6 +1,6 @@
 // Reruns the API cases with a replica on PostgreSQL as the server under test, both as the leader and as a follower.
-import { type Case, equal, withServer } from "../../lib/case.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../lib/peers/postgres.ts";
+import { type Case, equal, withServer } from "../../../test/framework/case.ts";
+import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
 import { authCases, mixedCluster } from "../api/auth.ts";
 import { clientCases } from "../api/clientv3.ts";
 import { differentialCases } from "../api/differential.ts";

@@ -4,14 +4,14 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { findPostgres, type Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { isHealthy, Network, type Place } from "../../lib/network.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
-import { mustRun, tail } from "../../lib/process/command.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { isHealthy, Network, type Place } from "../../../test/framework/network.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
+import { mustRun, tail } from "../../../test/framework/process/command.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 async function etcdctl(server: Server, ...args: string[]): Promise<string> {
   const argv = [await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args];

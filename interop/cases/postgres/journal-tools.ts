@@ -3,23 +3,23 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
-import { cairn, PROMPT, withBackup } from "../../lib/backup.ts";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { withDashboard } from "../../lib/dashboard.ts";
-import { doctor, type Finding } from "../../lib/doctor.ts";
-import { checkMemberMetrics } from "../../lib/doctor-metrics.ts";
-import { needsChromium, press, screenshot, withPage } from "../../lib/peers/browser.ts";
+import { cairn, PROMPT, withBackup } from "../../../test/framework/backup.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { doctor, type Finding } from "../../../test/framework/doctor.ts";
+import { checkMemberMetrics } from "../../../test/framework/doctor-metrics.ts";
+import { needsChromium, press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
 import {
   journalFlags,
   needsPostgres,
   onJournal,
   withPostgres,
   withPostgresPair,
-} from "../../lib/peers/postgres.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { etcdctl, type Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+} from "../../../test/framework/peers/postgres.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { etcdctl, type Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const RAFT_ADVICE = /quorum|majority|member (add|remove|join)|force-new-cluster|snapshot restore/i;
 const PASSWORD = "hunter2";

@@ -3,12 +3,17 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { withKine } from "../../lib/peers/kine.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { journalFlags, needsPostgres, onJournal, withPostgres } from "../../lib/peers/postgres.ts";
-import { realEtcd, type Server } from "../../lib/server.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { withKine } from "../../../test/framework/peers/kine.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import {
+  journalFlags,
+  needsPostgres,
+  onJournal,
+  withPostgres,
+} from "../../../test/framework/peers/postgres.ts";
+import { realEtcd, type Server } from "../../../test/framework/server.ts";
 import { cairnJournal, etcdctl, withRestored } from "./moves.ts";
 
 const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";

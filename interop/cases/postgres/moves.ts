@@ -1,12 +1,12 @@
 // Helpers for the cases that move data into and out of a journal. The real etcdctl, etcdutl and etcd verify the
 // results.
 import { join } from "node:path";
-import { equal, match } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { equal, match } from "../../../test/framework/case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 /** Runs `cairn export` or a subcommand of `cairn journal` in a new directory, and checks its exit code and its output. */
 export async function cairnJournal(args: readonly string[], code: number, output: RegExp): Promise<string> {

@@ -3,8 +3,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client as SqlClient } from "pg";
 import { type Client, compare, op } from "../../../src/client/index.ts";
-import type { Kubernetes } from "../../lib/peers/kubernetes.ts";
-import { connectTo, type Patroni } from "../../lib/peers/patroni.ts";
+import type { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
+import { connectTo, type Patroni } from "../../../test/framework/peers/patroni.ts";
 
 const INTERVAL_MS = 100;
 export const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";

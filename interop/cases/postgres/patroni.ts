@@ -1,20 +1,20 @@
 // Tests replicas under a real kube-apiserver while a real Patroni fails their database over. Nothing acknowledged may
 // be lost, no replica may exit, and no command may be needed. Plain SQL and kine write to the same database for comparison.
 import { Client } from "../../../src/client/index.ts";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { withKine } from "../../lib/peers/kine.ts";
-import { Kubernetes } from "../../lib/peers/kubernetes.ts";
+import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { withKine } from "../../../test/framework/peers/kine.ts";
+import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import {
   needsPatroni,
   type Patroni,
   type PatroniMode,
   type Roles,
   withPatroni,
-} from "../../lib/peers/patroni.ts";
-import { until } from "../../lib/until.ts";
+} from "../../../test/framework/peers/patroni.ts";
+import { until } from "../../../test/framework/until.ts";
 import {
   appliedTwice,
   CONFIG_MAPS,

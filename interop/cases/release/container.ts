@@ -12,9 +12,9 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { cacheDir, makeRunDir, projectRoot } from "../../lib/paths.ts";
-import { type CommandResult, mustRun, runCommand, tail } from "../../lib/process/command.ts";
-import { until } from "../../lib/until.ts";
+import { cacheDir, makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
+import { type CommandResult, mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
 
 export interface ContainerOptions {
   readonly root: string;

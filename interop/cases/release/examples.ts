@@ -1,7 +1,7 @@
 // Finds the code blocks of documents and docstrings, and turns them into programs (decision 117).
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { projectRoot } from "../../lib/paths.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
 
 export interface Example {
   /** File and line, usable as a file name. */

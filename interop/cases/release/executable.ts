@@ -1,13 +1,13 @@
 // Tests a copy of the single executable in an otherwise empty directory. shipped.ts tests its threads and libraries.
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal, match, withServer } from "../../lib/case.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { s3CannotRun, withS3 } from "../../lib/peers/s3-server.ts";
-import { missingTool } from "../../lib/process/client-program.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { executableDir } from "../../lib/process/own-programs.ts";
-import { kubectl, peer } from "../../peers.ts";
+import { type Case, equal, match, withServer } from "../../../test/framework/case.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
+import { s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
+import { missingTool } from "../../../test/framework/process/client-program.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { executableDir } from "../../../test/framework/process/own-programs.ts";
 import { copyAlone, tourOfPrograms } from "./program-tour.ts";
 
 const ARM_LIBRARIES = "/usr/aarch64-linux-gnu";

@@ -2,14 +2,14 @@
 // They use curl as the client, because it starts much faster than etcdctl on an emulated CPU.
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Finding } from "../../lib/doctor.ts";
-import { documented } from "../../lib/documented.ts";
-import { keepLog } from "../../lib/failure-logs.ts";
-import { Guest, needsGuest } from "../../lib/guest.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { executableDir } from "../../lib/process/own-programs.ts";
-import { realPeer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Finding } from "../../../test/framework/doctor.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import { keepLog } from "../../../test/framework/failure-logs.ts";
+import { Guest, needsGuest } from "../../../test/framework/guest.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { executableDir } from "../../../test/framework/process/own-programs.ts";
 
 const CGROUP = "/sys/fs/cgroup/system.slice/etcd.service";
 const UNIT = "/etc/systemd/system/etcd.service";

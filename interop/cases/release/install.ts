@@ -3,15 +3,19 @@
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { makeCertificates } from "../../lib/certificates.ts";
-import { documented } from "../../lib/documented.ts";
-import { makeRunDir, projectRoot } from "../../lib/paths.ts";
-import { buildClient, type ClientProgram, needsRootAnd } from "../../lib/process/client-program.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { executableDir } from "../../lib/process/own-programs.ts";
-import { imageArchive } from "../../lib/process/release.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import {
+  buildClient,
+  type ClientProgram,
+  needsRootAnd,
+} from "../../../test/framework/process/client-program.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { executableDir } from "../../../test/framework/process/own-programs.ts";
+import { imageArchive } from "../../../test/framework/process/release.ts";
 import {
   buildImage,
   CONTAINER_ADDRESS,

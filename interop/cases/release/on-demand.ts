@@ -2,7 +2,7 @@
 // never use a fixed list of imports, because a new import could be missing from it.
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { check } from "../../lib/case.ts";
+import { check } from "../../../test/framework/case.ts";
 
 type Range = { readonly startOffset: number; readonly endOffset: number; readonly count: number };
 type Script = { readonly url: string; readonly functions: readonly { readonly ranges: readonly Range[] }[] };

@@ -5,9 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { mustRun, runCommand, tail } from "../../lib/process/command.ts";
+import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
 import {
   currentTsc,
   installedDir,
@@ -15,8 +16,7 @@ import {
   strictConfig,
   tool,
   userProject,
-} from "../../lib/process/packed.ts";
-import { kubectl, peer } from "../../peers.ts";
+} from "../../../test/framework/process/packed.ts";
 import { allExamples, blockBelow, programOf, wrap } from "./examples.ts";
 
 const node = process.execPath;

@@ -6,13 +6,19 @@ import { transformSync } from "esbuild";
 import { Client } from "../../../src/client/index.ts";
 import { moduleUrl } from "../../../src/node/process/module-url.ts";
 import { logDirectory } from "../../../src/storage/log/files/paths.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun, tail } from "../../lib/process/command.ts";
-import { installedDir, tool, userProject } from "../../lib/process/packed.ts";
-import { needsWine, type Wine, type WineProcess, windowsPath, withWine } from "../../lib/process/wine.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun, tail } from "../../../test/framework/process/command.ts";
+import { installedDir, tool, userProject } from "../../../test/framework/process/packed.ts";
+import {
+  needsWine,
+  type Wine,
+  type WineProcess,
+  windowsPath,
+  withWine,
+} from "../../../test/framework/process/wine.ts";
+import { until } from "../../../test/framework/until.ts";
 import { wrap } from "./examples.ts";
 
 const node = process.execPath;

@@ -11,14 +11,14 @@ import { WebSocket } from "ws";
 import { Client } from "../../../src/client/client.ts";
 import { caller } from "../../../src/tools/dashboard/testing/caller.ts";
 import { storedObject } from "../../../src/tools/dashboard/testing/objects.ts";
-import { makeKey, PROMPT } from "../../lib/backup.ts";
-import { check, equal, match, withServer } from "../../lib/case.ts";
-import { withDashboard } from "../../lib/dashboard.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { onJournal, withPostgres } from "../../lib/peers/postgres.ts";
-import { freePort } from "../../lib/ports.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import type { Server } from "../../lib/server.ts";
+import { makeKey, PROMPT } from "../../../test/framework/backup.ts";
+import { check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { freePort } from "../../../test/framework/ports.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import type { Server } from "../../../test/framework/server.ts";
 
 /** Returns the command line that runs the named binary. */
 export type Programs = (name: string, ...args: string[]) => string[];

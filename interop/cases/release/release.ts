@@ -4,18 +4,18 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import { makeRunDir, projectRoot } from "../../lib/paths.ts";
-import { needsPrometheus, prometheusProgram } from "../../lib/peers/prometheus.ts";
-import { needsRootAnd } from "../../lib/process/client-program.ts";
-import { mustRun, runCommand, tail } from "../../lib/process/command.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
+import { needsPrometheus, prometheusProgram } from "../../../test/framework/peers/prometheus.ts";
+import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
 import {
   ARCHITECTURE,
   buildRelease,
   deadLinks,
   imageArchive,
   releaseDir,
-} from "../../lib/process/release.ts";
+} from "../../../test/framework/process/release.ts";
 import { blocksOf } from "./examples.ts";
 
 const NAME = `cairn-${CAIRN_VERSION}`;

@@ -2,10 +2,10 @@
 // execute every dynamic import (decision 142).
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal } from "../../lib/case.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
-import { executableDir } from "../../lib/process/own-programs.ts";
-import { installedDir, userProject } from "../../lib/process/packed.ts";
+import { type Case, equal } from "../../../test/framework/case.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
+import { executableDir } from "../../../test/framework/process/own-programs.ts";
+import { installedDir, userProject } from "../../../test/framework/process/packed.ts";
 import { checkImportsRan, loadedScripts } from "./on-demand.ts";
 import { copyAlone, type Programs, tourOfPrograms, tourOfServer } from "./program-tour.ts";
 

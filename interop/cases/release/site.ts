@@ -3,11 +3,11 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { type Case, check, equal } from "../../lib/case.ts";
-import { serveFolder } from "../../lib/folder-server.ts";
-import { makeRunDir, outputDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
-import { needsChromium, screenshot, VIEWPORTS, withPage } from "../../lib/peers/browser.ts";
-import { mustRun } from "../../lib/process/command.ts";
+import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { serveFolder } from "../../../test/framework/folder-server.ts";
+import { makeRunDir, outputDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
+import { needsChromium, screenshot, VIEWPORTS, withPage } from "../../../test/framework/peers/browser.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 const BASE = "/cairn/";
 const LIMIT_MILLIS = 1_200_000;

@@ -5,14 +5,14 @@ import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, type Settings, withServer } from "../../lib/case.ts";
-import { callOnce } from "../../lib/load/closed-loop.ts";
-import type { Target } from "../../lib/load/connection.ts";
-import { Ledger, load, prefix, readAll, verify } from "../../lib/load/ledger.ts";
-import { compact, paths } from "../../lib/load/requests.ts";
-import { random } from "../../lib/random.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { callOnce } from "../../../test/framework/load/closed-loop.ts";
+import type { Target } from "../../../test/framework/load/connection.ts";
+import { Ledger, load, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
+import { compact, paths } from "../../../test/framework/load/requests.ts";
+import { random } from "../../../test/framework/random.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /**
  * How a power loss damages data that was not fsynced. "none": no damage. "cut": everything after some sector is lost.

@@ -1,8 +1,8 @@
 // The build that the upgrade tests start from and go back to. It is found in the git history, and must never be the
 // build under test.
-import { findCommit } from "../../lib/commit-build.ts";
-import { projectRoot } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
+import { findCommit } from "../../../test/framework/commit-build.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 /** Names another commit, such as the tag of the last release. */
 const VARIABLE = "CAIRN_EARLIER";

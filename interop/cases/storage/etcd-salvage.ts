@@ -7,12 +7,12 @@ import {
   salvagedKeys,
   unnamedDifferences,
 } from "../../../src/tools/host/data-directory/testing/salvaged-keys.ts";
-import { type Case, check, match } from "../../lib/case.ts";
-import { withCluster } from "../../lib/cluster-case.ts";
-import { doctor } from "../../lib/doctor.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
+import { type Case, check, match } from "../../../test/framework/case.ts";
+import { withCluster } from "../../../test/framework/cluster-case.ts";
+import { doctor } from "../../../test/framework/doctor.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 const WRITES = 120;
 

@@ -1,7 +1,7 @@
 // Flips one bit at a time in the files of a directory, and opens each damaged copy with a simulated member. Simulation
 // is fast enough for hundreds of copies.
 import { expectationOf, type Files, tryFlip, usedBytes } from "../../../src/sim/flips.ts";
-import { random } from "../../lib/random.ts";
+import { random } from "../../../test/framework/random.ts";
 import { Campaign, simulation } from "./campaign.ts";
 
 export interface FlipCampaign {

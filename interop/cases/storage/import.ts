@@ -3,15 +3,15 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { fillMixed, hashKv } from "../../lib/load/fill.ts";
-import { withMemoryLimit } from "../../lib/memory-limit.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
+import { withMemoryLimit } from "../../../test/framework/memory-limit.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 interface Seen {
   readonly hash: unknown;

@@ -3,11 +3,11 @@
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspectDirectory } from "../../../src/tools/host/data-directory/inspect.ts";
-import { type Case, check, match } from "../../lib/case.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, type ServerCommand } from "../../lib/server.ts";
+import { type Case, check, match } from "../../../test/framework/case.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
 
 /** With these flags a new member receives a snapshot, and the membership is stored in a .snap file. */
 const SHORT_LOG = ["--snapshot-count=5", "--snapshot-catchup-entries=1"];

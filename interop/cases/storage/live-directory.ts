@@ -2,14 +2,14 @@
 // back uses only the commands that the members print.
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { type Case, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { judgeAll, killAll, writeRange } from "../../disks/members.ts";
 import { Operator } from "../../disks/operator.ts";
-import { type Case, equal, match, type Settings } from "../../lib/case.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
 
 function withServers(
   { subject }: Settings,

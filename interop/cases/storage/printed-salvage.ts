@@ -3,13 +3,13 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { nextLines } from "../../lib/next-lines.ts";
-import { runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Cluster } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { nextLines } from "../../../test/framework/next-lines.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { until } from "../../../test/framework/until.ts";
 
 const LIMIT_MILLIS = 300_000;
 

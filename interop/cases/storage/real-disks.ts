@@ -1,12 +1,13 @@
 // Members on real ext4, XFS and Btrfs, above a device that loses power or fails a write (decision 335). Random power cuts
 // have their own runner, `npm run campaign -- power-cuts`.
+
+import { type Case, check, type Settings } from "../../../test/framework/case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
 import { FILE_SYSTEM_KINDS, type FileSystemKind } from "../../disks/file-system.ts";
 import { inSandbox, whyNoSandbox } from "../../disks/sandbox.ts";
 import type { SCENARIOS } from "../../disks/scenarios.ts";
-import { type Case, check, type Settings } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { until } from "../../lib/until.ts";
 
 /** The short form uses only the first of the file systems. */
 function diskCase(

@@ -2,17 +2,17 @@
 // directories that both servers have used.
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { fillMixed, hashKv } from "../../lib/load/fill.ts";
-import { withMemberCommands } from "../../lib/member-commands.ts";
-import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
+import { withMemberCommands } from "../../../test/framework/member-commands.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 async function clusterVersions(cluster: Cluster): Promise<string[]> {
   const pages = await Promise.all(cluster.members.map(({ server }) => server.httpText("/version")));

@@ -7,15 +7,23 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { filePath, logDirectory } from "../../../src/storage/log/files/paths.ts";
-import { type Case, check, equal } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { callOn, callOnce, fixedCount } from "../../lib/load/closed-loop.ts";
-import { Connection } from "../../lib/load/connection.ts";
-import { bytesField, countField, message, numberField } from "../../lib/load/protobuf.ts";
-import { compact, keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../../lib/load/requests.ts";
-import type { Server } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+import { type Case, check, equal } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { callOn, callOnce, fixedCount } from "../../../test/framework/load/closed-loop.ts";
+import { Connection } from "../../../test/framework/load/connection.ts";
+import { bytesField, countField, message, numberField } from "../../../test/framework/load/protobuf.ts";
+import {
+  compact,
+  keyOf,
+  keyPrefix,
+  keyPrefixEnd,
+  paths,
+  put,
+  range,
+} from "../../../test/framework/load/requests.ts";
+import type { Server } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 
 /** Together they are larger than the block cache at its start. */
 const OBJECTS = 2000;

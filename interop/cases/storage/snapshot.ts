@@ -2,11 +2,11 @@
 // test, the real etcdutl checks and restores it, and a real etcd must serve it with the same hash.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { fillMixed, hashKv } from "../../lib/load/fill.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
-import { peer } from "../../peers.ts";
+import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
+import { peer } from "../../../test/framework/peers/go-programs.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
+import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 /**
  * A snapshot of `from`, restored by the real etcdutl and served by `to`, must have the same hash and accept

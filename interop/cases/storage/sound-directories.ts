@@ -1,8 +1,8 @@
 // A few histories of `npm run campaign -- sound-directories`.
 import { basename } from "node:path";
-import { type Case, check } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import { freePort } from "../../lib/ports.ts";
+import { type Case, check } from "../../../test/framework/case.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
+import { freePort } from "../../../test/framework/ports.ts";
 import { type Plan, writeHistory } from "../../sound-directories/history.ts";
 import { judge } from "../../sound-directories/judge.ts";
 import { putDefault, restrictedWrite } from "../../sound-directories/requests.ts";

@@ -7,30 +7,30 @@ import { setTimeout as delay } from "node:timers/promises";
 import { PEER_HEADERS } from "../../../src/base/peer-headers.ts";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
-import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
-import { programsOf } from "../../lib/commit-build.ts";
-import { doctor } from "../../lib/doctor.ts";
-import { documented } from "../../lib/documented.ts";
-import { expectedIn, treeOf, unpackFixture } from "../../lib/format-fixtures.ts";
-import { callOnce } from "../../lib/load/closed-loop.ts";
-import { hashKv } from "../../lib/load/fill.ts";
-import { Ledger, prefix, readAll, verify } from "../../lib/load/ledger.ts";
-import { paths, put } from "../../lib/load/requests.ts";
-import { type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
-import { makeRunDir } from "../../lib/paths.ts";
+import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
+import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
+import { programsOf } from "../../../test/framework/commit-build.ts";
+import { doctor } from "../../../test/framework/doctor.ts";
+import { documented } from "../../../test/framework/documented.ts";
+import { expectedIn, treeOf, unpackFixture } from "../../../test/framework/format-fixtures.ts";
+import { callOnce } from "../../../test/framework/load/closed-loop.ts";
+import { hashKv } from "../../../test/framework/load/fill.ts";
+import { Ledger, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
+import { paths, put } from "../../../test/framework/load/requests.ts";
+import { type MemberCommands, withMemberCommands } from "../../../test/framework/member-commands.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
 import {
   journalFlags,
   loadJournalFixture,
   needsPostgres,
   onJournal,
   withPostgres,
-} from "../../lib/peers/postgres.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { Server, type ServerCommand, subject } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
+} from "../../../test/framework/peers/postgres.ts";
+import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { Server, type ServerCommand, subject } from "../../../test/framework/server.ts";
+import { until } from "../../../test/framework/until.ts";
 import { earlierCommit, needsHistory } from "./earlier-version.ts";
 
 const LIMIT_MILLIS = 900_000;

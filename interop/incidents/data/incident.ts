@@ -2,7 +2,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { shellWords } from "../../../src/base/shell.ts";
-import { until } from "../../lib/until.ts";
+import { until } from "../../../test/framework/until.ts";
 import { ACCIDENTS } from "../../operator-errors/accidents.ts";
 import { withInstallation } from "../../operator-errors/installation/build.ts";
 import { pickInstallation } from "../../operator-errors/installation/choice.ts";

@@ -3,10 +3,10 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { readCommandLine } from "../../lib/command-line.ts";
-import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../lib/namespaces.ts";
-import { runProgram } from "../../lib/process/run-program.ts";
-import { realPeer } from "../../peers.ts";
+import { readCommandLine } from "../../../test/framework/command-line.ts";
+import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../../test/framework/namespaces.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { runProgram } from "../../../test/framework/process/run-program.ts";
 import { type Repair, tally } from "../repair/outcome.ts";
 import { DATA_FAULTS } from "./faults.ts";
 import { runDataIncident } from "./incident.ts";

@@ -1,6 +1,6 @@
 // An operator who knows nothing. They run the repair of the doctor's first finding as printed, take the first choice,
 // follow each "Next" line, and ask again. They must never use knowledge of the fault to choose or change a command.
-import { nextLines } from "../../lib/next-lines.ts";
+import { nextLines } from "../../../test/framework/next-lines.ts";
 
 /**
  * What removes a fault by hand. It is an answer key: it follows from what is injected, and must never be adapted to the

@@ -2,7 +2,7 @@
 import { chmodSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
-import { mustRun } from "../../lib/process/command.ts";
+import { mustRun } from "../../../test/framework/process/command.ts";
 
 export type Pair = readonly [certificate: string, key: string];
 

@@ -1,6 +1,6 @@
 // The description of a generated installation, and the shapes of the choices that it consists of.
 
-import type { Lan } from "../../lib/namespaces.ts";
+import type { Lan } from "../../../test/framework/namespaces.ts";
 import type { Accident } from "../accidents.ts";
 import type { Step } from "../page.ts";
 import type { Obstacle, Site } from "../site.ts";

@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import * as fs from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { type Lan, type Namespaces, RUNNER, signalInside } from "../../lib/namespaces.ts";
-import { until } from "../../lib/until.ts";
+import { type Lan, type Namespaces, RUNNER, signalInside } from "../../../test/framework/namespaces.ts";
+import { until } from "../../../test/framework/until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "../machine.ts";
 import type { Step } from "../page.ts";

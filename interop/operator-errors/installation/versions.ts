@@ -1,8 +1,8 @@
 // The servers that an installation may run.
 import { join } from "node:path";
-import { debianEtcdFiles } from "../../lib/peers/debian-etcd.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
-import { type PeerName, realPeer } from "../../peers.ts";
+import { debianEtcdFiles } from "../../../test/framework/peers/debian-etcd.ts";
+import { type PeerName, realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import type { Accident } from "../accidents.ts";
 import type { Pick } from "../catalog.ts";
 

@@ -2,9 +2,9 @@
 // with a short pause after each, and measures each call. It runs in its own thread, so that the fuzzer's work does not
 // delay it. It responds to each message from the main thread with the results since the previous message.
 import { parentPort, workerData } from "node:worker_threads";
-import { Connection } from "../../../interop/lib/load/connection.ts";
-import { Histogram } from "../../../interop/lib/load/histogram.ts";
-import { paths, put, range } from "../../../interop/lib/load/requests.ts";
+import { Connection } from "../../../test/framework/load/connection.ts";
+import { Histogram } from "../../../test/framework/load/histogram.ts";
+import { paths, put, range } from "../../../test/framework/load/requests.ts";
 
 export type Measured = {
   readonly calls: number;

@@ -1,10 +1,10 @@
 // Many short connections that send garbage: broken prefaces, and random or damaged frames, header blocks and messages.
 // Unlike a conversation, such a connection rarely gets as far as a valid call. What is sent depends only on the seed.
 import { connect } from "node:net";
-import { keyOf, paths, put, range } from "../../../interop/lib/load/requests.ts";
 import { Flag, FrameType, PREFACE } from "../../../src/node/http2/protocol.ts";
 import { frame, message } from "../../../src/server/grpc/testing/wire.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
+import { keyOf, paths, put, range } from "../../../test/framework/load/requests.ts";
 
 /** How long a connection stays open if the member does not close it. */
 const OPEN_MILLIS_MAX = 300;

@@ -1,14 +1,14 @@
 // The real member processes that the fuzzer talks to: one or three, whose data survives their restarts. Every
 // check throws an error with the reason.
 
-import { Cluster } from "../../../interop/lib/cluster.ts";
-import { callOnce } from "../../../interop/lib/load/closed-loop.ts";
-import { numberField } from "../../../interop/lib/load/protobuf.ts";
-import { paths, range } from "../../../interop/lib/load/requests.ts";
-import { makeRunDir, removeRunDir } from "../../../interop/lib/paths.ts";
-import { memoryMb } from "../../../interop/lib/process/process-usage.ts";
-import type { Server, ServerCommand } from "../../../interop/lib/server.ts";
 import { decodeHashKVResponse, decodeRangeResponse } from "../../../src/wire/generated/etcdserverpb.ts";
+import { Cluster } from "../../../test/framework/cluster.ts";
+import { callOnce } from "../../../test/framework/load/closed-loop.ts";
+import { numberField } from "../../../test/framework/load/protobuf.ts";
+import { paths, range } from "../../../test/framework/load/requests.ts";
+import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
+import { memoryMb } from "../../../test/framework/process/process-usage.ts";
+import type { Server, ServerCommand } from "../../../test/framework/server.ts";
 
 /**
  * The peak memory that a member may need, whatever clients send. It normally needs about 100 MiB, and up to

@@ -4,8 +4,6 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { parentPort, Worker, workerData } from "node:worker_threads";
-import { list } from "../../../interop/lib/cost/input.ts";
-import { bytesField, message, numberField } from "../../../interop/lib/load/protobuf.ts";
 import { errorText } from "../../../src/base/error-text.ts";
 import { MessageQueue, Rpc } from "../../../src/client/transport/rpc.ts";
 import {
@@ -19,6 +17,8 @@ import {
   encodeLockRequest,
   encodeUnlockRequest,
 } from "../../../src/wire/generated/v3lockpb.ts";
+import { list } from "../../../test/framework/cost/input.ts";
+import { bytesField, message, numberField } from "../../../test/framework/load/protobuf.ts";
 
 export type Experience = {
   /** The longest wait, in CPU milliseconds of the member. */

@@ -1,5 +1,5 @@
 // Fills a server with a small but varied history through the real etcdctl, and reads its hash.
-import { peer } from "../../peers.ts";
+import { peer } from "../peers/go-programs.ts";
 import { mustRun } from "../process/command.ts";
 import type { Server } from "../server.ts";
 

@@ -1,8 +1,9 @@
 // A temporary kine, the etcd shim of k3s, on loopback.
-import { peer } from "../../peers.ts";
+
 import { freePort } from "../ports.ts";
 import { runCommand, tail } from "../process/command.ts";
 import { until } from "../until.ts";
+import { peer } from "./go-programs.ts";
 
 /** As long as the longest case. */
 const LIFETIME_MS = 3 * 3_600_000;

@@ -2,7 +2,7 @@
 // for clients, so that members can be isolated while clients still reach them. Needs root and iproute2. It does not
 // touch the host's own interfaces, and close() removes it.
 import { errorText } from "../../src/base/error-text.ts";
-import { peer } from "../peers.ts";
+import { peer } from "./peers/go-programs.ts";
 import { mustRun, runCommand } from "./process/command.ts";
 
 const PEERS = "10.77.1";

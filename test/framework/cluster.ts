@@ -4,9 +4,9 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { peer } from "../peers.ts";
 import type { Certificates } from "./certificates.ts";
 import type { Network } from "./network.ts";
+import { peer } from "./peers/go-programs.ts";
 import { freePort } from "./ports.ts";
 import { type CommandResult, mustRun, runCommand } from "./process/command.ts";
 import { type Discovery, Server, type ServerCommand, type ServerOptions } from "./server.ts";

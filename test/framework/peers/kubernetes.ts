@@ -5,7 +5,6 @@ import { closeSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { kubectl, peer } from "../../peers.ts";
 import { type Certificates, makeCertificates } from "../certificates.ts";
 import { type HttpResponse, noResponse, request } from "../http.ts";
 import { freePort } from "../ports.ts";
@@ -13,6 +12,7 @@ import { killOnExit } from "../process/children.ts";
 import { type CommandOptions, type CommandResult, mustRun, runCommand, tail } from "../process/command.ts";
 import type { Server } from "../server.ts";
 import { until } from "../until.ts";
+import { kubectl, peer } from "./go-programs.ts";
 
 const readyTimeoutMs = 90_000;
 const token = "interop-token";

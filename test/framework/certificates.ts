@@ -2,7 +2,7 @@
 // loopback only and are deleted with the run directory.
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { peer } from "../peers.ts";
+import { peer } from "./peers/go-programs.ts";
 import { mustRun } from "./process/command.ts";
 
 export interface Certificates {

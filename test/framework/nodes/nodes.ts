@@ -28,7 +28,7 @@ import {
 } from "./layout.ts";
 import { addKubernetesImages, CAIRN_TAG, fetchSoftware, type Software } from "./software.ts";
 
-const SOURCES = join(projectRoot, "interop/lib/nodes");
+const SOURCES = join(projectRoot, "test/framework/nodes");
 const CLEAN_ENVIRONMENT = ["env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"];
 /** Moves itself into the cgroups that the file $0 lists, and runs its arguments. */
 const JOIN_CGROUPS = 'while read -r path; do echo $$ > "$path/cgroup.procs"; done < "$0"; exec "$@"';

@@ -2,7 +2,7 @@
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readText } from "../../src/node/read-text.ts";
-import { realPeer } from "../peers.ts";
+import { realPeer } from "./peers/go-programs.ts";
 import type { Server, ServerCommand } from "./server.ts";
 
 const delayFile = (dataDir: string): string => `${dataDir}.fsync-delay`;

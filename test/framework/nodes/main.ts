@@ -22,7 +22,7 @@ import { NODE_NAMES, type NodeName } from "./layout.ts";
 import { Nodes } from "./nodes.ts";
 import { CAIRN_REPOSITORY, CAIRN_TAG, needsNodes } from "./software.ts";
 
-const USAGE = `node dist/interop/lib/nodes/main.js COMMAND DIR ...
+const USAGE = `node dist/test/framework/nodes/main.js COMMAND DIR ...
 
   up DIR                    boots the nodes cp1, cp2 and cp3 in a new directory, forms a cluster, and keeps running
     --server NAME           ${Object.keys(SERVERS).join(", ")}, or none to only boot the nodes (cairn)

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../../src/base/version.ts";
-import { realPeer } from "../../peers.ts";
+import { realPeer } from "../peers/go-programs.ts";
 import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
 import { mustRun } from "../process/command.ts";
 import type { Registry } from "./images.ts";

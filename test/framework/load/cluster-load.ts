@@ -1,8 +1,8 @@
 // Runs the Go program interop/go/clusterload: a load through etcd's own client that checks the cluster's responses.
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { peer } from "../../peers.ts";
 import type { Cluster } from "../cluster.ts";
+import { peer } from "../peers/go-programs.ts";
 import { killOnExit } from "../process/children.ts";
 
 export interface LoadReport {

@@ -1,8 +1,8 @@
 // Runs the real server of k3s on a node of a rig, under systemd as its installer would, but without its agent.
 import { realpathSync } from "node:fs";
 import { stringify } from "yaml";
-import { realPeer } from "../../peers.ts";
 import { documented } from "../documented.ts";
+import { realPeer } from "../peers/go-programs.ts";
 import type { NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
 
