@@ -1,6 +1,6 @@
 // Branded primitives, so that a revision cannot be passed where an index is expected. Quantities that the server counts
-// are numbers; 64-bit ids chosen elsewhere are bigints. Each brand has one constructor, which asserts that the value is
-// valid.
+// are numbers, and their constructors assert that the value is a count. 64-bit ids chosen elsewhere are bigints, and
+// their constructors truncate to 64 bits.
 import { assert } from "./assert.ts";
 
 export type Brand<T, Name extends string> = T & { readonly __brand: Name };
@@ -11,10 +11,6 @@ export type Revision = Brand<number, "Revision">;
 export type Index = Brand<number, "Index">;
 /** A raft term, starting at 0. */
 export type Term = Brand<number, "Term">;
-/** Milliseconds, of either the monotonic clock or the wall clock, depending on where the type is used. */
-export type Millis = Brand<number, "Millis">;
-/** A number of bytes, or an offset in a file. */
-export type ByteCount = Brand<number, "ByteCount">;
 
 /** Chosen by a client or by the server. Negative values are legal: a client may use any int64. */
 export type LeaseId = Brand<bigint, "LeaseId">;
@@ -47,11 +43,6 @@ export function index(n: number): Index {
 
 export function term(n: number): Term {
   return count(n, "term") as Term;
-}
-
-export function millis(n: number): Millis {
-  assert(Number.isFinite(n), "milliseconds are finite");
-  return n as Millis;
 }
 
 export function leaseId(n: bigint): LeaseId {

@@ -1,6 +1,5 @@
 // Builds the Config from parsed flag values, with the checks that etcd makes during startup (TLS files per
 // URL, cipher suites, retention). Pure: reads no files and logs nothing itself.
-import { type Millis, millis } from "../base/brand.ts";
 import type { LoggingOptions } from "../node/logger/logger.ts";
 import { isSecure, urlAddress } from "../node/net/urls.ts";
 import { cipherSuiteProblem } from "./cipher-suites.ts";
@@ -129,8 +128,8 @@ export function buildConfig(input: BuildInput): Config {
     member: memberSettings(values),
     journal: journalConfig(values),
     initialElectionTickAdvance: values.bool("initial-election-tick-advance"),
-    raftReadTimeoutMillis: atLeast(RAFT_TIMEOUT_MILLIS_MIN, duration(values, "raft-read-timeout")),
-    raftWriteTimeoutMillis: atLeast(RAFT_TIMEOUT_MILLIS_MIN, duration(values, "raft-write-timeout")),
+    raftReadTimeoutMillis: Math.max(RAFT_TIMEOUT_MILLIS_MIN, values.millis("raft-read-timeout")),
+    raftWriteTimeoutMillis: Math.max(RAFT_TIMEOUT_MILLIS_MIN, values.millis("raft-write-timeout")),
     snapshotCount: values.number("snapshot-count"),
     snapshotCatchupEntries: values.number("snapshot-catchup-entries"),
     snapshotFilesMax: values.number("max-snapshots"),
@@ -149,9 +148,9 @@ export function buildConfig(input: BuildInput): Config {
     initialClusterToken: values.text("initial-cluster-token"),
     bootstrapDefragThresholdMegabytes: values.number("bootstrap-defrag-threshold-megabytes"),
     concurrentStreamsMax: values.number("max-concurrent-streams"),
-    grpcKeepaliveMinTimeMillis: duration(values, "grpc-keepalive-min-time"),
-    grpcKeepaliveIntervalMillis: duration(values, "grpc-keepalive-interval"),
-    grpcKeepaliveTimeoutMillis: duration(values, "grpc-keepalive-timeout"),
+    grpcKeepaliveMinTimeMillis: values.millis("grpc-keepalive-min-time"),
+    grpcKeepaliveIntervalMillis: values.millis("grpc-keepalive-interval"),
+    grpcKeepaliveTimeoutMillis: values.millis("grpc-keepalive-timeout"),
     enableGrpcGateway: values.bool("enable-grpc-gateway"),
     socketReusePort: values.bool("socket-reuse-port"),
     clientTls: clientTls(input),
@@ -163,8 +162,8 @@ export function buildConfig(input: BuildInput): Config {
     corsOrigins: new Set(values.texts("cors")),
     hostWhitelist: new Set(values.texts("host-whitelist")),
     authToken: values.text("auth-token"),
-    compactHashCheckIntervalMillis: duration(values, "compact-hash-check-time"),
-    warningUnaryRequestDurationMillis: orDefault(duration(values, "warning-unary-request-duration"), 300),
+    compactHashCheckIntervalMillis: values.millis("compact-hash-check-time"),
+    warningUnaryRequestDurationMillis: values.millis("warning-unary-request-duration") || 300,
     unsafeNoFsync: values.bool("unsafe-no-fsync"),
     audit: audit(values),
     tracing: tracing(values),
@@ -182,10 +181,10 @@ function discovery(values: FlagValues): DiscoveryConfig | undefined {
   return {
     endpoints,
     token: values.text("discovery-token"),
-    dialTimeoutMillis: duration(values, "discovery-dial-timeout"),
-    requestTimeoutMillis: duration(values, "discovery-request-timeout"),
-    keepaliveTimeMillis: duration(values, "discovery-keepalive-time"),
-    keepaliveTimeoutMillis: duration(values, "discovery-keepalive-timeout"),
+    dialTimeoutMillis: values.millis("discovery-dial-timeout"),
+    requestTimeoutMillis: values.millis("discovery-request-timeout"),
+    keepaliveTimeMillis: values.millis("discovery-keepalive-time"),
+    keepaliveTimeoutMillis: values.millis("discovery-keepalive-timeout"),
     insecureTransport: values.bool("discovery-insecure-transport"),
     insecureSkipVerify: values.bool("discovery-insecure-skip-tls-verify"),
     certFile: values.text("discovery-cert"),
@@ -225,18 +224,6 @@ function tracing(values: FlagValues): TracingConfig | undefined {
 function discoverySrv(values: FlagValues): Config["discoverySrv"] {
   const domain = values.text("discovery-srv");
   return domain === "" ? undefined : { domain, serviceName: values.text("discovery-srv-name") };
-}
-
-function duration(values: FlagValues, name: string): Millis {
-  return millis(values.millis(name));
-}
-
-function atLeast(least: number, given: Millis): Millis {
-  return millis(Math.max(least, given));
-}
-
-function orDefault(given: Millis, otherwise: number): Millis {
-  return given === 0 ? millis(otherwise) : given;
 }
 
 function tlsVersion(text: string): TlsVersion | undefined {

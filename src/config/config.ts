@@ -1,5 +1,4 @@
 // The server's configuration. It is readonly, complete, and built only by build.ts. Field names end in their unit.
-import type { Millis } from "../base/brand.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { LoggingOptions } from "../node/logger/logger.ts";
 import type { RotationConfig } from "../node/logger/rotation.ts";
@@ -49,10 +48,10 @@ export type MemberSettings = Omit<
 export type DiscoveryConfig = {
   readonly endpoints: readonly string[];
   readonly token: string;
-  readonly dialTimeoutMillis: Millis;
-  readonly requestTimeoutMillis: Millis;
-  readonly keepaliveTimeMillis: Millis;
-  readonly keepaliveTimeoutMillis: Millis;
+  readonly dialTimeoutMillis: number;
+  readonly requestTimeoutMillis: number;
+  readonly keepaliveTimeMillis: number;
+  readonly keepaliveTimeoutMillis: number;
   readonly insecureTransport: boolean;
   readonly insecureSkipVerify: boolean;
   readonly certFile: string;
@@ -94,8 +93,8 @@ export type Config = {
     | undefined;
 
   readonly initialElectionTickAdvance: boolean;
-  readonly raftReadTimeoutMillis: Millis;
-  readonly raftWriteTimeoutMillis: Millis;
+  readonly raftReadTimeoutMillis: number;
+  readonly raftWriteTimeoutMillis: number;
 
   /**
    * This field and the next two hold the flag values as given, for the startup log line. `member` has the effective
@@ -103,7 +102,7 @@ export type Config = {
    */
   readonly snapshotCount: number;
   readonly snapshotCatchupEntries: number;
-  readonly compactHashCheckIntervalMillis: Millis;
+  readonly compactHashCheckIntervalMillis: number;
   readonly snapshotFilesMax: number;
   readonly walFilesMax: number;
 
@@ -131,10 +130,10 @@ export type Config = {
   /** 0 means off. Accepted for compatibility: Cairn has nothing to defragment. */
   readonly bootstrapDefragThresholdMegabytes: number;
   readonly concurrentStreamsMax: number;
-  readonly grpcKeepaliveMinTimeMillis: Millis;
+  readonly grpcKeepaliveMinTimeMillis: number;
   /** 0 means that the server sends no pings. */
-  readonly grpcKeepaliveIntervalMillis: Millis;
-  readonly grpcKeepaliveTimeoutMillis: Millis;
+  readonly grpcKeepaliveIntervalMillis: number;
+  readonly grpcKeepaliveTimeoutMillis: number;
   readonly enableGrpcGateway: boolean;
   readonly socketReusePort: boolean;
 
@@ -152,7 +151,7 @@ export type Config = {
   /** The kind of tokens and its options, as in etcd's flag. */
   readonly authToken: string;
 
-  readonly warningUnaryRequestDurationMillis: Millis;
+  readonly warningUnaryRequestDurationMillis: number;
   readonly unsafeNoFsync: boolean;
 
   /** Undefined if there is no audit log. */

@@ -10,7 +10,7 @@ test("the next interval begins when the call's promise has resolved", async () =
   const calls: number[] = [];
   const act = (): Promise<void> => {
     calls.push(clock.now());
-    return new Promise((resolve) => clock.after(25 as never, resolve));
+    return new Promise((resolve) => clock.after(25, resolve));
   };
   const timer = every(clock, 10, act, assert.ifError);
   await pass(clock, 100);

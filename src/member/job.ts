@@ -1,6 +1,5 @@
 // The interface of a member's background jobs, and a repeating timer for those that need a whole interval between two
 // runs. Short, frequent checks use the metronome, which saves their wake-ups.
-import type { Millis } from "../base/brand.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { Metronome } from "../ports/metronome.ts";
 
@@ -58,7 +57,7 @@ class Repetition implements Timer {
 
   schedule(): void {
     if (this.#cancelled) return;
-    this.#timer = this.#clock.after(this.#intervalMillis as Millis, () => this.run());
+    this.#timer = this.#clock.after(this.#intervalMillis, () => this.run());
   }
 
   run(): void {

@@ -2,7 +2,6 @@
 // others.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { millis } from "../base/brand.ts";
 import { nodeClock } from "./clock.ts";
 
 test("callbacks of one turn run together in order, and callbacks they register run in the next turn", async () => {
@@ -43,7 +42,7 @@ test("lastOfTurn callbacks run after all endOfTurn callbacks, even if these regi
 test("a cancelled timer never runs, and cancelling twice does no harm", async () => {
   const clock = nodeClock();
   let ran = "";
-  const cancelled = clock.after(millis(0), () => {
+  const cancelled = clock.after(0, () => {
     ran += "cancelled";
   });
   cancelled.cancel();
@@ -52,7 +51,7 @@ test("a cancelled timer never runs, and cancelling twice does no harm", async ()
   // The clock's timers do not keep the process alive, so this interval does.
   const alive = setInterval(() => {}, 1000);
   await new Promise<void>((resolve) => {
-    clock.after(millis(2), resolve);
+    clock.after(2, resolve);
   });
   clearInterval(alive);
   assert.equal(ran, "");

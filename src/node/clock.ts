@@ -2,7 +2,6 @@
 // together, in order, after the readable sockets of this turn have been read. Callbacks that they register
 // run in the next turn.
 import { setImmediate } from "node:timers";
-import { type Millis, millis } from "../base/brand.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 
 /**
@@ -30,9 +29,9 @@ export function nodeClock(onTurnEnded?: () => void): Clock {
     onTurnEnded?.();
   };
   return {
-    now: () => performance.now() as Millis,
-    wall: () => millis(Date.now()),
-    after(delay: Millis, callback: () => void): Timer {
+    now: () => performance.now(),
+    wall: () => Date.now(),
+    after(delay: number, callback: () => void): Timer {
       const timer = setTimeout(callback, Math.min(Math.max(delay, 0), DELAY_MAX));
       timer.unref();
       return { cancel: () => clearTimeout(timer) };

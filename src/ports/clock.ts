@@ -1,5 +1,4 @@
 // The member's clock. src/node has the real one, src/sim a simulated one.
-import type { Millis } from "../base/brand.ts";
 
 export interface Timer {
   /** Cancels the callback. May be called more than once. */
@@ -13,13 +12,14 @@ export interface Clock {
    */
   readonly jumps?: boolean;
   /** Monotonic milliseconds from an arbitrary start. */
-  now(): Millis;
+  now(): number;
   /**
-   * Wall-clock time since 1970, which can jump. Use it only for ids and log lines; correctness must never depend on it.
+   * Wall-clock milliseconds since 1970, which can jump. Use them only for ids and log lines; correctness must never
+   * depend on them.
    */
-  wall(): Millis;
-  /** Runs `callback` once, at least `delay` from now. The timer does not keep the process alive. */
-  after(delay: Millis, callback: () => void): Timer;
+  wall(): number;
+  /** Runs `callback` once, at least `delayMillis` from now. The timer does not keep the process alive. */
+  after(delayMillis: number, callback: () => void): Timer;
   /**
    * Runs `callback` at the end of this turn of the event loop, after all input that is already waiting has
    * been read. Requests from many connections in one turn thus become one batch.
@@ -35,5 +35,5 @@ export interface Clock {
 }
 
 export function sleep(clock: Pick<Clock, "after">, millis: number): Promise<void> {
-  return new Promise((resolve) => clock.after(millis as Millis, resolve));
+  return new Promise((resolve) => clock.after(millis, resolve));
 }

@@ -1,6 +1,5 @@
 // Runs the periodic work of a member from one timer. Waking the process costs more than most of that work, so all
 // intervals are counted from the same start, and work that is due together shares a wake-up (decision 188).
-import type { Millis } from "../base/brand.ts";
 import type { Clock, Timer } from "./clock.ts";
 
 export interface PeriodicTimer extends Timer {
@@ -69,8 +68,7 @@ export class Metronome {
     if (due === this.#timerDue) return;
     this.#timer?.cancel();
     this.#timerDue = due;
-    this.#timer =
-      this.#tasks.size === 0 ? undefined : this.#clock.after((due - this.#clock.now()) as Millis, this.#run);
+    this.#timer = this.#tasks.size === 0 ? undefined : this.#clock.after(due - this.#clock.now(), this.#run);
   }
 
   readonly #run = (): void => {

@@ -1,7 +1,7 @@
 // Maintenance.Snapshot: sends the backup file in messages of 32 KiB while the client reads it, and its SHA-256 as the
 // last message. It uses one fixed ring buffer, however large the file and however slow the client.
 
-import { type Index, millis } from "../base/brand.ts";
+import type { Index } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../base/errors.ts";
@@ -44,7 +44,7 @@ const BUFFERED_BYTES_MAX = 1 << 20;
  * The retry delay if the ring buffer is full although the client is reading. This happens when hashing is slow or other
  * streams share the connection.
  */
-const RETRY_MILLIS = millis(1);
+const RETRY_MILLIS = 1;
 /** Length prefix of a gRPC message. */
 const PREFIX_BYTES = 5;
 

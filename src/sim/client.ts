@@ -1,7 +1,6 @@
 // A client of simulated members. It records each key-value call with its response. While no machine is up it waits; it
 // never retries a call.
 
-import { millis } from "../base/brand.ts";
 import { latin1ToBytes } from "../base/bytes.ts";
 import { Code } from "../base/errors.ts";
 import { sleep } from "../ports/clock.ts";
@@ -190,7 +189,7 @@ export class SimClient {
   #inTime<T>(result: Promise<Outcome<T>>): Promise<Outcome<T>> {
     if (this.#timeoutMillis === Number.POSITIVE_INFINITY) return result;
     return new Promise((resolve) => {
-      const timer = this.#sim.clock.after(millis(this.#timeoutMillis), () => resolve(LOST));
+      const timer = this.#sim.clock.after(this.#timeoutMillis, () => resolve(LOST));
       void result.then((outcome) => {
         timer.cancel();
         resolve(outcome);

@@ -1,7 +1,6 @@
 // Virtual time. Events wait in a heap. The runner pops one with step(), drains all microtasks, and pops the
 // next, so nothing runs concurrently and idle time costs nothing. A process uses the clock through attach();
 // after it dies, none of its callbacks run.
-import type { Millis } from "../base/brand.ts";
 import { Heap } from "../base/heap.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 
@@ -45,15 +44,15 @@ export class SimClock implements Clock {
   #now = 0;
   #order = 0;
 
-  now(): Millis {
-    return this.#now as Millis;
+  now(): number {
+    return this.#now;
   }
 
-  wall(): Millis {
-    return Math.floor(WALL_START_MILLIS + this.#now) as Millis;
+  wall(): number {
+    return Math.floor(WALL_START_MILLIS + this.#now);
   }
 
-  after(delay: Millis, callback: () => void): Timer {
+  after(delay: number, callback: () => void): Timer {
     return this.#push(this.#now + Math.max(0, delay), undefined, callback);
   }
 
@@ -77,9 +76,8 @@ export class SimClock implements Clock {
     const push = (delay: number, callback: () => void): Timer =>
       this.#push(present() + Math.max(0, delay) / rate, process, callback);
     return {
-      now: () => (present() * rate) as Millis,
-      wall: () =>
-        Math.floor(this.wall() + present() * rate - this.#now + clockDrift.wallSkewMillis) as Millis,
+      now: () => present() * rate,
+      wall: () => Math.floor(this.wall() + present() * rate - this.#now + clockDrift.wallSkewMillis),
       spend: (millis) => {
         process.busyUntil = present() + millis;
       },

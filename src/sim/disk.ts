@@ -1,7 +1,6 @@
 // An in-memory Disk port that injects errors, delays and damage. After a power loss (crash), synced data survives,
 // while unsynced sectors and directory entries survive at random. It must never be safer than a real disk: a directory
 // entry is durable only after syncDirectory, and file contents only after sync.
-import { type Millis, millis } from "../base/brand.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import { type Disk, DiskError, type DiskFile, type NameState } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
@@ -34,7 +33,7 @@ export type SimDiskOptions = {
   /** Called before each operation; `count` numbers them from 1. */
   readonly fault?: (kind: OperationKind, path: string, count: number) => Fault;
   /** How long an asynchronous operation takes; requires `clock`. If unset, operations finish in the same turn. */
-  readonly delay?: (kind: OperationKind, path: string) => Millis;
+  readonly delay?: (kind: OperationKind, path: string) => number;
   readonly clock?: Clock;
   /** Called for each synchronous write and fsync, to simulate the time for which the operation blocks. */
   readonly busy?: (kind: OperationKind) => void;
@@ -283,7 +282,7 @@ export class SimDisk implements Disk {
     const { delay, clock } = this.#options;
     if (delay === undefined || clock === undefined) return;
     const wait = delay(kind, path);
-    if (wait > 0) await sleep(clock, millis(wait));
+    if (wait > 0) await sleep(clock, wait);
     this.#checkPower(path);
   }
 

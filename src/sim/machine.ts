@@ -2,7 +2,7 @@
 // start, stop cleanly, be killed, or lose power at any disk operation. Waiting callers are then told that their calls
 // are lost. Results are verified by the checkers, not here.
 import { assert } from "../base/assert.ts";
-import { type MemberId, type Millis, millis } from "../base/brand.ts";
+import type { MemberId } from "../base/brand.ts";
 import { HeldMemory } from "../base/held-memory.ts";
 import { SERVER_VERSION } from "../base/version.ts";
 import { computeMemberId } from "../core/cluster/ids.ts";
@@ -171,7 +171,7 @@ export class Machine {
         this.#process?.clock.spend(this.#delay(kind));
       },
       coldReads: {
-        wait: () => sleep(options.clock, this.diskMillis.coldRead as Millis),
+        wait: () => sleep(options.clock, this.diskMillis.coldRead),
         block: () => {
           this.threadWaits.read(this.memberIfAny, options.clock.now(), this.diskMillis.coldRead);
           this.#process?.clock.spend(this.diskMillis.coldRead);
@@ -442,16 +442,15 @@ export class Machine {
     return fault;
   }
 
-  #delay(kind: OperationKind): Millis {
-    if (kind === "read") return millis(this.diskMillis.other + this.diskMillis.poolRead);
-    return millis(kind === "sync" ? this.diskMillis.flush : this.diskMillis.other);
+  #delay(kind: OperationKind): number {
+    if (kind === "read") return this.diskMillis.other + this.diskMillis.poolRead;
+    return kind === "sync" ? this.diskMillis.flush : this.diskMillis.other;
   }
 }
 
 /** A server settles its member by publishing it. A read proves as much, and adds no entry to the logs that tests count. */
 function settle(replica: Replica): void {
-  const retry = (): void =>
-    void replica.clock.after(replica.options.heartbeatMillis as Millis, () => settle(replica));
+  const retry = (): void => void replica.clock.after(replica.options.heartbeatMillis, () => settle(replica));
   const ready = (): void => {
     replica.conditions.set("starting", false);
   };

@@ -1,6 +1,5 @@
 // A clock for synchronous tests. Unlike SimClock, it runs whole turns, and time passes only when the test moves it.
 import { assert } from "../base/assert.ts";
-import type { Millis } from "../base/brand.ts";
 import type { Timer } from "../ports/clock.ts";
 
 type PendingTimer = { readonly at: number; readonly callback: () => void };
@@ -22,11 +21,11 @@ export class ManualClock {
     return this.#timers.length;
   }
 
-  now(): Millis {
-    return this.time as Millis;
+  now(): number {
+    return this.time;
   }
 
-  after(delay: Millis, callback: () => void): Timer {
+  after(delay: number, callback: () => void): Timer {
     const timer = { at: this.time + delay, callback };
     this.#timers.push(timer);
     this.#timers.sort((a, b) => a.at - b.at);

@@ -2,7 +2,7 @@
 // on cut links. Messages sent before a process died may still arrive. Proposals are never duplicated:
 // rafthttp sends them over TCP, and raft would apply a duplicate.
 import { assert } from "../base/assert.ts";
-import type { MemberId, Millis } from "../base/brand.ts";
+import type { MemberId } from "../base/brand.ts";
 import { concatBytes, EMPTY } from "../base/bytes.ts";
 import { type Message, MessageType } from "../core/raft/message.ts";
 import { messageFromWire, messageToWire } from "../core/raft/wire-message.ts";
@@ -180,7 +180,7 @@ export class SimNetwork {
       activeSince: (id) => {
         const heard = endpoint.heard.get(id);
         const now = this.#clock.now();
-        if (heard !== undefined && now - heard.last <= SILENCE_MILLIS) return heard.since as Millis;
+        if (heard !== undefined && now - heard.last <= SILENCE_MILLIS) return heard.since;
         // Followers exchange no messages, but link heartbeats keep their streams open.
         const other = this.#endpoints.get(id);
         const isOpen =
@@ -233,18 +233,18 @@ export class SimNetwork {
     return until - now;
   }
 
-  #delay(from: MemberId, to: MemberId, bytes = 0): Millis {
+  #delay(from: MemberId, to: MemberId, bytes = 0): number {
     const { delayMin, delayMax, reorders } = this.conditions;
     const now = this.#clock.now();
     const sentAt = now + this.#occupy(from, to, bytes);
     const distance =
       (this.distances.get(from) ?? 0) + (this.distances.get(to) ?? 0) + (this.sendDelays.get(from) ?? 0);
     const at = sentAt + distance + delayMin + (this.#random.below(1000) / 1000) * (delayMax - delayMin);
-    if (reorders) return (at - now) as Millis;
+    if (reorders) return at - now;
     const link = `${from}>${to}`;
     const orderly = Math.max(at, this.#busyUntil.get(link) ?? 0);
     this.#busyUntil.set(link, orderly);
-    return (orderly - now) as Millis;
+    return orderly - now;
   }
 
   #arrive(from: Endpoint, to: MemberId, bytes: Uint8Array): void {
@@ -255,7 +255,7 @@ export class SimNetwork {
       return;
     }
     if (target === undefined) {
-      this.#clock.after(REFUSAL_MILLIS as Millis, () => {
+      this.#clock.after(REFUSAL_MILLIS, () => {
         if (from.alive) from.clock.endOfTurn(() => from.receiver.reportUnreachable(to));
       });
       return;
@@ -272,13 +272,13 @@ export class SimNetwork {
     question: (responder: Responder) => Promise<T>,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
-      from.clock.after(timeoutMillis as Millis, () => reject(NO_RESPONSE));
+      from.clock.after(timeoutMillis, () => reject(NO_RESPONSE));
       const target = [...this.#endpoints.values()].find((each) =>
         each.peerUrls.some((url) => peerUrls.includes(url)),
       );
       const sender = from.receiver.localId;
       if (target === undefined) {
-        from.clock.after(REFUSAL_MILLIS as Millis, () => reject(NO_RESPONSE));
+        from.clock.after(REFUSAL_MILLIS, () => reject(NO_RESPONSE));
         return;
       }
       const responder = target.receiver.localId;

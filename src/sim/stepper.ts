@@ -1,5 +1,4 @@
 // Advances virtual time one event at a time, and lets all microtasks finish after each event.
-import type { Millis } from "../base/brand.ts";
 import type { SimClock } from "./clock.ts";
 
 export class Stepper {
@@ -26,7 +25,7 @@ export class Stepper {
 
   async pass(millis: number): Promise<void> {
     let over = false;
-    this.#clock.after(millis as Millis, () => {
+    this.#clock.after(millis, () => {
       over = true;
     });
     await this.#turn();

@@ -1,6 +1,6 @@
 // The network between the members of a test cluster. It uses the simulator's network without delay or loss, and tracks
 // which members can reach each other.
-import type { MemberId, Millis } from "../base/brand.ts";
+import type { MemberId } from "../base/brand.ts";
 import type { Connect } from "../member/network/network.ts";
 import type { Clock } from "../ports/clock.ts";
 import { SimNetwork } from "../sim/network.ts";
@@ -10,7 +10,7 @@ import type { Timeline } from "./timeline.ts";
 /**
  * Links count as long established, so that a membership change need not wait for etcd's five-second health interval.
  */
-const CONNECTED_SINCE = -60_000 as Millis;
+const CONNECTED_SINCE = -60_000;
 
 export class PeerLinks {
   readonly #network: SimNetwork;
@@ -23,7 +23,7 @@ export class PeerLinks {
     this.#timeline = timeline;
     this.#network = new SimNetwork(
       {
-        now: () => timeline.now() as Millis,
+        now: () => timeline.now(),
         after: (delay, callback) => timeline.after(delay, callback, "routine"),
       },
       new SeededRandom(1),

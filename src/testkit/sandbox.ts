@@ -1,6 +1,5 @@
 // Stands in for the process of one member, from start to stop, and owns its clock and open files. After the sandbox
 // ends, none of the member's callbacks run and nothing more is written, as after kill -9.
-import type { Millis } from "../base/brand.ts";
 import { nodeClock } from "../node/clock.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Passwords } from "../ports/credentials.ts";
@@ -34,8 +33,8 @@ export class Sandbox {
     };
     this.clock = {
       jumps: true,
-      now: () => timeline.now() as Millis,
-      wall: () => Math.floor(timeline.epoch + timeline.now()) as Millis,
+      now: () => timeline.now(),
+      wall: () => Math.floor(timeline.epoch + timeline.now()),
       after: (delay, callback) => timeline.after(delay, guarded(callback), "routine"),
       endOfTurn: (callback) => turns.endOfTurn(guarded(callback)),
       lastOfTurn: (callback) => turns.lastOfTurn(guarded(callback)),

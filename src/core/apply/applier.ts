@@ -293,5 +293,5 @@ function applied(id: bigint, op: string, outcome: Outcome, lateError?: EtcdError
 
 /** A placeholder for the time before the first entry. */
 export function noEntry(now: number): CurrentEntry {
-  return { term: 0 as never, index: 0 as never, data: EMPTY, file: 0 as never, offset: 0, now: now as never };
+  return { term: 0 as never, index: 0 as never, data: EMPTY, file: 0 as never, offset: 0, now };
 }

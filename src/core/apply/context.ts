@@ -1,6 +1,6 @@
 // The state that committed entries are applied to: store, leases, membership, alarms and users. One object,
 // created once.
-import type { Index, MemberId, Millis, Term } from "../../base/brand.ts";
+import type { Index, MemberId, Term } from "../../base/brand.ts";
 import type { AccessControl } from "../auth/access-control.ts";
 import type { Alarms } from "../cluster/alarms.ts";
 import type { Membership } from "../cluster/membership.ts";
@@ -54,7 +54,7 @@ export type CurrentEntry = {
    * Monotonic time at which the entry is applied; lease TTLs start from it. This time differs between members, so it
    * must never affect the key space.
    */
-  readonly now: Millis;
+  readonly now: number;
 };
 
 /** Returns the offset in the log file of `bytes`, which must be a view of the entry's data. */

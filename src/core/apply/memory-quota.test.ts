@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { type LeaseId, type Millis, NO_LEASE } from "../../base/brand.ts";
+import { type LeaseId, NO_LEASE } from "../../base/brand.ts";
 import { keyFromBytes } from "../../base/key.ts";
 import { Lessor } from "../lease/lessor.ts";
 import type { FileNumber } from "../mvcc/contract.ts";
@@ -61,11 +61,11 @@ for (const [leases, keys] of [
   test(`the heap of ${leases} leases with ${keys} keys each is estimated within a factor of 1.5`, () => {
     const [store, lessor] = [new Store({ seed: 1 }), new Lessor(1)];
     measured.push(store, lessor);
-    lessor.promote(0 as Millis, 0);
+    lessor.promote(0, 0);
     const heap = heapGrowth(() => {
       for (let n = 0; n < leases; n++) {
         const id = (2n ** 62n + BigInt(n)) as LeaseId;
-        lessor.grant(id, 60, 0.5 as Millis);
+        lessor.grant(id, 60, 0.5);
         for (let k = 0; k < keys; k++) {
           lessor.attach(id, keyFromBytes(keyOf(n * keys + k)));
           put(store, keyOf(n * keys + k), id);

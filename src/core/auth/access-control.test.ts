@@ -104,11 +104,10 @@ test("a change of a role takes effect immediately", () => {
 
 test("a simple token expires one TTL after its last use, or when its user's password changes", () => {
   const tokens = new SimpleTokens(10_000);
-  const at = (now: number): never => now as never;
-  const token = tokens.assign("abcdefghijklmnop", 8, "u", at(0));
+  const token = tokens.assign("abcdefghijklmnop", 8, "u", 0);
   assert.equal(token, "abcdefghijklmnop.7", "etcd derives this token from entry 8");
-  assert.equal(tokens.userOf(token, at(9_000)), "u");
-  assert.equal(tokens.userOf(token, at(18_000)), "u");
+  assert.equal(tokens.userOf(token, 9_000), "u");
+  assert.equal(tokens.userOf(token, 18_000), "u");
   for (const wrong of [
     "",
     ".",
@@ -117,10 +116,10 @@ test("a simple token expires one TTL after its last use, or when its user's pass
     `${token}.7`,
     "abcdefghijklmnop.07",
   ])
-    assert.equal(tokens.userOf(wrong, at(18_000)), undefined, wrong);
-  assert.equal(tokens.userOf(token, at(28_000)), undefined);
-  const second = tokens.assign("b", 8, "u", at(30_000));
+    assert.equal(tokens.userOf(wrong, 18_000), undefined, wrong);
+  assert.equal(tokens.userOf(token, 28_000), undefined);
+  const second = tokens.assign("b", 8, "u", 30_000);
   assert.equal(tokens.size, 1, "expired tokens are dropped");
   tokens.revoke("u");
-  assert.equal(tokens.userOf(second, at(30_000)), undefined);
+  assert.equal(tokens.userOf(second, 30_000), undefined);
 });

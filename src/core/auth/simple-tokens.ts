@@ -1,7 +1,6 @@
 // etcd's simple tokens: 16 random letters, a dot, and the index before that of the granting entry, which is etcd's
 // consistent index while it applies that entry. Every member gets all tokens from the log and keeps them in memory only.
 // Each use renews a token's TTL.
-import type { Millis } from "../../base/brand.ts";
 
 /** etcd's default, used for a TTL of 0. */
 const TTL_MILLIS_DEFAULT = 300_000;
@@ -25,7 +24,7 @@ export class SimpleTokens {
     return this.#tokens.size;
   }
 
-  assign(prefix: string, index: number, user: string, now: Millis): string {
+  assign(prefix: string, index: number, user: string, now: number): string {
     for (const [oldest, { expiry }] of this.#tokens) {
       if (expiry > now && this.#tokens.size < TOKENS_MAX) break;
       this.#tokens.delete(oldest);
@@ -36,7 +35,7 @@ export class SimpleTokens {
   }
 
   /** The user of a valid token. */
-  userOf(text: string, now: Millis): string | undefined {
+  userOf(text: string, now: number): string | undefined {
     const index = tokenIndex(text);
     const token = index === undefined ? undefined : this.#tokens.get(index);
     if (token === undefined || !equalInConstantTime(token.text, text) || token.expiry <= now)

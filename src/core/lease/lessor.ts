@@ -3,7 +3,7 @@
 // deletes a key. The caller supplies the time.
 
 import { assert } from "../../base/assert.ts";
-import type { LeaseId, Millis } from "../../base/brand.ts";
+import type { LeaseId } from "../../base/brand.ts";
 import { IdMap } from "../../base/client-maps.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { Heap } from "../../base/heap.ts";
@@ -76,7 +76,7 @@ export class Lessor {
     return this.#primary;
   }
 
-  grant(id: LeaseId, ttlSeconds: number, now: Millis): Lease | EtcdError {
+  grant(id: LeaseId, ttlSeconds: number, now: number): Lease | EtcdError {
     if (id === 0n) return errors.leaseNotFound;
     if (ttlSeconds > LEASE_TTL_SECONDS_MAX) return errors.leaseTtlTooLarge;
     if (this.#leases.has(id)) return errors.leaseExist;
@@ -85,7 +85,7 @@ export class Lessor {
   }
 
   /** Restores a lease from a checkpoint, a snapshot or an import. Replaces an existing one; never fails. */
-  restore(id: LeaseId, ttl: number, remainingTtl: number, now: Millis): void {
+  restore(id: LeaseId, ttl: number, remainingTtl: number, now: number): void {
     this.#keysHeapBytes -= this.#leases.get(id)?.keys.heapBytes ?? 0;
     this.#insert(newLease(id, ttl, remainingTtl), now);
   }
@@ -143,24 +143,24 @@ export class Lessor {
     return true;
   }
 
-  isExpired(lease: Lease, now: Millis): boolean {
+  isExpired(lease: Lease, now: number): boolean {
     return lease.expiry <= now;
   }
 
   /** Restarts the lease's whole TTL. Primary only; the caller has checked that the lease has not expired. */
-  renew(lease: Lease, now: Millis): void {
+  renew(lease: Lease, now: number): void {
     assert(this.#primary, "only the primary renews");
     lease.remainingTtl = 0;
     this.#refresh(lease, now, 0);
   }
 
   /** Lets the lease live for its whole TTL from `now` on this primary. Unlike `renew`, it leaves the checkpoint as it is. */
-  prolong(lease: Lease, now: Millis): void {
+  prolong(lease: Lease, now: number): void {
     lease.expiry = Math.max(lease.expiry, now + lease.ttl * 1000);
   }
 
   /** Seconds left, rounded down as in Go, or the granted TTL while this lessor is not primary. */
-  remainingSeconds(lease: Lease, now: Millis): number {
+  remainingSeconds(lease: Lease, now: number): number {
     if (lease.expiry === Number.POSITIVE_INFINITY) return lease.ttl;
     return Math.trunc((lease.expiry - now) / 1000);
   }
@@ -168,7 +168,7 @@ export class Lessor {
   /**
    * Stores the remaining TTL for the next primary. The expiry time on the current primary does not change.
    */
-  checkpoint(id: LeaseId, remainingTtl: number, now: Millis): void {
+  checkpoint(id: LeaseId, remainingTtl: number, now: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.remainingTtl = remainingTtl;
@@ -179,7 +179,7 @@ export class Lessor {
    * Returns up to `max` leases that need a checkpoint now. Each lease is due again after the checkpoint interval, even
    * if this checkpoint is never committed.
    */
-  dueCheckpoints(now: Millis, max: number): Checkpoint[] {
+  dueCheckpoints(now: number, max: number): Checkpoint[] {
     const due: Checkpoint[] = [];
     while (due.length < max) {
       const next = this.#checkpoints.peek();
@@ -208,7 +208,7 @@ export class Lessor {
    * Returns up to `max` leases that have expired at `now`. The same lease is not returned again before the retry
    * interval has passed.
    */
-  expired(now: Millis, max: number): LeaseId[] {
+  expired(now: number, max: number): LeaseId[] {
     const ids: LeaseId[] = [];
     if (!this.#primary) return ids;
     while (ids.length < max) {
@@ -228,7 +228,7 @@ export class Lessor {
   }
 
   /** Whether `expired` or `dueCheckpoints` may return something. */
-  hasDue(now: Millis): boolean {
+  hasDue(now: number): boolean {
     if (!this.#primary) return false;
     return isDue(this.#due.peek(), now) || isDue(this.#checkpoints.peek(), now);
   }
@@ -238,7 +238,7 @@ export class Lessor {
    * the old leader may have renewed it without this member's knowledge. Leases that would expire in the same second are
    * spread out.
    */
-  promote(now: Millis, extendMillis: number): void {
+  promote(now: number, extendMillis: number): void {
     this.#primary = true;
     this.#due.clear();
     for (const lease of this.#leases.values()) {
@@ -252,7 +252,7 @@ export class Lessor {
   }
 
   /** Lets every lease live longer, because keepalives have been refused for the last `millis`. */
-  extend(millis: number, now: Millis): void {
+  extend(millis: number, now: number): void {
     for (const lease of this.#leases.values()) if (lease.expiry > now - millis) postpone(lease, millis, now);
   }
 
@@ -260,7 +260,7 @@ export class Lessor {
    * Like `extend`, after a pause, for the leases that had not expired at `since`. Each is extended only once between two
    * renewals, or repeated pauses would keep it alive. A lease with half of its TTL left saves that for a later pause.
    */
-  extendOnce(millis: number, now: Millis, since: number): void {
+  extendOnce(millis: number, now: number, since: number): void {
     for (const lease of this.#leases.values()) {
       if (lease.isExtended || lease.expiry <= since || lease.expiry > now + lease.ttl * 500) continue;
       lease.isExtended = true;
@@ -282,7 +282,7 @@ export class Lessor {
     return `lessor: ${this.#leases.size} leases, ${this.#primary ? "primary" : "not primary"}`;
   }
 
-  #insert(lease: Lease, now: Millis): Lease {
+  #insert(lease: Lease, now: number): Lease {
     this.#leases.set(lease.id, lease);
     if (this.#primary) {
       this.#refresh(lease, now, 0);
@@ -295,14 +295,14 @@ export class Lessor {
    * Schedules the lease's next checkpoint. An earlier heap entry is not removed; `checkpointAt` identifies the valid
    * entry.
    */
-  #scheduleCheckpoint(lease: Lease, now: Millis): void {
+  #scheduleCheckpoint(lease: Lease, now: number): void {
     if (!this.#checkpointing || secondsOf(lease) * 1000 <= CHECKPOINT_INTERVAL_MILLIS) return;
     lease.checkpointAt = now + CHECKPOINT_INTERVAL_MILLIS;
     this.#checkpoints.push({ at: lease.checkpointAt, id: lease.id });
   }
 
   /** The heap has one entry per lease. The entry of a renewed lease is moved lazily, when it reaches the top. */
-  #refresh(lease: Lease, now: Millis, extendMillis: number): void {
+  #refresh(lease: Lease, now: number, extendMillis: number): void {
     const before = lease.expiry;
     lease.isExtended = false;
     lease.expiry = now + secondsOf(lease) * 1000 + extendMillis;
@@ -348,7 +348,7 @@ function newLease(id: LeaseId, ttl: number, remainingTtl: number, grantedSecond?
 }
 
 /** No lease gets more than a renewal at `now` would give it. */
-function postpone(lease: Lease, millis: number, now: Millis): void {
+function postpone(lease: Lease, millis: number, now: number): void {
   lease.expiry = Math.max(lease.expiry, Math.min(lease.expiry + millis, now + lease.ttl * 1000));
 }
 
@@ -357,6 +357,6 @@ function secondsOf({ ttl, remainingTtl }: Lease): number {
   return remainingTtl > 0 ? Math.min(remainingTtl, ttl) : ttl;
 }
 
-function isDue(due: Due | undefined, now: Millis): boolean {
+function isDue(due: Due | undefined, now: number): boolean {
   return due !== undefined && due.at <= now;
 }

@@ -1,7 +1,6 @@
 // Applies committed entries in order: their rows go to the watch hub, and their results to the waiting
 // callers. Nothing here waits, and no other code applies entries.
 
-import type { Millis } from "../../base/brand.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { InapplicableError } from "../../base/inapplicable.ts";
@@ -103,7 +102,7 @@ export class ApplyLoop {
   }
 
   /** Returns false, and changes nothing, if the entry compares a value that is cold or being repaired. */
-  #applyEntry(entry: Entry, now: Millis): boolean {
+  #applyEntry(entry: Entry, now: number): boolean {
     if (!isPut(entry)) this.#timer.separate();
     const replica = this.#replica;
     const { file, offset } = replica.log.writer.placeOf(entry.index);

@@ -2,7 +2,7 @@
 // They are small, so they are stored as JSON with 64-bit numbers, which an operator can read even on a damaged
 // disk.
 
-import { type LeaseId, type MemberId, type Millis, memberId } from "../../base/brand.ts";
+import { type LeaseId, type MemberId, memberId } from "../../base/brand.ts";
 import { concatBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { malformed } from "../../base/format-error.ts";
 import { otherFormatText } from "../../base/format-version.ts";
@@ -93,7 +93,7 @@ export function encodeTables({ lessor, membership, alarms, access }: Tables): St
 export function restoreTables(
   bytes: Uint8Array,
   { lessor, membership, alarms, access }: Tables,
-  now: Millis,
+  now: number,
 ): void {
   const json = jsonObject(parseBigJson(utf8FromBytes(bytes)), "tables");
   const format = Number(json["format"]);

@@ -2,7 +2,6 @@
 // responds with an index that it has already acknowledged; with sequential puts these are half of a follower's
 // messages. That response is dropped if all of its entries are committed. Any other repetition is only delayed, so that
 // the next entry's acknowledgement can replace it: the leader may be asking because it has missed the first response.
-import { type Millis, millis } from "../../base/brand.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 
@@ -10,7 +9,7 @@ import type { Clock } from "../../ports/clock.ts";
  * This delay only affects a leader that has missed a message. A shorter delay would fire the timer too often on a busy
  * follower.
  */
-const REPETITION_WAIT: Millis = millis(40);
+const REPETITION_WAIT_MILLIS = 40;
 
 export class Acknowledgements {
   readonly #clock: Clock;
@@ -56,7 +55,7 @@ export class Acknowledgements {
 
   #wait({ index }: Message): void {
     this.#waitingAt = index;
-    this.#clock.after(REPETITION_WAIT, this.#sendRepetition);
+    this.#clock.after(REPETITION_WAIT_MILLIS, this.#sendRepetition);
   }
 
   /** One timer serves all repeated acknowledgements. While new entries keep arriving, the timer sends nothing. */

@@ -1,6 +1,6 @@
 // Leadership transfers, requested by an operator (MoveLeader) or made before a leader stops. Waits until raft has
 // completed the transfer, and uses etcd's log lines and errors.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -84,6 +84,6 @@ export async function transferBeforeStop(
 
 function isQuorumConnected({ engine, membership, network, localId }: Replica): boolean {
   const { voters } = membership;
-  const connected = countConnected(network.transport, Number.POSITIVE_INFINITY as Millis, localId, voters);
+  const connected = countConnected(network.transport, Number.POSITIVE_INFINITY, localId, voters);
   return connected >= (engine.quorum ?? quorumOf(voters.length));
 }

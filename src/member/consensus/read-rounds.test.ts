@@ -46,7 +46,7 @@ function rounds(): {
 }
 
 function pass(clock: SimClock, millis: number): void {
-  clock.after(millis as never, () => {});
+  clock.after(millis, () => {});
   clock.step();
 }
 

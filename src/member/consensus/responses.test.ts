@@ -1,14 +1,13 @@
 // Goal: a follower counts as distant only while it responds, and never quickly. Method: heartbeats on a manual clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../base/brand.ts";
 import { MessageType, newMessage } from "../../core/raft/message.ts";
 import { confState, id } from "../../core/raft/testing/lone-node.ts";
 import { Responses } from "./responses.ts";
 
 test("one quick response makes a follower near for a while, and a silent one is not distant", () => {
   let now = 1000.9;
-  const responses = new Responses(id(1), { now: () => now as Millis });
+  const responses = new Responses(id(1), { now: () => now });
   const isDistantAfter = (heartbeats: number, roundTripMillis?: number): boolean => {
     for (let i = 0; i < heartbeats; i++) {
       now += 100;

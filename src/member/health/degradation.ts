@@ -2,7 +2,6 @@
 // slow, it compares itself with the other voters once a second. If it is much slower, it is degraded: it sends its clients
 // away when it falls behind, and gives up its leadership if it holds them back. Nothing happens unless a quorum of the
 // others is much faster.
-import type { Millis } from "../../base/brand.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
@@ -164,7 +163,7 @@ export class Degradation {
       const onReport = (report: Report): void => {
         if (reports.push(report) === others.length) return;
         if (reports.filter((each) => canLead(each) && !isSlow(each)).length < this.#quorum) return;
-        replica.clock.after(replica.options.heartbeatMillis as Millis, () => resolve([...reports]));
+        replica.clock.after(replica.options.heartbeatMillis, () => resolve([...reports]));
       };
       this.#parts.reports.refresh(others, { ageMillisMax: SHARED_MILLIS, onReport }).then(resolve, reject);
     });

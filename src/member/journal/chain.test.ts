@@ -2,7 +2,7 @@
 // chain reads a journal that is an array of rows.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { NONE } from "../../core/raft/message.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import type { JournalIdentity } from "../../ports/journal.ts";
@@ -33,7 +33,7 @@ function setUp(last: number, local: Partial<LocalLog> = {}) {
     identity,
     hasher,
     local: { hasRoom: true, ...local } as LocalLog,
-    recent: new RecentRows({ now: () => 0 as Millis }),
+    recent: new RecentRows({ now: () => 0 }),
     snapshots: { install: () => assert.fail("no snapshot is needed") },
     onFollowed: () => undefined,
   });

@@ -3,7 +3,7 @@
 // For that reason a row is written to the page cache before it is applied: a killed process must not forget it.
 
 import { assert } from "../../base/assert.ts";
-import type { Index, Millis, Term } from "../../base/brand.ts";
+import type { Index, Term } from "../../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { formatBigJson, jsonObject, jsonUint64, parseBigJson } from "../../base/go/json.ts";
@@ -15,7 +15,7 @@ import { repeatWhileCold } from "../reads/retry-later.ts";
 import { type Row, shortHash } from "./row.ts";
 
 /** An fsync starts after this time, or when this many bytes are pending. */
-const FLUSH_MILLIS = 50 as Millis;
+const FLUSH_MILLIS = 50;
 const FLUSH_BYTES = 4 << 20;
 /** Unsynced bytes stay in memory. Above this limit, the replica accepts no more rows. */
 const BACKLOG_BYTES_MAX = 64 << 20;

@@ -1,7 +1,7 @@
 // Keeps the journal short. When the rows since the last snapshot are larger than the data, the leader uploads a new
 // snapshot and trims old rows. A replica that needs trimmed rows installs a snapshot instead.
 
-import type { Index, Millis, Term } from "../../base/brand.ts";
+import type { Index, Term } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { errors } from "../../base/errors.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
@@ -32,7 +32,7 @@ const ROWS_PER_SLICE = 4096;
 /** Election timeouts to wait after a failure. More uploads would not help a full database. */
 const RETRY_ELECTIONS = 30;
 /** The pause between two chunks, and between two trim steps. */
-const PAUSE_MILLIS = 10 as Millis;
+const PAUSE_MILLIS = 10;
 
 export type JournalSnapshotsOptions = StageWorld & {
   readonly replica: Replica;

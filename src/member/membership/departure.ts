@@ -1,7 +1,6 @@
 // Shuts down a member that was removed from its cluster. From then on, errors in its data directory are ignored,
 // because the operator may delete it at any time.
 
-import type { Millis } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { Signal } from "../../base/signal.ts";
 import type { MemberChange } from "../../core/cluster/membership.ts";
@@ -12,7 +11,7 @@ import { logRemoved } from "./advice.ts";
  * As in etcd, a removed member runs for this time after it has applied its removal, so that the other members also
  * learn of the removal.
  */
-const DELAY_MILLIS = 1000 as Millis;
+const DELAY_MILLIS = 1000;
 
 export class Departure {
   /** Emitted when the member must stop. */

@@ -1,7 +1,6 @@
 // The last phase of `cairn member join`, run by the replaced member. The member catches up as a learner, is promoted,
 // and compares its data with the other members. It then disarms the CORRUPT alarm of its old id and
 // deletes the marker file. Every start repeats these steps until they succeed.
-import type { Millis } from "../../base/brand.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -20,7 +19,7 @@ export type JoiningParts = {
   readonly corruptionCheck: { initial(): Promise<string | undefined> };
 };
 
-const RETRY_MILLIS = 500 as Millis;
+const RETRY_MILLIS = 500;
 
 /** Resolves when the member has joined or is stopped. Retries failed steps until then. */
 export async function finishJoining(

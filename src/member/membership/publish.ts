@@ -1,6 +1,5 @@
 // Publishes this member's name and client URLs to the cluster. Until then the other members count it as not
 // started, and the server is not ready. Tools wait for these log lines.
-import type { Millis } from "../../base/brand.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { encodeClusterMemberAttrSetRequest } from "../../wire/generated/membershippb.ts";
@@ -11,7 +10,7 @@ import { RequestField } from "../requests/request.ts";
 /**
  * The pause before the next attempt. A rejected proposal fails immediately, and a lost one after the request timeout.
  */
-const RETRY_MILLIS = 100 as Millis;
+const RETRY_MILLIS = 100;
 
 /**
  * Resolves when the cluster knows this member's name and URLs. Retries until then, or until the member stops.

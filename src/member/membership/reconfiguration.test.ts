@@ -2,7 +2,7 @@
 // proposed. Method: a fake member with given connections and progress, which records the proposed changes.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ClusterId, type MemberId, type Millis, memberId } from "../../base/brand.ts";
+import { type ClusterId, type MemberId, memberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { type ClusterMember, type MemberChange, Membership } from "../../core/cluster/membership.ts";
 import { silentLogger } from "../../ports/logger.ts";
@@ -59,7 +59,7 @@ function setup({ members, connected = {}, matches, probed = {}, leader = 1, stri
         ...LONE_NETWORK.transport,
         activeSince: (peer) => {
           const since = connected[Number(peer)];
-          return since === undefined ? undefined : ((NOW - since) as Millis);
+          return since === undefined ? undefined : NOW - since;
         },
       },
       peers: {
@@ -71,8 +71,8 @@ function setup({ members, connected = {}, matches, probed = {}, leader = 1, stri
     counters: new Counters(),
     logger: silentLogger,
     clock: {
-      now: () => now as Millis,
-      wall: () => now as Millis,
+      now: () => now,
+      wall: () => now,
       after: (delay, callback) => {
         now += delay;
         queueMicrotask(callback);

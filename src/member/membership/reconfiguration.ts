@@ -1,7 +1,7 @@
 // Handles membership changes requested by clients and by other members. Each change is checked as in etcd (a quorum of
 // started and of connected members must remain) and then with a write probe, so that it never relies on a member that is
 // down, stalled or silent. The response is sent once member-change.ts has applied the change.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember, MemberChange } from "../../core/cluster/membership.ts";
@@ -338,7 +338,7 @@ export class Reconfiguration {
 
   #connected(voters: readonly ClusterMember[]): number {
     const { clock, network, localId } = this.#host;
-    return countConnected(network.transport, (clock.now() - HEALTHY_MILLIS) as Millis, localId, voters);
+    return countConnected(network.transport, clock.now() - HEALTHY_MILLIS, localId, voters);
   }
 
   #notStarted(

@@ -1,11 +1,11 @@
 // Counts connected members, for etcd's check that a membership change does not break the quorum.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { Transport } from "./transport.ts";
 
 type Activity = Pick<Transport, "activeSince">;
 
-export function isConnectedSince(transport: Activity, since: Millis, id: MemberId): boolean {
+export function isConnectedSince(transport: Activity, since: number, id: MemberId): boolean {
   const active = transport.activeSince(id);
   return active !== undefined && active < since;
 }
@@ -13,7 +13,7 @@ export function isConnectedSince(transport: Activity, since: Millis, id: MemberI
 /** The local member counts as connected. */
 export function countConnected(
   transport: Activity,
-  since: Millis,
+  since: number,
   self: MemberId,
   members: readonly ClusterMember[],
 ): number {

@@ -1,6 +1,6 @@
 // Forwards leader-only requests to the leader over HTTP. Retries across leader changes until the response is final or
 // the request times out. etcd forwards the same three requests: lease renewals, lease TTL queries, and promotions.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
@@ -29,7 +29,7 @@ export type LeaderCall<T> = {
 };
 
 /** The pause between two attempts (etcd's throttle for connection problems). */
-const RETRY_MILLIS = 50 as Millis;
+const RETRY_MILLIS = 50;
 
 export async function callLeader<T>(host: ForwardingHost, call: LeaderCall<T>): Promise<T> {
   const { clock } = host;

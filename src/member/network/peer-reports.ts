@@ -1,7 +1,7 @@
 // Asks the other members for their versions and conditions, and keeps their last reports. Cairn members report in the
 // headers of /version. An etcd member exits when it runs out of disk or memory, so any response shows that it has both.
 // Nothing is asked unless a caller needs it, so a healthy follower sends no request.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { peerTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
@@ -21,7 +21,7 @@ export type RefreshOptions = {
   readonly onError?: (id: MemberId, error: unknown) => void;
 };
 
-type Asked = { readonly at: Millis; readonly timeoutMillis: number; readonly report: Promise<Report> };
+type Asked = { readonly at: number; readonly timeoutMillis: number; readonly report: Promise<Report> };
 type Host = Pick<Replica, "clock" | "network" | "options">;
 
 export function askTimeoutMillis({ options }: Pick<Replica, "options">): number {

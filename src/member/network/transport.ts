@@ -2,7 +2,7 @@
 // send each other over HTTP. src/server/peer implements it (rafthttp), and so does the simulation. Nothing here blocks:
 // undeliverable messages are dropped and reported, as raft expects.
 
-import type { ClusterId, LeaseId, MemberId, Millis } from "../../base/brand.ts";
+import type { ClusterId, LeaseId, MemberId } from "../../base/brand.ts";
 import type { MemoryUse, ProcessMemory } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
@@ -30,7 +30,7 @@ export interface Transport {
    * The time (clock.now) since which messages have arrived from this member without interruption; undefined if it is
    * not connected.
    */
-  activeSince(id: MemberId): Millis | undefined;
+  activeSince(id: MemberId): number | undefined;
   /** Closes all connections. Nothing is reported afterwards. */
   close(): Promise<void>;
 }

@@ -2,7 +2,6 @@
 // their request. Method: a clock that the test moves, and histograms that add up their observations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import type { Applied } from "../../core/apply/applier.ts";
@@ -54,7 +53,7 @@ test("each applied entry is counted once, and the durations add up to that of th
   const clock = {
     now: () => {
       readings++;
-      return now as Millis;
+      return now;
     },
   };
   const timer = new ApplyTimer(clock, new Timings(recorder.metrics).applied, 100, () => {});
@@ -85,7 +84,7 @@ test("a slow entry is counted and logged with its request, without the value", (
   const log = new SlowLog(100, logger, counters);
   let now = 0;
   const timer = new ApplyTimer(
-    { now: () => now as Millis },
+    { now: () => now },
     new Timings(silentMetrics).applied,
     log.warningMillis,
     (each, result, millis) => log.slowEntry(each, result, millis),
@@ -122,7 +121,7 @@ test("single-key ranges are all counted after settle() though one in sixteen is 
   const clock = {
     now: () => {
       readings++;
-      return now as Millis;
+      return now;
     },
   };
   const timer = new RangeTimer(clock, new Timings(recorder.metrics));

@@ -1,6 +1,5 @@
 // Tracks callers that wait until an entry is applied locally, so that their response includes everything committed
 // before their request. Each wait has a deadline.
-import type { Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 
 /** Exactly one of these methods is called, once. */
@@ -10,7 +9,7 @@ export interface ReadWaiter {
 }
 
 /** etcd's applyTimeout. */
-export const APPLY_TIMEOUT_MILLIS = 1000 as Millis;
+export const APPLY_TIMEOUT_MILLIS = 1000;
 
 type Wait = { readonly index: number; readonly deadline: number; readonly waiter: ReadWaiter };
 

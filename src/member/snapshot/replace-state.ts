@@ -1,7 +1,6 @@
 // Replaces a running member's state (store, leases, members, versions, alarms and users) with a snapshot, in one turn
 // of the event loop. A request that spans several turns keeps using the old store, which stays readable until the
 // request completes.
-import type { Millis } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Membership } from "../../core/cluster/membership.ts";
@@ -132,6 +131,5 @@ function restoreMembership(membership: Membership, from: Membership): void {
 export function afterLastRead(store: Store, clock: Clock, callback: () => void, checks = 0): void {
   if (checks === CHECKS_MAX) store.retire();
   if (store.readers === 0 || (store.retired && !store.compactionHeld)) callback();
-  else
-    clock.after(READERS_INTERVAL_MILLIS as Millis, () => afterLastRead(store, clock, callback, checks + 1));
+  else clock.after(READERS_INTERVAL_MILLIS, () => afterLastRead(store, clock, callback, checks + 1));
 }

@@ -1,5 +1,4 @@
 // Applies log entries to a state in memory with the member's own applier. There is no raft, and nothing is written.
-import type { Millis } from "../../base/brand.ts";
 import { Applier, noEntry } from "../../core/apply/applier.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
 import { OpCounts } from "../../core/apply/op-counts.ts";
@@ -38,6 +37,6 @@ export function replayer(
     const { term, index, type } = entry;
     if (type !== EntryType.Normal) return replayMemberChange(tables.membership, entry);
     const data = convertV2EntryData(entry.data);
-    if (data.length > 0) applier.apply({ term, index, data, file, offset, now: 0 as Millis });
+    if (data.length > 0) applier.apply({ term, index, data, file, offset, now: 0 });
   };
 }

@@ -2,7 +2,7 @@
 // while sending. The body is an etcd database file, or uses the copy format (copy-format.ts) if the receiver accepts
 // it. Only a few snapshots are sent at a time, to bound memory. Pauses leave most of the CPU time to client requests.
 
-import type { Index, MemberId, Millis } from "../../base/brand.ts";
+import type { Index, MemberId } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
@@ -132,7 +132,7 @@ export class SnapshotSender {
     const retry = { term, failures: failures + 1, isPaused: pause > 0 };
     this.#retries.set(id, retry);
     if (retry.isPaused)
-      clock.after(pause as Millis, () => {
+      clock.after(pause, () => {
         retry.isPaused = false;
         if (!this.#replica.stopped) this.#next();
       });
@@ -211,7 +211,7 @@ export class SnapshotSender {
     const began = replica.clock.now();
     return new PeerBody(replica, to, state, (complete) => {
       // A longer transfer leaves the receiver more entries to catch up on.
-      const millis = (KEEP_MILLIS + replica.clock.now() - began) as Millis;
+      const millis = KEEP_MILLIS + replica.clock.now() - began;
       if (complete) replica.clock.after(millis, () => keepWhileCatchingUp(replica, to, index, release));
       else release();
       this.#ended();

@@ -1,7 +1,7 @@
 // Helpers for snapshot tests: a real member on a simulated disk, and the messages and bodies of another
 // member's snapshots in both forms. The test acts as raft.
 import assert from "node:assert/strict";
-import { type MemberId, memberId, millis } from "../../base/brand.ts";
+import { type MemberId, memberId } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import {
   type ConfState,
@@ -40,7 +40,7 @@ export const DIRECTORY = "/data/member/cairn";
 export const LEADER = memberId(77n);
 
 /** Real turns of the event loop, but time stays at 0. */
-export const clock: Clock = { ...nodeClock(), now: () => millis(0) };
+export const clock: Clock = { ...nodeClock(), now: () => 0 };
 
 export function newDisk(capacityBytes = Number.POSITIVE_INFINITY, diskSeed = seed): SimDisk {
   return new SimDisk({ random: new SeededRandom(diskSeed), capacityBytes });

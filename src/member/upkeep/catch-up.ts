@@ -1,6 +1,6 @@
 // Keeps the entries that a follower still needs, so that it does not have to take a snapshot. The wait for a follower that
 // does not advance is bounded.
-import type { Index, MemberId, Millis } from "../../base/brand.ts";
+import type { Index, MemberId } from "../../base/brand.ts";
 import type { Replica } from "../replica.ts";
 
 /** How long entries are kept for a member that does not advance. etcd keeps them as long after a snapshot. */
@@ -27,7 +27,7 @@ export function keepWhileCatchingUp(replica: Host, to: MemberId, index: number, 
       kept = { index: match, release: log.keepEntriesAfter(match as Index), since: clock.now() };
     }
     const { appliedIndex } = engine;
-    clock.after(options.electionMillis as Millis, () => check(appliedIndex));
+    clock.after(options.electionMillis, () => check(appliedIndex));
   };
   check(engine.appliedIndex);
 }

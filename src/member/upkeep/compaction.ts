@@ -1,7 +1,6 @@
 // Deletes the rows that an applied compaction made unreachable, in slices and with a limited share of CPU time, so that
 // puts continue. The store decides which rows are deleted.
 
-import type { Millis } from "../../base/brand.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
@@ -84,7 +83,7 @@ export class Compaction {
     if (stopped) return;
     if (store.compactionHeld) {
       if (this.#replica.longReads.blockedMillis >= HELD_WAIT_MILLIS) this.#callWaiters();
-      clock.after(HELD_RETRY_MILLIS as Millis, () => this.#schedule());
+      clock.after(HELD_RETRY_MILLIS, () => this.#schedule());
       return;
     }
     const started = clock.now();
@@ -114,7 +113,7 @@ export class Compaction {
     }
     // The last slice may have deleted some rows of the next batch.
     this.#batchLeft += options.compactionBatchLimit;
-    clock.after(options.compactionSleepMillis as Millis, () => this.#schedule());
+    clock.after(options.compactionSleepMillis, () => this.#schedule());
   }
 
   /**

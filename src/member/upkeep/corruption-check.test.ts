@@ -2,7 +2,7 @@
 // start only where etcd would. Method: a fake leader whose peers respond with given hashes.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ClusterId, type MemberId, type Millis, memberId, type Revision } from "../../base/brand.ts";
+import { type ClusterId, type MemberId, memberId, type Revision } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import { LONE_NETWORK } from "../network/network.ts";
@@ -69,8 +69,8 @@ function setup(own: readonly Space[], peers: (n: number, revision: number) => Pe
       },
     },
     clock: {
-      now: () => 0 as Millis,
-      wall: () => 0 as Millis,
+      now: () => 0,
+      wall: () => 0,
       after: () => ({ cancel() {} }),
       endOfTurn: (callback) => callback(),
       lastOfTurn: (callback) => callback(),
@@ -184,7 +184,7 @@ test("the other members get enough time for a hash that takes minutes", async ()
     now += hashMillis;
     return actions.hashByRevision(revision);
   };
-  const clock = { ...member.clock, now: () => now as Millis };
+  const clock = { ...member.clock, now: () => now };
   const network = { ...member.network, peers: { ...peers, hashKv } };
   await new CorruptionCheck({ ...member, clock, network }, { ...actions, hashByRevision }).periodic();
   assert.deepEqual(alarms, [3]);

@@ -2,13 +2,12 @@
 // chosen times on a manual clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { millis } from "../../base/brand.ts";
 import { ExpiryTime } from "./expiry-time.ts";
 
 /** Stalls once, then ticks every `gapMillis`. Returns how long the time stayed at the start of that stall. */
 function heldMillis(heartbeatMillis: number, gapMillis: number): number {
   let now = 0;
-  const time = new ExpiryTime({ now: () => millis(now) }, heartbeatMillis);
+  const time = new ExpiryTime({ now: () => now }, heartbeatMillis);
   const stallEnd = heartbeatMillis + 300;
   for (now = stallEnd; now < 1_000_000; now += gapMillis) {
     time.tick(Number.POSITIVE_INFINITY);

@@ -1,7 +1,6 @@
 // The time that decides whether a lease has expired. It follows the clock, except after a stall: renewals may then be
 // waiting in the sockets, so it stays at the start of the stall until the member has served for a while. It must never
 // run backwards, because a lease whose revocation is proposed could then be renewed.
-import type { Millis } from "../../base/brand.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 /** A tick that is this late shows a stall, whatever its cause: a long turn, a garbage collection, or SIGSTOP. */
@@ -47,12 +46,12 @@ export class ExpiryTime {
     this.#tickedAt = now;
   }
 
-  now(): Millis {
+  now(): number {
     const now = this.#clock.now();
     // After a stall, a socket or another timer may come before the tick.
     const heardUntil = this.#stalls[0]?.since ?? (this.#isOverdue(now) ? this.#tickedAt : now);
     this.#latest = Math.max(this.#latest, heardUntil);
-    return this.#latest as Millis;
+    return this.#latest;
   }
 
   #isOverdue(now: number): boolean {

@@ -12,7 +12,7 @@ function start(due: { reclaim: boolean; checkpoint: boolean }, reclaimError?: Er
   const begun: string[] = [];
   const work = (name: string): Promise<void> => {
     begun.push(name);
-    return new Promise((resolve) => replica.clock.after(WORK_MILLIS as never, resolve));
+    return new Promise((resolve) => replica.clock.after(WORK_MILLIS, resolve));
   };
   const replica = fakeReplica({
     engine: { appliedIndex: 7, committedIndex: 9 },

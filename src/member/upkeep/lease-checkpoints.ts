@@ -1,7 +1,6 @@
 // Records the remaining TTLs of leases in the log, so that the next leader does not start them again: periodically with
 // etcd's feature gate LeaseCheckpoint, and otherwise only for an automatic transfer (decision 018). A renewal must never
 // be acknowledged while the log may end with a checkpoint of its lease.
-import type { Millis } from "../../base/brand.ts";
 import type { Checkpoint, Lease } from "../../core/lease/lessor.ts";
 import { encodeLeaseCheckpointRequest } from "../../wire/generated/etcdserverpb.ts";
 import { requestTimeoutMillis } from "../options.ts";
@@ -49,7 +48,7 @@ export class LeaseCheckpoints {
   }
 
   /** `now` is the time by which leases are judged. */
-  proposeAll(now: Millis): void {
+  proposeAll(now: number): void {
     const { lessor, clock, options } = this.#replica;
     const checkpoints: Checkpoint[] = [];
     const stalledMillis = clock.now() - now;

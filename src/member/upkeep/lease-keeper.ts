@@ -1,7 +1,7 @@
 // Expires and renews leases. Proposes revocations of expired leases and checkpoints of long leases, and handles
 // keepalives, locally or through the leader. A member revokes or renews leases only after it has confirmed its
 // leadership.
-import type { LeaseId, Millis } from "../../base/brand.ts";
+import type { LeaseId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { type Key, keyToBytes } from "../../base/key.ts";
@@ -347,7 +347,7 @@ export class LeaseKeeper implements Job {
     });
   }
 
-  #expire(now: Millis): void {
+  #expire(now: number): void {
     const { lessor, counters, logger } = this.#replica;
     for (const id of lessor.expired(now, REVOKES_PER_INTERVAL)) {
       const waiter: Waiter = {

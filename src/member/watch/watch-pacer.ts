@@ -1,7 +1,6 @@
 // Delivers past events to watchers that are behind, a bounded amount in each turn of the event loop, and
 // spreads progress notifications over time.
 
-import type { Millis } from "../../base/brand.ts";
 import type { ColdDataError } from "../../base/cold-data.ts";
 import type { WatchHub } from "../../core/watch/hub.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -67,8 +66,8 @@ export class WatchPacer {
   }
 
   /** Time until a stream's next progress notification: the configured interval plus up to a tenth. */
-  progressInterval(): Millis {
+  progressInterval(): number {
     const interval = this.#progressMillis;
-    return (interval + this.#random(Math.max(1, Math.floor(interval / 10)))) as Millis;
+    return interval + this.#random(Math.max(1, Math.floor(interval / 10)));
   }
 }

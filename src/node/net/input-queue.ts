@@ -1,6 +1,5 @@
 // Limits the time that one turn of the event loop spends on input. Without it, thousands of requests that arrive
 // together are all handled in one turn, and heartbeats and lease renewals wait behind them.
-import { millis } from "../../base/brand.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -11,7 +10,7 @@ export const INPUT_MILLIS = 5;
  * Pause between two chunks of input while memory is nearly exhausted, so that the remaining memory lasts for about one
  * request timeout.
  */
-const PAUSE_MILLIS = millis(25);
+const PAUSE_MILLIS = 25;
 
 export type TurnClock = Pick<Clock, "after" | "endOfTurn" | "lastOfTurn" | "now">;
 

@@ -7,7 +7,6 @@ import { connect } from "node:http2";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { WebSocket } from "ws";
-import type { Millis } from "../../base/brand.ts";
 import { Client } from "../../client/client.ts";
 import { compare, op } from "../../client/services/kv.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
@@ -177,7 +176,7 @@ test("in a random run with changes of leader, each revision has one line, and no
     for (const { lessor, clock } of replicas)
       if (lessor.isPrimary) {
         lessor.demote();
-        lessor.promote((clock.now() - 7_200_000) as Millis, 0);
+        lessor.promote(clock.now() - 7_200_000, 0);
       }
   for (const { id } of (await client.lease.list()).leases) await client.lease.revoke(id).catch(() => {});
   const last = (await client.kv.put("last", SECRET)).header!.revision;
@@ -344,7 +343,7 @@ test("a stranger's calls of every RPC leave few and short lines, and their count
   // Only the stop ends the window, however slow this machine is.
   const { clock } = server.member.replica;
   const after = clock.after.bind(clock);
-  t.mock.method(clock, "after", (delay: Millis, callback: () => void) =>
+  t.mock.method(clock, "after", (delay: number, callback: () => void) =>
     after(delay, delay === WINDOW_MILLIS ? () => {} : callback),
   );
   const call = rawClient(t, server.endpoint);

@@ -1,6 +1,5 @@
 // One call of the JSON gateway: reads the request, runs the method inside the process, and writes its responses. If a
 // client reads slowly, the call first pauses the responses, and then stops reading requests.
-import { millis } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { type InputAccount, newCharge } from "../../base/input-account.ts";
@@ -85,7 +84,7 @@ export class GatewayCall {
       if (!this.#messages.isExhausted) this.#parts.uploads.received(this.#upload, bytes);
     };
     if (timeout !== Number.POSITIVE_INFINITY)
-      this.#timer = this.#parts.clock.after(millis(Math.min(timeout, TIMER_MILLIS_MAX)), () =>
+      this.#timer = this.#parts.clock.after(Math.min(timeout, TIMER_MILLIS_MAX), () =>
         this.#stop(errors.deadlineExceeded, false),
       );
     const { method } = this.#route;

@@ -1,13 +1,12 @@
 // Applies the admission of uploads to the gateway: when memory for input gets scarce, only the admitted requests are
 // read (decision 048). This file rejects nothing: a client that stalls only loses its turn, so it cannot block the others.
-import { millis } from "../../base/brand.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { UploadAdmission } from "../../base/upload-admission.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 /** A smaller request never waits. A larger one keeps its turn while it advances by this much between two checks. */
 const STEP_BYTES = 16 << 10;
-const CHECK_MILLIS = millis(500);
+const CHECK_MILLIS = 500;
 /** What a connection has read, or may still read, by the time that it is paused. */
 const PAUSED_BYTES = 256 << 10;
 /** Requests begin to wait at this fraction of the limit, and those that have a turn may be that large together. */

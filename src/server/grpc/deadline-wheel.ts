@@ -2,7 +2,6 @@
 // clearing a deadline costs a few assignments. A deadline fires up to one tick late, never early. The timer
 // skips empty slots, so a call that ends in time usually causes no wake-up.
 
-import { millis } from "../../base/brand.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 export const TICK_MS = 16;
@@ -77,7 +76,7 @@ export class DeadlineWheel {
     this.#timer?.cancel();
     this.#timerTick = Math.min(tick, this.#tick + SLOTS);
     const delay = Math.ceil(this.#timerTick * TICK_MS - this.#clock.now());
-    this.#timer = this.#clock.after(millis(Math.max(1, delay)), this.#onTimer);
+    this.#timer = this.#clock.after(Math.max(1, delay), this.#onTimer);
   }
 
   /** The wheel must not be empty. */

@@ -2,7 +2,6 @@
 // connection once per event-loop turn. It must not know what the methods in its MethodTable do.
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import { millis } from "../../base/brand.ts";
 import { HeldMemory } from "../../base/held-memory.ts";
 import { SlabPool } from "../../node/http2/output.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
@@ -277,7 +276,7 @@ export class GrpcServer implements ConnectionHost<Connection>, CallHost {
   }
 
   #armSweep(): void {
-    this.#sweepTimer = this.#options.clock.after(millis(SWEEP_MS), () => {
+    this.#sweepTimer = this.#options.clock.after(SWEEP_MS, () => {
       const now = this.now();
       const { keepaliveIntervalMs, keepaliveTimeoutMs } = this.#options;
       this.uploads.sweep(now, this.#connections);
@@ -316,7 +315,7 @@ export class GrpcServer implements ConnectionHost<Connection>, CallHost {
    */
   drain(timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#options.clock.after(millis(timeoutMs), () => this.destroy());
+      const timer = this.#options.clock.after(timeoutMs, () => this.destroy());
       this.#onDrained = () => {
         timer.cancel();
         this.#onDrained = undefined;

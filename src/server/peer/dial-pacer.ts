@@ -2,7 +2,6 @@
 // of a stopped member accepts every connection and then drops it or stays silent, so streams, pipeline and probes would
 // redial constantly. Attempts must never be delayed if the address refuses connections or completes handshakes.
 import type { EventEmitter } from "node:events";
-import type { Millis } from "../../base/brand.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 /** The delay after an attempt. It doubles with each further attempt that is accepted but gets no response. */
@@ -99,7 +98,7 @@ export class DialPacer {
       BACKOFF_MILLIS_MAX,
     );
     address.backoff?.cancel();
-    address.backoff = this.#clock.after(millis as Millis, () => {
+    address.backoff = this.#clock.after(millis, () => {
       address.backoff = undefined;
       this.#next(name, address);
     });

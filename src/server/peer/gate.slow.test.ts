@@ -2,7 +2,7 @@
 // streams, with a clock that the test sets.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type MemberId, type Millis, memberId } from "../../base/brand.ts";
+import { type MemberId, memberId } from "../../base/brand.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../../node/x509/verifier.ts";
 import { PeerGate } from "./gate.ts";
 
@@ -16,7 +16,7 @@ function connected() {
     raftLeader: memberId(1n) as MemberId | undefined,
     members: () => state.ids.map((id) => ({ id: memberId(id) })),
   };
-  const gate = new PeerGate(memberId(1n), state, { now: () => state.time as Millis });
+  const gate = new PeerGate(memberId(1n), state, { now: () => state.time });
   const open = (certificate: typeof MEMBER | undefined) => {
     const socket = { destroyed: false, destroy: (): void => void Object.assign(socket, { destroyed: true }) };
     gate.streamOpened(memberId(2n), certificate, socket);

@@ -1,6 +1,6 @@
 // Whether a peer is connected, and since when, with etcd's log lines and gauges (peer_status.go). Any success
 // makes it active; any failure of a stream, the pipeline or a snapshot makes it inactive.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -11,7 +11,7 @@ export class PeerStatus {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #series: PeerSeries;
-  #since: Millis | undefined = undefined;
+  #since: number | undefined = undefined;
 
   constructor(id: MemberId, clock: Clock, logger: Logger, series: PeerSeries) {
     this.#id = id;
@@ -20,7 +20,7 @@ export class PeerStatus {
     this.#series = series;
   }
 
-  get activeSince(): Millis | undefined {
+  get activeSince(): number | undefined {
     return this.#since;
   }
 

@@ -2,7 +2,7 @@
 // (peer.go). Chooses the connection for each message. A `Remote` is a member that has connected to us but is not in our
 // configuration yet: messages to a Remote use only a pipeline.
 import type { Socket } from "node:net";
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { ALL_KEYS } from "../../base/key-range.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
@@ -121,7 +121,7 @@ export class Peer {
     logger.info("started remote peer", { "remote-peer-id": hexId(id) });
   }
 
-  get activeSince(): Millis | undefined {
+  get activeSince(): number | undefined {
     return this.#status.activeSince;
   }
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createServer as createHttpServer } from "node:http";
 import { connect, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
-import { memberId, millis } from "../../base/brand.ts";
+import { memberId } from "../../base/brand.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
@@ -25,7 +25,7 @@ function indexes(messages: readonly Message[]): number[] {
 }
 
 /** Both ends of a session in which three proposals were sent and none has arrived. */
-function session(now = () => millis(0)): { sent: SentProposals; received: ReceivedProposals } {
+function session(now = () => 0): { sent: SentProposals; received: ReceivedProposals } {
   const sent = new SentProposals({ now }, 7000);
   const received = new ReceivedProposals();
   received.resume(sent.resume(received).start!);
@@ -50,7 +50,7 @@ test("nothing is sent again to a restarted reader or to etcd", () => {
 
 test("proposals are kept until they are acknowledged, too old, too many or too large", () => {
   let now = 0;
-  const { sent, received } = session(() => millis(now));
+  const { sent, received } = session(() => now);
   const kept = (): number[] => indexes(sent.resume(received).missed);
   sent.acknowledge({ session: received.session + 1, count: 3 });
   sent.acknowledge({ session: received.session, count: 1 });

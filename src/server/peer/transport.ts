@@ -1,6 +1,6 @@
 // The Transport of a member on a real network: its peers by id, and unknown members that have connected. Messages are
 // sent in one write per stream before `send` returns.
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, NONE } from "../../core/raft/message.ts";
 import type { SnapshotBody, Transport } from "../../member/network/transport.ts";
@@ -144,7 +144,7 @@ export class HttpTransport implements Transport {
     return this.#peers.get(id);
   }
 
-  activeSince(id: MemberId): Millis | undefined {
+  activeSince(id: MemberId): number | undefined {
     return this.#peers.get(id)?.activeSince;
   }
 

@@ -1,7 +1,6 @@
 // Sends clients to other members while a condition of this one refuses requests (member/health/conditions.ts). Its state may
 // be arbitrarily old, so it serves almost nothing. This stage comes before the user is identified, because that may wait
 // for a token's entry.
-import type { Millis } from "../../base/brand.ts";
 import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { CANNOT_KEEP_UP, type EtcdError, errors, NO_CONNECTION } from "../../base/errors.ts";
 import { unhealthy } from "../../member/health/problems.ts";
@@ -18,7 +17,7 @@ const RANGE = "/etcdserverpb.KV/Range";
 const HEALTH_KEY = utf8ToBytes("health");
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 /** Streams that have ended are forgotten this often. */
-const SWEEP_MILLIS = 10_000 as Millis;
+const SWEEP_MILLIS = 10_000;
 
 type Served = Pick<Replica, "conditions" | "clock" | "stopped">;
 

@@ -4,7 +4,6 @@
 // flows within a share. A full queue drops requests from the longest flow of the longest share, rather than the
 // arriving request (decision 106).
 
-import { millis } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import { type OnLimit, OTHER } from "../../base/limits.ts";
@@ -19,7 +18,7 @@ const TURN_MILLIS = 8;
 /** The time slice of a share or flow. A share or flow that overruns its slice waits longer for its next one. */
 const SLICE_MILLIS = 1;
 /** While writes are held in the queue, how often to check whether the member admits writes again. */
-const HELD_MILLIS = millis(2);
+const HELD_MILLIS = 2;
 /**
  * Clients beyond this limit are treated as one client. This bounds the length of a round-robin pass and the search for
  * the longest share.

@@ -2,7 +2,6 @@
 // member is not a learner, and it has a leader (only for callers that set `hasleader`). On a voting
 // member with a leader this costs a few comparisons per call. Metadata is read only when a stream opens or while there
 // is no leader.
-import type { Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { ServerCall } from "../../ports/call.ts";
 import type { Timer } from "../../ports/clock.ts";
@@ -19,7 +18,7 @@ export interface GateMember {
     readonly version: string | undefined;
     readonly local: { readonly isLearner: boolean } | undefined;
   };
-  readonly clock: { after(delay: Millis, callback: () => void): Timer };
+  readonly clock: { after(delay: number, callback: () => void): Timer };
   readonly options: { readonly electionMillis: number };
   readonly stopped: boolean;
 }
@@ -89,7 +88,7 @@ export class Gate implements Stage {
   }
 
   #scheduleCheck(): void {
-    this.#timer = this.#member.clock.after(this.#member.options.electionMillis as Millis, () => {
+    this.#timer = this.#member.clock.after(this.#member.options.electionMillis, () => {
       this.#timer = undefined;
       this.#check();
       if (this.#streams.size > 0 && !this.#member.stopped) this.#scheduleCheck();

@@ -1,7 +1,6 @@
 // Gives clients the cause of a timeout instead of "context deadline exceeded". If this member has no leader, or its
 // disk is full or stalled, waiting requests fail with that reason shortly before their deadline. A healthy member does
 // not track its requests here.
-import type { Millis } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { stalledMillis, timeoutReason } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
@@ -10,7 +9,7 @@ import { traitsOf } from "../../wire/rpcs.ts";
 import type { Check, Stage } from "../pipeline.ts";
 import type { Rpc } from "../request.ts";
 
-const INTERVAL_MILLIS = 100 as Millis;
+const INTERVAL_MILLIS = 100;
 /** How long before its deadline a request is failed, so that the response arrives while the client is still waiting. */
 const MARGIN_MILLIS = 400;
 

@@ -1,13 +1,12 @@
 // Keeps the recorded watches that are still open, so that the audit log says for how long each has delivered values.
 // A watch gets an id in its first line and a line at its end, and it is listed again in each new file. An end must
 // never be written while the watch can still receive events.
-import type { Millis } from "../../base/brand.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { type Details, detailsJson, type KeyUse, LineBuilder, textJson } from "./line.ts";
 
 /** A listing is written in slices, so that it neither holds the thread nor fills the file's queue. */
 const SLICE_BYTES = 64 << 10;
-const PAUSE_MILLIS = 20 as Millis;
+const PAUSE_MILLIS = 20;
 /** At most one in this many lines belongs to a listing. Otherwise a long listing would cause the next, without end. */
 const LISTING_SHARE = 4;
 

@@ -2,7 +2,6 @@
 // one period, in memory.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../base/brand.ts";
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { overlaps } from "../../base/key-range.ts";
 import { parseLine, type RequestLine } from "./line.ts";
@@ -19,7 +18,7 @@ function recording() {
       },
     },
     {
-      now: () => 0 as Millis,
+      now: () => 0,
       after: (_, callback) => {
         timers.push(callback);
         return { cancel: () => {} };

@@ -1,13 +1,12 @@
 // Writes the audit lines of the peer port, whatever the policy says (decision 352). Repeats are counted, and a flood gets
 // ever less detailed lines, so that it cannot rotate the log away. A line may name too many keys, but never too few.
-import type { Millis } from "../../base/brand.ts";
 import { ALL_KEYS } from "../../base/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { AuditSink } from "./auditor.ts";
 import { KeyUses } from "./key-uses.ts";
 import { type Details, detailsJson, type KeyUse, LineBuilder, textJson } from "./line.ts";
 
-const PERIOD_MILLIS = 600_000 as Millis;
+const PERIOD_MILLIS = 600_000;
 /** The size of the lines of one period at each level of detail, and the share of one sender. */
 const LEVEL_BYTES_MAX = 64 << 10;
 const SENDER_BYTES_MAX = 16 << 10;

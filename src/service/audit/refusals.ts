@@ -2,7 +2,6 @@
 // client that has not logged in. They are short, and repeats are counted, so that they cannot rotate the evidence away.
 // A request that has changed keys, or may have delivered a value, must never be limited.
 
-import type { Millis } from "../../base/brand.ts";
 import { Code, codeName, type EtcdError } from "../../base/errors.ts";
 import { withoutPort } from "../../base/host-port.ts";
 import { escapeKey } from "../../base/key-escape.ts";
@@ -12,7 +11,7 @@ import { merged } from "./key-uses.ts";
 import { type Details, type KeyUse, type Kind, LineBuilder, textJson, UNLISTED } from "./line.ts";
 
 /** Counts are written this long after the first limited line, and the allowances begin again. */
-export const WINDOW_MILLIS = 60_000 as Millis;
+export const WINDOW_MILLIS = 60_000;
 /** The different requests of one sender that get a line in one window. */
 const REQUESTS_MAX = 30;
 /** The users and certificates with an allowance of their own in one window. Any further ones share one. */

@@ -247,7 +247,7 @@ test("the transactions of many locks are spread over several turns, and none is 
   let proposed = 0;
   clock.now = () => {
     proposed = Math.max(proposed, proposals.size);
-    return (now() + proposed) as never;
+    return now() + proposed;
   };
   const calls = Array.from({ length: 40 }, (_, i) =>
     serving.begin(LOCK, encodeLockRequest({ name: Buffer.from(`n${i}`), lease })),

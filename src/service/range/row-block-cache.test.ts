@@ -3,7 +3,7 @@
 // over a single store (FUZZ_SEED, FUZZ_RUNS), with each list compared to the plain encoding.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis, Revision } from "../../base/brand.ts";
+import type { Revision } from "../../base/brand.ts";
 import { concatBytes, latin1ToBytes } from "../../base/bytes.ts";
 import type { FileNumber, Slot, SlotList, ValueReader } from "../../core/mvcc/contract.ts";
 import { KeyValueForm, keyValueSize, writeKeyValue } from "../../core/mvcc/key-value.ts";
@@ -141,7 +141,7 @@ test("the cache stays below its limit and drops unused blocks", () => {
     assert.ok(listed.rowBlocks.bytes <= CACHE_BYTES_MAX);
   }
   assert.ok(listed.rowBlocks.bytes > CACHE_BYTES_MAX / 4);
-  const end = (listed.clock.now() + 60_000) as Millis;
+  const end = listed.clock.now() + 60_000;
   while (listed.clock.now() < end && listed.clock.step());
   assert.equal(listed.rowBlocks.bytes, 0);
 });

@@ -8,7 +8,6 @@
 //
 // Block boundaries depend only on the rows (a hash selects one slot in 32). So overlapping lists share blocks, and
 // a write affects only the block that contains the written key.
-import type { Millis } from "../../base/brand.ts";
 import { allocate } from "../../base/bytes.ts";
 import type { Slot, SlotList, ValueReader } from "../../core/mvcc/contract.ts";
 import { KeyValueForm, keyValueSize, writeKeyValue } from "../../core/mvcc/key-value.ts";
@@ -23,7 +22,7 @@ const BLOCK_BYTES_FULL = 64 << 10;
  */
 const BLOCK_BYTES_MAX = 256 << 10;
 /** Interval of the checks for unused blocks. */
-const CHECK_INTERVAL: Millis = 10_000 as Millis;
+const CHECK_INTERVAL_MILLIS = 10_000;
 
 function isBoundary(slot: number): boolean {
   return Math.imul(slot, 0x9e3779b1) >>> 27 === 0;
@@ -177,7 +176,7 @@ export class RowBlockCache {
 
   #scheduleCheck(): void {
     this.#checkScheduled = true;
-    this.#clock.after(CHECK_INTERVAL, () => this.#check());
+    this.#clock.after(CHECK_INTERVAL_MILLIS, () => this.#check());
   }
 
   #check(): void {

@@ -1,7 +1,6 @@
 // One connection of a process to the simulated database. Statements run one at a time. A request in transit is
 // independent of its sender, so it may arrive after the call has failed or the process has died. A response is held
 // while the process is paused.
-import { type Millis, millis } from "../../base/brand.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { JournalError, type JournalFailure } from "../../ports/journal.ts";
 import type { DatabaseServer, SimDatabase } from "./database.ts";
@@ -52,7 +51,7 @@ export class Connection {
     const { processClock, timeoutMillis } = this.#link;
     if (this.#closed) throw new JournalError("unreachable", "the journal is closed");
     const outcome = await new Promise<Outcome<T>>((resolve) => {
-      const timer = processClock.after(millis(timeoutMillis), () => resolve("timeout"));
+      const timer = processClock.after(timeoutMillis, () => resolve("timeout"));
       this.#abort = () => resolve("unreachable");
       this.#send(this.#connect(), statement, (respond) =>
         processClock.after(this.#delay(), () => {
@@ -86,7 +85,7 @@ export class Connection {
       trueClock.after(this.#delay(), () => this.#execute(server, statement, respond));
       return;
     }
-    const delay = isLate ? millis(random.below(random.pick([20, 200, 3 * timeoutMillis]))) : this.#delay();
+    const delay = isLate ? random.below(random.pick([20, 200, 3 * timeoutMillis])) : this.#delay();
     // If the connection is not reset, the caller waits until its deadline.
     const reset = random.once(8) ? undefined : (): void => respond("unreachable");
     if (isLate) reset?.();
@@ -121,8 +120,8 @@ export class Connection {
     return oneIn > 0 && this.#link.database.random.once(oneIn);
   }
 
-  #delay(): Millis {
+  #delay(): number {
     const { random, conditions } = this.#link.database;
-    return millis((random.between(10, 100) * conditions.delayMillisMax) / 100);
+    return (random.between(10, 100) * conditions.delayMillisMax) / 100;
   }
 }

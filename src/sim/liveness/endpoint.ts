@@ -1,6 +1,5 @@
 // A client's connection to one member. Unlike SimClient it stays with a member that is stopped or slow, as a
 // kube-apiserver stays with its local member.
-import type { Millis } from "../../base/brand.ts";
 import { CANNOT_KEEP_UP, type EtcdError, OUT_OF_MEMORY } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { LocalCall } from "../../service/local-call.ts";
@@ -42,7 +41,7 @@ export class Endpoint {
     const { machine } = this;
     return new Promise((resolve) => {
       let call: LocalCall | undefined;
-      const timer = machine.clock.after(timeoutMillis as Millis, () => {
+      const timer = machine.clock.after(timeoutMillis, () => {
         resolve({});
         machine.arrive(() => call?.cancel());
       });

@@ -2,7 +2,7 @@
 // that spend time on each entry, or are paused.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LeaseId, Millis } from "../../base/brand.ts";
+import type { LeaseId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import {
@@ -43,7 +43,7 @@ function watchTurns({ member }: Machine): () => number {
   const note = (last: number): void => {
     const now = clock.now();
     longest = Math.max(longest, now - last);
-    clock.after(10 as Millis, () => note(now));
+    clock.after(10, () => note(now));
   };
   note(clock.now());
   return () => longest;

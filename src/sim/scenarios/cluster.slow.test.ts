@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import type { Millis } from "../../base/brand.ts";
 import { transferLeadership } from "../../member/consensus/leadership.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { fuzzRuns, IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
@@ -223,6 +222,6 @@ test("a thousand concurrent reads share a few read index requests", async () => 
     { length: 1000 },
     () => follower.call("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("k")), () => {})!,
   );
-  await cluster.until("all are answered", () => calls.every(({ done }) => done), 1000 as Millis);
+  await cluster.until("all are answered", () => calls.every(({ done }) => done), 1000);
   assert.ok(cluster.network.counts.sent - before < 100);
 });

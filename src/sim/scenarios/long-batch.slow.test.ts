@@ -2,7 +2,6 @@
 // one turn on a simulated clock that advances with each applied batch; count the batches per event.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../base/brand.ts";
 import { encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { putRequest } from "../client.ts";
 import { started } from "../testing/cluster.ts";
@@ -22,7 +21,7 @@ test("a turn ends at its time limit, and the next one applies the remaining entr
   let spent = 0;
   const { clock, hub } = member.replica;
   const now = clock.now.bind(clock);
-  clock.now = () => (now() + spent) as Millis;
+  clock.now = () => now() + spent;
   const flush = hub.flush.bind(hub);
   hub.flush = () => {
     applied++;

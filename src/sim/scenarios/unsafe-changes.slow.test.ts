@@ -2,7 +2,7 @@
 // succeeds. Method: a member of an idle simulated cluster fails just before the request, so nobody has noticed yet.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Millis, memberId } from "../../base/brand.ts";
+import { memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { MemberPeerService } from "../../member/open/peer-service.ts";
 import {
@@ -31,8 +31,7 @@ async function connected(
 ): Promise<{ cluster: Cluster; leader: Machine; followers: Machine[] }> {
   const cluster = await started(voters);
   await cluster.pass(1000);
-  for (const { member } of cluster.machines)
-    member.replica.network.transport.activeSince = () => -60_000 as Millis;
+  for (const { member } of cluster.machines) member.replica.network.transport.activeSince = () => -60_000;
   const leader = await cluster.leader();
   return { cluster, leader, followers: others(cluster, leader) };
 }
@@ -128,7 +127,7 @@ test("a learner with a slow disk is promoted under load, although it is always b
   const { cluster, leader } = await connected(1);
   const learner = await addLearner(cluster, leader);
   learner.diskMillis.flush = 200;
-  for (let n = 0; n < 200; n++) cluster.clock.after((10 * n) as Millis, () => void beginPut(leader, "k", ""));
+  for (let n = 0; n < 200; n++) cluster.clock.after(10 * n, () => void beginPut(leader, "k", ""));
   await cluster.pass(300);
   assert.equal(await promote(cluster, leader, learner), undefined);
 });

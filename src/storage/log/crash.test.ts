@@ -4,7 +4,7 @@
 // reopen and check the directory.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clusterId, index, memberId, millis, term } from "../../base/brand.ts";
+import { clusterId, index, memberId, term } from "../../base/brand.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -33,7 +33,7 @@ const small: LogLimits = {
 };
 
 /** The real event loop, but a constant time. */
-const clock: Clock = { ...nodeClock(), now: () => millis(0) };
+const clock: Clock = { ...nodeClock(), now: () => 0 };
 
 function open(disk: SimDisk, limits = small): Promise<Log> {
   return openTestLog({

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { clusterId, index, type Millis, memberId, millis } from "../../base/brand.ts";
+import { clusterId, index, memberId } from "../../base/brand.ts";
 import { nodeClock } from "../../node/clock.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type OperationKind, SimDisk } from "../../sim/disk.ts";
@@ -27,14 +27,14 @@ class Gate {
   closed = false;
   readonly clock: Clock = {
     ...nodeClock(),
-    now: () => millis(0),
-    after: (_delay: Millis, callback: () => void) => {
+    now: () => 0,
+    after: (_delay: number, callback: () => void) => {
       this.held.push(callback);
       return { cancel: () => {} };
     },
   };
-  delay = (kind: OperationKind): Millis =>
-    millis(this.closed && (kind === "write" || kind === "sync") ? 1 : 0);
+  delay = (kind: OperationKind): number =>
+    this.closed && (kind === "write" || kind === "sync") ? 1 : 0;
   async open(): Promise<void> {
     this.closed = false;
     while (this.held.length > 0) {
@@ -228,7 +228,7 @@ test("a new segment that was created but could not be opened is skipped, also by
     };
     // After a failure, the next attempt is some seconds later.
     let now = 0;
-    gate.clock.now = () => millis(now);
+    gate.clock.now = () => now;
     for (let i = 0; i < 100; i++) {
       now += 1000;
       append(900);

@@ -1,7 +1,7 @@
 // The environment of apply's data-driven tests: a store, a lessor, alarms, and an applier. Each command is
 // one log entry. Its response and the changed rows are returned as text. For tests only.
 import { assert, must } from "../../../base/assert.ts";
-import { clusterId, memberId, millis } from "../../../base/brand.ts";
+import { clusterId, memberId } from "../../../base/brand.ts";
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { isEtcdError } from "../../../base/errors.ts";
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
@@ -52,7 +52,7 @@ export class ApplyEnv {
     const readValue = (file: FileNumber, offset: number, length: number): Uint8Array =>
       length === 0 ? new Uint8Array(0) : this.#entries[file]!.subarray(offset, offset + length);
     const lessor = new Lessor(1);
-    lessor.promote(millis(0), 0);
+    lessor.promote(0, 0);
     this.#context = {
       store: new Store({ seed: 1 }),
       reader: { readValue } as ApplyContext["reader"],
@@ -124,7 +124,7 @@ export class ApplyEnv {
       data,
       file,
       offset: 0,
-      now: millis(this.#now),
+      now: this.#now,
     });
     assert(result.id === BigInt(file), "a result carries its request's id");
     const lines: string[] = [];
@@ -188,7 +188,7 @@ export class ApplyEnv {
   #leases(): string {
     const { lessor } = this.#context;
     const lines = lessor.leases().map((lease) => {
-      const left = lessor.remainingSeconds(lease, millis(this.#now));
+      const left = lessor.remainingSeconds(lease, this.#now);
       const keys = [...lease.keys].sort().join(" ");
       return `lease ${lease.id} ttl ${lease.ttl}, ${left} s left${keys === "" ? "" : `: ${keys}`}\n`;
     });

@@ -1,7 +1,7 @@
 // Simulates one failover of the raft core, which is cheap enough to repeat by the ten thousand. An election counts only
 // when its winner has committed an entry, because a leader that is deposed before that has served nobody.
 import { assert } from "../../../base/assert.ts";
-import { memberId, millis } from "../../../base/brand.ts";
+import { memberId } from "../../../base/brand.ts";
 import { type Message, MessageType } from "../../../core/raft/message.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { SeededRandom } from "../../../sim/random.ts";
@@ -38,7 +38,7 @@ export function failover(
     // A link keeps the order of its messages, as TCP does.
     const arrival = Math.max(arrivals[from]![to]! + 0.001, now + delay);
     arrivals[from]![to] = arrival;
-    clock.after(millis(arrival - now), () => voters[to]!.receive(message));
+    clock.after(arrival - now, () => voters[to]!.receive(message));
   };
   const voters = layout.voters.map(
     ({ fsyncMillis, isOutOfMemory }, at) =>
@@ -65,8 +65,8 @@ export function failover(
   old.work();
   // Half of the clusters are idle. In the others, slow disks are busy when the election begins.
   if (random.once(2))
-    clock.after(millis(random.between(ELECTED_AT, FAULT_AT)), () => old.node.propose(Uint8Array.of(1)));
-  clock.after(millis(faultAt), () => {
+    clock.after(random.between(ELECTED_AT, FAULT_AT), () => old.node.propose(Uint8Array.of(1)));
+  clock.after(faultAt, () => {
     // A leader that still reaches a quorum would stay, so it steps down, as in a restart.
     if (ids.filter((_, to) => layout.isLinked(0, to)).length > ids.length / 2) old.node.stepDown();
   });

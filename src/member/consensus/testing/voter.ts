@@ -1,6 +1,6 @@
 // The parts of a member that decide an election: the raft core, its append thread and its election timer, with the default
 // timeouts. Each of Cairn's rules can be turned off here, so that the same code is also the control.
-import { type MemberId, millis } from "../../../base/brand.ts";
+import type { MemberId } from "../../../base/brand.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import type { RaftLogger } from "../../../core/raft/errors.ts";
 import {
@@ -76,7 +76,7 @@ export class Voter {
       heartbeatMillis: HEARTBEAT_MILLIS,
       preVote: preVote || !rules.includes("backoff"),
     });
-    clock.after(millis(HEARTBEAT_MILLIS * random.fraction()), this.#tick);
+    clock.after(HEARTBEAT_MILLIS * random.fraction(), this.#tick);
   }
 
   receive(message: Message): void {
@@ -107,7 +107,7 @@ export class Voter {
     if (this.node.state === StateType.Leader) this.node.tick();
     else this.#timer.tick();
     this.work();
-    this.#options.clock.after(millis(HEARTBEAT_MILLIS), this.#tick);
+    this.#options.clock.after(HEARTBEAT_MILLIS, this.#tick);
   };
 
   #deliver(messages: readonly Message[]): void {
@@ -124,7 +124,7 @@ export class Voter {
         append: (entries) => storage.append(entries),
         flush: (done) => {
           const duration = fsyncMillis();
-          if (Number.isFinite(duration)) clock.after(millis(duration), done);
+          if (Number.isFinite(duration)) clock.after(duration, done);
         },
         tryFlushSync: () => false,
         prefersSync: false,

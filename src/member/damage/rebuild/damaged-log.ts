@@ -1,6 +1,5 @@
 // Decides at startup whether a member may replace a damaged log with a copy from its leader (decision 304). It may only
 // if it has other voters, and its term and vote are known for certain. Otherwise the directory is not changed.
-import type { Millis } from "../../../base/brand.ts";
 import { FormatError } from "../../../base/format-error.ts";
 import type { LogEnd } from "../../../core/raft/lost-log.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
@@ -158,7 +157,7 @@ async function newestCluster(
   const { memberId, clusterId } = identity;
   const tables = newSmallTables({ clusterId, localId: memberId, learnersMax: 0, leaseSecondsMin: 0, clock });
   try {
-    restoreTables(head.tables, tables, 0 as Millis);
+    restoreTables(head.tables, tables, 0);
   } catch (error) {
     if (error instanceof FormatError) return undefined;
     throw error;

@@ -2,7 +2,6 @@
 // memory so that waiting reads continue, and then has the log replace the file. It raises no alarm, and takes nothing from
 // other members while the CORRUPT alarm says that their data differs.
 
-import type { Millis } from "../../../base/brand.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import { goQuoteBytes } from "../../../base/go/quote.ts";
 import { AlarmType } from "../../../core/cluster/alarms.ts";
@@ -128,7 +127,7 @@ export class Repairer implements Job {
 
   #schedule(millis: number): void {
     if (this.#isRunning || this.#ended || this.#timer !== undefined) return;
-    this.#timer = this.#replica.clock.after(millis as Millis, () => {
+    this.#timer = this.#replica.clock.after(millis, () => {
       this.#timer = undefined;
       this.#isRunning = true;
       this.#round().then(

@@ -1,6 +1,5 @@
 // Reads all files of the log slowly, so that damage is found while the other members still have a sound copy, and before
 // a client needs the data. It only finds damage; the repairer acts on it.
-import type { Millis } from "../../../base/brand.ts";
 import { goDuration } from "../../../base/go/duration.ts";
 import { sleep, type Timer } from "../../../ports/clock.ts";
 import { DiskError } from "../../../ports/disk.ts";
@@ -55,7 +54,7 @@ export class Scrubber implements Job {
   #schedule(millis: number): void {
     if (this.#stopped) return;
     const { clock } = this.#replica;
-    this.#next = { timer: clock.after(millis as Millis, () => void this.#run()), at: clock.now() + millis };
+    this.#next = { timer: clock.after(millis, () => void this.#run()), at: clock.now() + millis };
   }
 
   async #run(): Promise<void> {

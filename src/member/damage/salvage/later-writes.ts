@@ -1,6 +1,5 @@
 // The readable entries after a gap in the log. Their effect may depend on the lost ones, so they are either only named,
 // or applied to give a state that may never have existed (decision 333).
-import type { Millis } from "../../../base/brand.ts";
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { rethrowUnlessDamage } from "../../../base/damaged-data.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
@@ -72,7 +71,7 @@ export function applyLaterWrites(
   const decideUpdate = updateDecider(store);
   for (const found of entries) {
     const { file, offset, length } = found;
-    const entry = { ...found, data: reader.readValue(file, offset, length), now: 0 as Millis };
+    const entry = { ...found, data: reader.readValue(file, offset, length), now: 0 };
     const { txn, compaction, header } = requestIn(found, entry.data) ?? {};
     try {
       if (txn === undefined) {

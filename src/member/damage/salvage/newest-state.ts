@@ -1,6 +1,6 @@
 // Salvages the newest state that can be verified in a damaged or set-aside log, and reports what is lost (decision
 // 333). It never writes, and a key whose value is unreadable never gets an older one.
-import { clusterId, type Millis, memberId, revision } from "../../../base/brand.ts";
+import { clusterId, memberId, revision } from "../../../base/brand.ts";
 import { copyBytes, EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
 import { rethrowUnlessDamage } from "../../../base/damaged-data.ts";
 import { deleteKeys } from "../../../core/apply/key-space.ts";
@@ -144,7 +144,7 @@ async function replayFrom(
     localId: ids.memberId,
     leaseSecondsMin: 0,
   });
-  if (head !== undefined) restoreTables(head.tables, tables, 0 as Millis);
+  if (head !== undefined) restoreTables(head.tables, tables, 0);
   await attachLeases(tables.lessor, store, salvage.clock);
   const skipped = await readSkipped(salvage.disk, salvage.dataDirectory);
   const apply = replayer(tables, store, log);

@@ -2,7 +2,6 @@
 // Method: read a file in several access patterns, on a simulated clock. Each block is filled with its own number.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../../base/brand.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
@@ -30,7 +29,7 @@ function setUp(bytesMax = 32 * MIB) {
   };
   const wait = (millis: number): void => {
     let isOver = false;
-    clock.after(millis as Millis, () => {
+    clock.after(millis, () => {
       isOver = true;
     });
     while (!isOver) clock.step();

@@ -1,7 +1,6 @@
 // Decides how many blocks the block cache may hold (decision 186). The kernel caches the same files, so a miss
 // costs only microseconds: the cache grows when that would avoid thousands of misses per second, and shrinks when
 // reads become rare. Scans must never make it grow, and writes only as far as RECENT_BYTES_MAX.
-import type { Millis } from "../../../base/brand.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import { BLOCK_BYTES, type LogFile } from "./log-file.ts";
 
@@ -12,7 +11,7 @@ const RECENT_BYTES_MAX = 4 << 20;
 /** The size doubles after this many misses within SAMPLE_MILLIS_MAX, if half of them were avoidable. */
 const SAMPLE_MISSES = 256;
 const SAMPLE_MILLIS_MAX = 125;
-const CHECK_INTERVAL = 10_000 as Millis;
+const CHECK_INTERVAL_MILLIS = 10_000;
 /** With fewer reads per interval, even a 100% miss rate would cost only about 1% of a CPU core. */
 const BUSY_READS_MIN = 20_000;
 
@@ -83,7 +82,7 @@ export class CacheSize {
   noteAllocated(blocks: number): void {
     if (blocks <= BLOCKS_MIN || this.#timer !== undefined) return;
     this.reads = 0;
-    this.#timer = this.#clock.after(CHECK_INTERVAL, () => {
+    this.#timer = this.#clock.after(CHECK_INTERVAL_MILLIS, () => {
       this.#timer = undefined;
       this.blocks = Math.min(
         this.#blocksMax,

@@ -2,7 +2,6 @@
 // must never use up the memory or the threads that applying, Raft or a get needs, so fetches wait in lanes. Memory is
 // bounded by `bytesMax` and one more fetch in each lane, apart from urgent and small fetches. A fetch exceeds half of
 // `bytesMax` only by what its waiter has copied in one turn.
-import type { Millis } from "../../../base/brand.ts";
 import type { ColdCall } from "../../../base/cold-data.ts";
 import { RoundRobin } from "../../../base/round-robin.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
@@ -26,7 +25,7 @@ const STEP_BYTES = 4 << 20;
 /** A waiter sends nothing meanwhile, so its wait must stay within seconds on a disk that does 500 reads a second. */
 const READS_MAX = 2048;
 /** Values that nobody has used for one or two of these intervals are dropped: their client has stalled or left. */
-const SWEEP_MILLIS = 5000 as Millis;
+const SWEEP_MILLIS = 5000;
 const THE_MEMBER = "the member";
 
 /** Within a lane, owners take turns read by read, and so do the fetches of one owner. */

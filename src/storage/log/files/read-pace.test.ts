@@ -1,7 +1,6 @@
 // Goal: a slow disk makes the store cold, and a throttled CPU does not. Method: reads whose waits for each are given.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Millis } from "../../../base/brand.ts";
 import { ReadPace } from "./read-pace.ts";
 
 function setUp() {
@@ -10,7 +9,7 @@ function setUp() {
     state.samples++;
     return { ranMillis: 0, waitedMillis: state.waitedMillis };
   };
-  const pace = new ReadPace({ now: () => state.now as Millis }, { times });
+  const pace = new ReadPace({ now: () => state.now }, { times });
   /** Returns the time before the wait. */
   const wait = (diskMillis: number, cpuMillis: number): number => {
     const began = pace.now();

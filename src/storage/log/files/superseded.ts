@@ -1,6 +1,5 @@
 // Deletes the files that a checkpoint has replaced, after a delay. Some disks report a flush before they have done it.
 // A power cut could then keep the deletion and lose the new files, and with them data of any age (decision 330).
-import { millis } from "../../../base/brand.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Disk } from "../../../ports/disk.ts";
@@ -37,7 +36,7 @@ export class SupersededFiles {
   async add(paths: readonly string[], bytes: number): Promise<void> {
     const { disk, directory, clock, delayMillis, wantedBytes } = this.#options;
     if (paths.length === 0 || this.#isClosed) return;
-    const timer = clock.after(millis(delayMillis), () => {
+    const timer = clock.after(delayMillis, () => {
       this.#deletions = this.#deletions.then(() => this.#flushDevice());
       this.#delete(batch);
     });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { clusterId, index, memberId, millis, term } from "../../../base/brand.ts";
+import { clusterId, index, memberId, term } from "../../../base/brand.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeClock } from "../../../node/clock.ts";
@@ -57,7 +57,7 @@ class Store {
       this.timers.add(callback);
       return { cancel: () => void this.timers.delete(callback) };
     };
-    const clock = { ...nodeClock(), now: () => millis(0), after };
+    const clock = { ...nodeClock(), now: () => 0, after };
     this.log = await openTestLog({
       directory,
       disk,

@@ -1,6 +1,5 @@
 // Opens a log for a test. By default its time stands still and a fatal error fails the test.
 import assert from "node:assert/strict";
-import { millis } from "../../../base/brand.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { silentLogger } from "../../../ports/logger.ts";
@@ -10,7 +9,7 @@ export function openTestLog(
   options: Pick<LogOptions, "directory" | "disk" | "expected" | "limits"> & Partial<LogOptions>,
 ): Promise<Log> {
   return openLog({
-    clock: { ...nodeClock(), now: () => millis(0) },
+    clock: { ...nodeClock(), now: () => 0 },
     digest: nodeDigest(),
     logger: silentLogger,
     onFatal: (error) => assert.fail(error),

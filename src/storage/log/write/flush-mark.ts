@@ -6,7 +6,6 @@
 // classifies its newest flush by its content (see tail.ts). The second is written before each flush is acknowledged,
 // because a member of a cluster must not vote if it has lost an acknowledged entry.
 
-import { type Millis, millis } from "../../../base/brand.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
@@ -23,7 +22,7 @@ const MAGIC = 0x4d464e43; // "CNFM"
 export const MARK_BYTES = 32;
 const CRC_AT = MARK_BYTES - 4;
 /** A flush is recorded one to two intervals later. By then the clients have received their responses. */
-const LAG_MILLIS: Millis = millis(1_000);
+const LAG_MILLIS = 1_000;
 /** The file is fsynced this long after a change. On a slow disk it waits longer, to take at most 2% of the disk's time. */
 const SYNC_DELAY_MILLIS = { min: 250, max: 2_000 };
 const SYNC_SHARE = 0.02;
@@ -230,7 +229,7 @@ export class FlushMark {
 
   #scheduleSync(): void {
     if (!this.#isDirty || this.#isClosed || this.#syncTimer !== undefined) return;
-    this.#syncTimer = this.#options.clock.after(millis(this.#syncDelayMillis), () => {
+    this.#syncTimer = this.#options.clock.after(this.#syncDelayMillis, () => {
       this.#syncing = this.#sync();
     });
   }

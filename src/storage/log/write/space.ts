@@ -1,7 +1,6 @@
 // Handles a full disk. The reserve file is deleted so that writes in progress can finish, and the member raises NOSPACE
 // and rejects new writes. Free space is then polled until the reserve file can be created again.
 
-import { type Millis, millis } from "../../../base/brand.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
@@ -10,7 +9,7 @@ import { isDiskErrorCode } from "../errors.ts";
 import { RESERVE_NAME } from "../files/paths.ts";
 import { removeIfPresent } from "../files/replace-file.ts";
 
-const CHECK_MILLIS: Millis = millis(2_000);
+const CHECK_MILLIS = 2_000;
 /** The reserve grows only if this many times its new size is free. */
 const GROWTH_FREE_FACTOR = 4;
 

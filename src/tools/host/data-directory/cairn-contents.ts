@@ -1,6 +1,6 @@
 // Reads a Cairn log as a starting member would, throwing the same errors. Also verifies the stored values' checksums.
 
-import { clusterId, type Index, type Millis, memberId, revision } from "../../../base/brand.ts";
+import { clusterId, type Index, memberId, revision } from "../../../base/brand.ts";
 import { copyBytes } from "../../../base/bytes.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
 import type { Slot } from "../../../core/mvcc/contract.ts";
@@ -128,7 +128,7 @@ async function readLog(
     const commitIndex = Math.max(hardState?.commit ?? 0, meta?.appliedIndex ?? 0);
     reading.note({ term: hardState?.term ?? lastTerm, lastTerm, lastIndex, commitIndex });
     const tables = newSmallTables(tableOptions(reading, identity));
-    if (meta !== undefined) restoreTables(meta.tables, tables, 0 as Millis);
+    if (meta !== undefined) restoreTables(meta.tables, tables, 0);
     reading.note(membershipContents(tables.membership));
     const store = await readStore(log, directory);
     let committed = revisionsOf(tables, store);
@@ -224,7 +224,7 @@ async function salvage(directory: string, reading: Reading): Promise<void> {
   if (image === 0) return;
   const head = await readImageHead(disk, filePath(directory, image, "image"), image, digest);
   const tables = newSmallTables(tableOptions(reading, {}));
-  restoreTables(head.tables, tables, 0 as Millis);
+  restoreTables(head.tables, tables, 0);
   reading.note({ ...membershipContents(tables.membership), commitIndex: head.appliedIndex });
   if (reading.onKeys === undefined) return;
   const store = await restoreStore(readImageChunks(disk, head, digest), directory);

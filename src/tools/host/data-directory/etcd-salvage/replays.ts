@@ -1,7 +1,7 @@
 // Puts the readable rows of etcd's database and the readable entries of its WAL together (decision 334). A sound database
 // is only continued from its consistent index. For a damaged one, replays fill in what is missing. A replay is never used
 // if it contradicts a readable row, unless that row is proven to be wrong.
-import type { LeaseId, Millis, Revision } from "../../../../base/brand.ts";
+import type { LeaseId, Revision } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes, latin1ToBytes } from "../../../../base/bytes.ts";
 import { malformed } from "../../../../base/format-error.ts";
 import type { FileNumber, Slot, ValueReader } from "../../../../core/mvcc/contract.ts";
@@ -410,7 +410,7 @@ export function hasLostAuth({ lostBuckets }: Version): boolean {
 /** Returns whether the lease had to be created. */
 export function ensureLease({ lessor }: Tables, id: LeaseId): boolean {
   const isMissing = id !== 0n && lessor.lookup(id) === undefined;
-  if (isMissing) lessor.restore(id, LEASE_SECONDS, 0, 0 as Millis);
+  if (isMissing) lessor.restore(id, LEASE_SECONDS, 0, 0);
   return isMissing;
 }
 
