@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { EncodedRequest } from "../base/brand.ts";
 import { nodeClock } from "../node/clock.ts";
 import { nodeDigest } from "../node/digest.ts";
 import { nodeDisk } from "../node/disk.ts";
@@ -76,10 +77,10 @@ test("entries that etcd 3.5 wrote and a leader of 3.6 passes on are applied", as
     const id = membership.localId.toString(16);
     const attributes = '{"name":"elder","clientURLs":["http://a:1"]}';
     assert.equal(
-      member.replica.engine.propose(old(`/0/members/${id}/attributes`, attributes) as never),
+      member.replica.engine.propose(old(`/0/members/${id}/attributes`, attributes) as EncodedRequest),
       undefined,
     );
-    assert.equal(member.replica.engine.propose(old("/0/version", "3.5.0") as never), undefined);
+    assert.equal(member.replica.engine.propose(old("/0/version", "3.5.0") as EncodedRequest), undefined);
     await call(methods, "/etcdserverpb.KV/Put", encodePutRequest({ ...createPutRequest(), key: bytes("k") }));
     assert.equal(membership.version, "3.5.0");
     assert.deepEqual(membership.members()[0]?.clientUrls, ["http://a:1"]);

@@ -71,7 +71,8 @@ type AuthParts = TokenGranter & { readonly callers: Callers; readonly passwords:
 
 type WithHeader = { header: ResponseHeader | undefined };
 type Recode = (request: Request) => Uint8Array;
-type Encode = (response: never) => Uint8Array;
+/** Declared as a method, so that each encoder may narrow the type to its own response. */
+type Encode = { encode(response: WithHeader): Uint8Array }["encode"];
 
 /** Go's bcrypt rejects longer passwords. */
 const PASSWORD_BYTES_MAX = 72;
@@ -244,7 +245,7 @@ export class AuthService {
     const reply = (result: Applied): Uint8Array => {
       const response = result.response as WithHeader;
       response.header = this.#headers.fill(response.header);
-      return encode(response as never);
+      return encode(response);
     };
     this.#writes.propose(request, { field, body, waiter: new ReplyWaiter(request.call, reply) });
   }

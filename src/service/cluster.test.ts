@@ -1,7 +1,9 @@
 // Goal: membership changes by etcdctl have etcd's responses and errors. Method: a single member with its
 // services on a simulated clock. The cluster tests cover cases with several members.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { memberId } from "../base/brand.ts";
 import { isEtcdError } from "../base/errors.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -98,7 +100,7 @@ test("members and removed members are restored after a restart", async () => {
   await serving.machine.stop();
   await serving.boot();
   assert.equal((await list(serving)).length, 1);
-  assert.ok(serving.machine.member.replica.membership.isRemoved(learner.id as never));
+  assert.ok(serving.machine.member.replica.membership.isRemoved(memberId(learner.id)));
 });
 
 test("a single member cannot be removed or transfer its leadership", async () => {

@@ -1,4 +1,5 @@
 // The Cluster service: lists and changes the members. As in etcd, its response headers have no revision.
+import { memberId } from "../base/brand.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { computeMemberId } from "../core/cluster/ids.ts";
 import type { ClusterMember } from "../core/cluster/membership.ts";
@@ -95,7 +96,7 @@ export class ClusterService {
     const { call } = request;
     const { id } = request.decode(decodeMemberRemoveRequest);
     if (!this.#mayChange(call)) return;
-    this.#parts.reconfiguration.remove(id as never, this.#waiter(call, encodeMemberRemoveResponse));
+    this.#parts.reconfiguration.remove(memberId(id), this.#waiter(call, encodeMemberRemoveResponse));
   }
 
   promote(request: Request): void {
@@ -104,7 +105,7 @@ export class ClusterService {
     if (!this.#mayChange(call)) return;
     const waiter = this.#waiter(call, encodeMemberPromoteResponse);
     const token = this.#parts.callers.tokenOf(call);
-    this.#parts.reconfiguration.promote(id as never, waiter, () => call.done, token);
+    this.#parts.reconfiguration.promote(memberId(id), waiter, () => call.done, token);
   }
 
   update(request: Request): void {
@@ -112,7 +113,7 @@ export class ClusterService {
     const { id, peerUrls } = request.decode(decodeMemberUpdateRequest);
     if (!this.#mayChange(call)) return;
     const waiter = this.#waiter(call, encodeMemberUpdateResponse);
-    this.#parts.reconfiguration.update(id as never, peerUrls, waiter);
+    this.#parts.reconfiguration.update(memberId(id), peerUrls, waiter);
   }
 
   #mayChange(call: ServerCall): boolean {

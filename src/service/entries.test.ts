@@ -1,7 +1,9 @@
 // Goal: a log entry means the same to etcd 3.5, 3.6, 3.7 and Cairn, whichever of them has proposed it (decision 310).
 // Method: a simulated member whose proposals are recorded. The interop case "requests in any encoding" has real peers.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { requestId } from "../base/brand.ts";
 import { EMPTY, hexFromBytes } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../base/go/json.ts";
@@ -43,7 +45,7 @@ async function recording(clusterVersion = "3.7.0") {
   };
   /** Commits a request as if another member had proposed it. */
   const commit = async (field: RequestField, body: string): Promise<void> => {
-    propose(encodeRequest(field, hex(body), 1n as never));
+    propose(encodeRequest(field, hex(body), requestId(1n)));
     await serving.pass(100);
   };
   return { serving, replica, entries, commit };
@@ -75,7 +77,7 @@ test("every write is logged in its canonical encoding", async () => {
   for (const [method, field, sent, logged] of cases) {
     await serving.fails(method, hex(sent + wrongWireType));
     const entry = entries.pop()!;
-    const expected = encodeRequest(field, hex(logged), decodeEntryRequest(entry).header!.id as never);
+    const expected = encodeRequest(field, hex(logged), requestId(decodeEntryRequest(entry).header!.id));
     assert.equal(hexFromBytes(entry), hexFromBytes(expected), method);
   }
 });

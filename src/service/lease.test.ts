@@ -1,7 +1,9 @@
 // Goal: keepalives get their responses in order. A keepalive for a missing lease returns TTL 0, and a keepalive for an
 // expired lease waits until the revocation is committed. Method: a member on a simulated clock.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { leaseId } from "../base/brand.ts";
 import { isEtcdError } from "../base/errors.ts";
 import { deleteRequest, op, putRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
@@ -76,7 +78,7 @@ test("very many leases can be listed", async () => {
   const serving = await Serving.start();
   const { lessor } = serving.machine.member!.replica;
   const count = 150_000;
-  for (let id = 1n; id <= count; id++) lessor.restore(id as never, 600, 0, serving.clock.now());
+  for (let id = 1n; id <= count; id++) lessor.restore(leaseId(id), 600, 0, serving.clock.now());
   const leases = await serving.call("Lease/LeaseLeases", new Uint8Array(0), decodeLeaseLeasesResponse);
   assert.equal(isEtcdError(leases) || leases.leases.length, count);
 });
@@ -95,7 +97,7 @@ test("keepalives renew leases, wait behind one for an expiring lease, and end wi
   assert.deepEqual(answers(call), ["1:2", "3:0"]);
   // Expired, but not revoked yet: the lease keeper checks twice per second.
   const { lessor, clock } = serving.machine.member.replica;
-  const lease = lessor.lookup(1n as never)!;
+  const lease = lessor.lookup(leaseId(1n))!;
   while (!lessor.isExpired(lease, clock.now())) await serving.pass(10);
   keepAlive(1n);
   keepAlive(2n);

@@ -1,6 +1,7 @@
 // The Lease service. Grants and revocations are proposed to raft. Keepalives are not: the leader renews
 // leases in memory, and other members forward to it (member/upkeep/lease-keeper.ts).
 
+import { leaseId } from "../base/brand.ts";
 import { concatBytes } from "../base/bytes.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { goSortSteps } from "../base/go/sort.ts";
@@ -115,7 +116,7 @@ export class LeaseService {
     const { call } = request;
     const { id, keys } = request.decode(decodeLeaseTimeToLiveRequest);
     if (!this.#isUser(call)) return;
-    const known = keys ? this.#replica.lessor.lookup(id as never) : undefined;
+    const known = keys ? this.#replica.lessor.lookup(leaseId(id)) : undefined;
     const refused = known === undefined ? undefined : this.#mayReadKeysOf(call, known);
     if (refused !== undefined) {
       call.fail(refused);
@@ -139,7 +140,7 @@ export class LeaseService {
       },
       failed: (error) => call.fail(error),
     };
-    this.#parts.leases.timeToLive(id as never, keys, waiter, () => call.done);
+    this.#parts.leases.timeToLive(leaseId(id), keys, waiter, () => call.done);
   }
 
   #mayReadKeysOf(call: ServerCall, { keys }: Lease): EtcdError | undefined {

@@ -1,5 +1,6 @@
 // The Maintenance service: status, alarms, hashes, snapshots, leadership transfer, downgrades and Defragment.
 
+import { memberId, type Revision } from "../base/brand.ts";
 import { Code, errors, etcdError, isEtcdError } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
 import type { Applied } from "../core/apply/applier.ts";
@@ -230,7 +231,7 @@ export class MaintenanceService {
   }
 
   #hashKvAt(call: ServerCall, revision: number): void {
-    const job = this.#replica.store.hashKv(revision as never);
+    const job = this.#replica.store.hashKv(revision as Revision);
     if (isEtcdError(job)) {
       call.fail(job);
       return;
@@ -260,7 +261,7 @@ export class MaintenanceService {
       return;
     }
     const timeout = Math.min(call.deadline - clock.now(), requestTimeoutMillis(options));
-    transferLeadership(this.#replica, targetId as never, timeout).then(
+    transferLeadership(this.#replica, memberId(targetId), timeout).then(
       (error) => {
         if (error !== undefined) {
           call.fail(error);

@@ -39,6 +39,7 @@ import type { Machine } from "./machine.ts";
 /** How often a client checks whether a machine is up again. */
 const DOWN_MILLIS = 50;
 type Begun = { began: number; ended: number; beganAt: number; servedBy: string };
+type BegunCall<Type> = Extract<Call, { type: Type }> & Begun;
 
 const LOST = { kind: "lost" } as const;
 
@@ -76,8 +77,8 @@ export const op = {
 } as const;
 
 /** Gives all records the same V8 object shape, for speed. */
-function begin({ type, request, outcome }: Call): Call & Begun {
-  return { type, request, outcome, began: 0, ended: 0, beganAt: 0, servedBy: "" } as Call & Begun;
+function begin<C extends Call>({ type, request, outcome }: C): BegunCall<C["type"]> {
+  return { type, request, outcome, began: 0, ended: 0, beganAt: 0, servedBy: "" } as BegunCall<C["type"]>;
 }
 
 export class SimClient {
@@ -206,7 +207,7 @@ export class SimClient {
   }
 
   async #record<T>(
-    record: Call & Begun,
+    record: Begun & { outcome: Outcome<T> },
     method: string,
     message: Uint8Array,
     decode: (bytes: Uint8Array) => T,
@@ -221,7 +222,7 @@ export class SimClient {
     const result = this.#ask(machine, method, message, decode).then((outcome) => {
       // A lost call has no end time: it may still take effect.
       if (outcome.kind !== "lost") record.ended = history.tick();
-      record.outcome = outcome as never;
+      record.outcome = outcome;
       return outcome;
     });
     return this.#inTime(result);

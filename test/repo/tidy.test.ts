@@ -362,6 +362,13 @@ test("core raises errors only where bytes are decoded, and otherwise rethrows th
   none(wrong);
 });
 
+test("only test files cast to never", () => {
+  const wrong = code
+    .filter(({ path, text }) => !path.endsWith(".test.ts") && /\bas never\b/.test(bare(text)))
+    .map(({ path }) => `${path}: "as never" fits every type: name the type, or use its constructor`);
+  none(wrong);
+});
+
 test("only our resolver uses the lookups of node:dns", () => {
   const direct = /^import (?!type |\{ getServers \})[^;]* from "node:dns/m;
   const users = product.filter(({ text }) => direct.test(text)).map(({ path }) => path);

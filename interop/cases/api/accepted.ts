@@ -2,7 +2,9 @@
 // nested unknown fields, nested transactions, a transaction whose response exceeds available memory, and user
 // management requests. An entry that etcd cannot apply must have the same result on all members: they all reject it, or
 // they all exit.
+
 import { connect } from "node:http2";
+import { memberId } from "../../../src/base/brand.ts";
 import { utf8ToBytes } from "../../../src/base/bytes.ts";
 import { ConfChangeType } from "../../../src/core/raft/conf-change.ts";
 import { encodeConfChange } from "../../../src/core/raft/conf-change-codec.ts";
@@ -131,7 +133,7 @@ const STRANGER = encodeConfChange({
   version: 1,
   id: 1n,
   type: ConfChangeType.UpdateNode,
-  nodeId: 0xbadn as never,
+  nodeId: memberId(0xbadn),
   context: utf8ToBytes("{"),
 });
 
@@ -152,7 +154,7 @@ const FATAL: readonly (readonly [string, number, Uint8Array, RegExp])[] = [
       version: 1,
       id: 1n,
       type: ConfChangeType.AddNode,
-      nodeId: 0xbadn as never,
+      nodeId: memberId(0xbadn),
       context: utf8ToBytes("{"),
     }),
     /its member cannot be decoded/,

@@ -3,7 +3,7 @@
 // in this process so that its state can be inspected; the server under test is not used.
 import { closeSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { type MemberId, memberId } from "../../../src/base/brand.ts";
+import { type ClusterId, type MemberId, memberId } from "../../../src/base/brand.ts";
 import type { ClusterMember } from "../../../src/core/cluster/membership.ts";
 import { openBackup } from "../../../src/member/snapshot/backup.ts";
 import { NO_TLS } from "../../../src/server/peer/testing/no-tls.ts";
@@ -39,7 +39,7 @@ async function addMember(
   name: string,
   port: number,
   isLearner: boolean,
-): Promise<{ readonly localId: MemberId; readonly clusterId: bigint }> {
+): Promise<{ readonly localId: MemberId; readonly clusterId: ClusterId }> {
   const output = await mustRun([
     ...etcdctl,
     "member",
@@ -49,7 +49,7 @@ async function addMember(
     `--learner=${isLearner}`,
   ]);
   const [, id, cluster] = /Member\s+(\w+) added (?:as learner )?to cluster\s+(\w+)/.exec(output)!;
-  return { localId: memberId(BigInt(`0x${id}`)), clusterId: BigInt(`0x${cluster}`) };
+  return { localId: memberId(BigInt(`0x${id}`)), clusterId: BigInt(`0x${cluster}`) as ClusterId };
 }
 
 /** The leader rejects the promotion until the learner has caught up. */
@@ -77,7 +77,7 @@ async function bothWays(first: ServerCommand, third: ServerCommand, asLearners =
       tls: NO_TLS,
       initialCluster: {
         kind: "join",
-        clusterId: clusterId as never,
+        clusterId,
         localId,
         members: [
           { id: localId, name: "ours", peerUrls: [url(ourPort)], clientUrls: [], isLearner: asLearners },
@@ -190,7 +190,7 @@ async function restoredThree(etcdutl: string): Promise<void> {
       // The cluster ID, member ID and member list come from the restored directory.
       const initialCluster = {
         kind: "join",
-        clusterId: 0n as never,
+        clusterId: 0n as ClusterId,
         localId: memberId(0n),
         members: [],
       } as const;

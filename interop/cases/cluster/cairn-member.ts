@@ -1,5 +1,6 @@
 // A complete Cairn member that runs in this process, without a client port. Cases use it to inspect a member's state
 // and to do what clients cannot request.
+import type { Revision } from "../../../src/base/brand.ts";
 import { isEtcdError } from "../../../src/base/errors.ts";
 import type { Member } from "../../../src/member/member.ts";
 import type { InitialCluster } from "../../../src/member/membership/initial-cluster.ts";
@@ -106,7 +107,7 @@ export class CairnMember {
   /** HashKV at the current revision. */
   hash(): { readonly hash: number; readonly compact_revision: number; readonly hash_revision: number } {
     const { store, reader } = this.member.replica;
-    const job = store.hashKv(0 as never);
+    const job = store.hashKv(0 as Revision);
     if (isEtcdError(job)) throw new Error(job.message);
     while (!job.step(10_000, reader));
     const { hash, compactRevision, revision } = job.result!;

@@ -83,8 +83,10 @@ export class Informer {
   ): () => void {
     if (!["put", "delete", "change"].includes(type))
       throw new TypeError(`an informer has the events "put", "delete" and "change", not "${type}"`);
+    const isWanted = (event: WatchEvent): event is Parameters<typeof listener>[0] =>
+      type === "change" || type === event.type;
     const filtered = (event: WatchEvent): void => {
-      if (type === "change" || type === event.type) listener(event as never);
+      if (isWanted(event)) listener(event);
     };
     this.#listeners.add(filtered);
     return () => void this.#listeners.delete(filtered);

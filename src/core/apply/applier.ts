@@ -1,6 +1,7 @@
 // Applies committed entries: decodes the request, checks it in etcd's order (corrupt, no space, quota), and
 // executes it. Must be deterministic: the same entries must produce the same state on every member.
 
+import type { Index, LeaseId, MemberId, Revision, Term } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { inapplicable } from "../../base/inapplicable.ts";
@@ -27,6 +28,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { AlarmType, STOP_GROWTH_ACTION } from "../cluster/alarms.ts";
+import type { FileNumber } from "../mvcc/contract.ts";
 import { clearSlots } from "../mvcc/slot-list.ts";
 import { type AuthResponse, applyAuth } from "./auth.ts";
 import type { ApplyContext, CurrentEntry } from "./context.ts";
@@ -148,7 +150,7 @@ export class Applier {
     if (request.clusterMemberAttrSet !== undefined) {
       const { memberId, memberAttributes } = request.clusterMemberAttrSet;
       membership.setAttributes(
-        memberId as never,
+        memberId as MemberId,
         memberAttributes?.name ?? "",
         memberAttributes?.clientUrls ?? [],
       );
@@ -208,7 +210,7 @@ export class Applier {
 
   #compact(request: CompactionRequest): Outcome {
     const refused =
-      alarmRefusal(this.context, false) ?? this.context.store.compact(request.revision as never);
+      alarmRefusal(this.context, false) ?? this.context.store.compact(request.revision as Revision);
     if (refused !== undefined) return refused;
     // etcd reads a key here to get the revision for its header, and counts that as a range.
     this.context.counts.ranges++;
@@ -220,7 +222,7 @@ export class Applier {
     const refused = alarmRefusal(this.context, true);
     if (refused !== undefined) return refused;
     this.#lateError = this.#quotaError(COST_OF_LEASE);
-    const lease = lessor.grant(request.id as never, request.ttl, entry.now);
+    const lease = lessor.grant(request.id as LeaseId, request.ttl, entry.now);
     if (isEtcdError(lease)) return lease;
     return { header: this.#header().header, id: lease.id, ttl: lease.ttl, error: "" };
   }
@@ -229,12 +231,12 @@ export class Applier {
   #leaseRevoke(request: LeaseRevokeRequest): Outcome {
     const refused = revokeRefusal(this.context, this.#caller, request.id);
     if (refused !== undefined) return refused;
-    const keys = this.context.lessor.revoke(request.id as never);
+    const keys = this.context.lessor.revoke(request.id as LeaseId);
     if (isEtcdError(keys)) return keys;
     if (keys.size > 0) {
       const counted = this.context.counts.total;
       const txn = this.context.store.write();
-      deleteLeased(this.context, txn, request.id as never, keys);
+      deleteLeased(this.context, txn, request.id as LeaseId, keys);
       txn.end();
       this.context.counts.ended(counted);
     }
@@ -245,13 +247,13 @@ export class Applier {
     const { lessor, entry } = this.context;
     // As in etcd, a lease that was revoked meanwhile does not keep the others from being checkpointed.
     for (const { id, remainingTtl } of request.checkpoints)
-      lessor.checkpoint(id as never, remainingTtl, entry.now);
+      lessor.checkpoint(id as LeaseId, remainingTtl, entry.now);
     return this.#header();
   }
 
   #alarm(request: AlarmRequest): Outcome {
     const { alarms } = this.context;
-    const memberId = request.memberId as never;
+    const memberId = request.memberId as MemberId;
     let found: readonly { memberId: bigint; alarm: number }[] = [];
     if (request.action === AlarmAction.GET) found = alarms.get(request.alarm);
     else if (request.action === AlarmAction.ACTIVATE) {
@@ -293,5 +295,5 @@ function applied(id: bigint, op: string, outcome: Outcome, lateError?: EtcdError
 
 /** A placeholder for the time before the first entry. */
 export function noEntry(now: number): CurrentEntry {
-  return { term: 0 as never, index: 0 as never, data: EMPTY, file: 0 as never, offset: 0, now };
+  return { term: 0 as Term, index: 0 as Index, data: EMPTY, file: 0 as FileNumber, offset: 0, now };
 }

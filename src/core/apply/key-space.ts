@@ -36,7 +36,7 @@ const COUNTED_KEYS_MIN = 64;
 
 /** Runs etcd's checks of a put against the state before the txn. Returns undefined if the put may be applied. */
 export function checkPut(context: ApplyContext, request: PutRequest, at: Revision): EtcdError | undefined {
-  if (request.lease !== 0n && context.lessor.lookup(request.lease as never) === undefined)
+  if (request.lease !== 0n && context.lessor.lookup(request.lease as LeaseId) === undefined)
     return errors.leaseNotFound;
   if (!request.ignoreValue && !request.ignoreLease) return undefined;
   return context.store.find(request.key, at) === NO_SLOT ? errors.keyNotFound : undefined;
@@ -54,7 +54,7 @@ export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest, r
   let file = request.value.length === 0 ? NO_FILE : entry.file;
   let offset = request.value.length === 0 ? 0 : offsetInFile(entry, request.value);
   let length = request.value.length;
-  let lease = request.lease;
+  let lease = request.lease as LeaseId;
   if (previous !== NO_SLOT) {
     if (request.prevKv && !readPrevious(context, previous, response))
       reads.later.push(laterPrevious(txn, request, response));
@@ -69,8 +69,8 @@ export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest, r
       lessor.detach(previousLease, keyFromBytes(request.key));
   }
   // The lease still exists: it was checked before, and no earlier op of a txn can revoke it.
-  if (lease !== 0n) lessor.attach(lease as never, keyFromBytes(request.key));
-  const slot = txn.put(request.key, lease as never, file, offset, length);
+  if (lease !== 0n) lessor.attach(lease, keyFromBytes(request.key));
+  const slot = txn.put(request.key, lease, file, offset, length);
   txn.setChecksum(
     slot,
     request.ignoreValue && previous !== NO_SLOT ? store.checksumOf(previous) : crc32c(request.value),

@@ -1,5 +1,6 @@
 // Permission checks for write requests and txns (etcd's apply/auth.go of 3.7). Every key at every nesting level is
 // checked, in both branches, whether or not they are taken. Everything is permitted while authentication is disabled.
+import type { LeaseId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import type { Caller } from "../../ports/call.ts";
@@ -36,7 +37,7 @@ export function mayDelete(
 /** Checks whether the caller may revoke a lease or attach it to a key. */
 export function mayUseLease({ access, lessor }: Context, caller: Caller, id: bigint): EtcdError | undefined {
   if (!access.enabled || id === 0n) return undefined;
-  const lease = lessor.lookup(id as never);
+  const lease = lessor.lookup(id as LeaseId);
   return lease === undefined ? undefined : access.mayUseKeys(caller, lease.keys, "write");
 }
 

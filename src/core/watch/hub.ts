@@ -3,6 +3,7 @@
 // in slices, starting at the first revision that it has not seen. No event may be dropped.
 
 import { assert } from "../../base/assert.ts";
+import type { Revision } from "../../base/brand.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
@@ -564,7 +565,7 @@ export class WatchHub {
     const view = this.#view;
     const rows = this.#rows;
     rows.length = 0;
-    const until = view.revisionsSince(from as never, REVISIONS_PER_SLICE, rows);
+    const until = view.revisionsSince(from as Revision, REVISIONS_PER_SLICE, rows);
     let bytes = 0;
     for (let i = 0; i < rows.length; i++) {
       const slot = rows.slots[i]! as Slot;

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MemberId, RequestId } from "../../base/brand.ts";
+import type { EncodedRequest, MemberId, RequestId } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { ConfChangeType } from "../../core/raft/conf-change.ts";
 import { encodeConfChange } from "../../core/raft/conf-change-codec.ts";
@@ -41,7 +41,7 @@ async function untilDead({ clock, machine }: Serving): Promise<void> {
 function propose({ machine }: Serving, data: Uint8Array): Entry {
   const { engine, log } = machine.member.replica;
   const index = (log.raft.lastIndex() + 1) as Entry["index"];
-  assert.equal(engine.propose(data as never), undefined);
+  assert.equal(engine.propose(data as EncodedRequest), undefined);
   return { index, term: engine.term as Entry["term"], type: EntryType.Normal, data };
 }
 

@@ -1,10 +1,12 @@
 // Encodes raft's configuration for a checkpoint, in the JSON form of etcd's meta bucket.
+
 import { type MemberId, memberId } from "../../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import type { ConfState } from "../../core/raft/message.ts";
 import { decodeConfState, encodeConfState } from "../../storage/etcdfile/member-json.ts";
+import type { ConfState as EtcdConfState } from "../../wire/generated/raftpb.ts";
 
-export function confStateToBytes(state: ConfState): Uint8Array {
+export function confStateToBytes(state: ConfState | EtcdConfState): Uint8Array {
   const { voters, learners, votersOutgoing, learnersNext, autoLeave } = state;
   return utf8ToBytes(
     encodeConfState({

@@ -3,7 +3,7 @@
 // turn share one message per follower and one fsync.
 
 import { assert } from "../../base/assert.ts";
-import type { EncodedRequest, Index, MemberId } from "../../base/brand.ts";
+import { type EncodedRequest, type Index, type MemberId, memberId } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
@@ -223,7 +223,10 @@ export class RaftEngine implements Engine {
       id: options.id,
       ...elections(options.electionTicks, options.preVote),
       storage: {
-        initialState: () => ({ hardState: hardState as never, confState }),
+        initialState: () => ({
+          hardState: hardState && { ...hardState, vote: memberId(hardState.vote) },
+          confState,
+        }),
         firstIndex: () => storage.firstIndex(),
         lastIndex: () => storage.lastIndex(),
         term: (index) => storage.term(index),

@@ -1,7 +1,9 @@
 // Goal: the histograms' counts are exact although the clock is rarely read, and slow entries are logged with
 // their request. Method: a clock that the test moves, and histograms that add up their observations.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type Index, requestId, type Term } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import type { Applied } from "../../core/apply/applier.ts";
@@ -40,8 +42,8 @@ const entry = (): Entry => {
     key: utf8ToBytes('a"\u0000'),
     value: utf8ToBytes("secret"),
   });
-  const data = encodeRequest(RequestField.Put, body, 7n as never);
-  return { term: 1 as never, index: 1 as never, type: 0, data };
+  const data = encodeRequest(RequestField.Put, body, requestId(7n));
+  return { term: 1 as Term, index: 1 as Index, type: 0, data };
 };
 const put: Applied = { id: 7n, op: "Put", response: undefined, error: undefined };
 const txn: Applied = { id: 8n, op: "Txn", response: undefined, error: undefined };

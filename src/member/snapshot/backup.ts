@@ -2,6 +2,7 @@
 // A first pass over the rows computes sizes, and a second pass writes the bytes, both in slices. Compaction waits for
 // the backup; writes do not.
 
+import type { Revision } from "../../base/brand.ts";
 import { ByteBuffer } from "../../base/byte-buffer.ts";
 import { allocate, compareBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
@@ -200,7 +201,7 @@ export class BackendHash implements HashJob {
   result: KeyValueHash | undefined = undefined;
   readonly #hold: { release(): void };
   readonly #buckets: readonly BucketSource[];
-  readonly #revision: number;
+  readonly #revision: Revision;
   #cursor: RowCursor | undefined;
   /** True if the value of the current row was unreadable, so that the next step must read it again. */
   #isOnRow = false;
@@ -230,7 +231,7 @@ export class BackendHash implements HashJob {
   #row(): number {
     const bucket = this.#buckets[this.#bucket];
     if (bucket === undefined) {
-      this.result = { hash: this.#crc, compactRevision: 0 as never, revision: this.#revision as never };
+      this.result = { hash: this.#crc, compactRevision: 0 as Revision, revision: this.#revision };
       this.#hold.release();
       return 0;
     }

@@ -164,7 +164,7 @@ async function fill(log: Log, data: EtcdData, options: MemberOptions, world: Wor
       checkpoint: () => ({
         appliedIndex: index(consistentIndex),
         appliedTerm: data.term as Term,
-        confState: confStateToBytes(data.confState as never),
+        confState: confStateToBytes(data.confState),
         tables,
         image: store.checkpoint(),
       }),

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import type { MemberId } from "../../base/brand.ts";
+import type { MemberId, Revision } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { messageFromWire, messageToWire } from "../../core/raft/wire-message.ts";
@@ -149,7 +149,7 @@ async function putMany(cluster: Cluster, member: Member, prefix: string, keys: n
 /** The state that clients can see, as one string. */
 function describe(member: Member): string {
   const { store, reader, membership, engine } = member.replica;
-  const job = store.hashKv(0 as never);
+  const job = store.hashKv(0 as Revision);
   assert.ok(!isEtcdError(job));
   while (!job.step(1000, reader));
   const { voters, learners } = raftOf(engine).confState;

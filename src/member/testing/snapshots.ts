@@ -1,7 +1,7 @@
 // Helpers for snapshot tests: a real member on a simulated disk, and the messages and bodies of another
 // member's snapshots in both forms. The test acts as raft.
 import assert from "node:assert/strict";
-import { type MemberId, memberId } from "../../base/brand.ts";
+import { type MemberId, memberId, type Revision } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import {
   type ConfState,
@@ -73,9 +73,9 @@ export async function open(
   );
 }
 
-export function propose(member: Member, field: number, body: Uint8Array): Promise<void> {
+export function propose(member: Member, field: RequestField, body: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
-    member.replica.propose(field as never, body, {
+    member.replica.propose(field, body, {
       applied: ({ error }) => (error === undefined ? resolve() : reject(new Error(error.message))),
       failed: (error) => reject(new Error(error.message)),
     });
@@ -141,7 +141,7 @@ export async function* chunksOf(body: Uint8Array, size = 5000): AsyncGenerator<U
 /** The state that clients can see, as one string. */
 export function describe(member: Member): string {
   const { store, reader, lessor, membership } = member.replica;
-  const job = store.hashKv(0 as never);
+  const job = store.hashKv(0 as Revision);
   assert.ok(!isEtcdError(job));
   while (!job.step(1000, reader));
   const leases = lessor.leases().map(({ id, ttl, keys }) => `${id}/${ttl}/${[...keys].sort().join(",")}`);

@@ -2,7 +2,7 @@
 // removed member raised. Method: a fake replica whose proposals are applied to a real table of alarms.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memberId } from "../../base/brand.ts";
+import { type MemberId, memberId } from "../../base/brand.ts";
 import { Alarms, AlarmType, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { AlarmAction, decodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import { fakeReplica, LOCAL_ID, pass } from "../testing/fake-replica.ts";
@@ -31,9 +31,9 @@ function setup(version = "3.7.0") {
   const { propose } = replica;
   replica.propose = (field, body, waiter) => {
     const { action, memberId, alarm } = decodeAlarmRequest(body);
-    if (action === STOP_GROWTH_ACTION) alarms.stopGrowth(memberId as never);
-    else if (action === AlarmAction.ACTIVATE) alarms.activate(memberId as never, alarm);
-    else alarms.deactivate(memberId as never, alarm);
+    if (action === STOP_GROWTH_ACTION) alarms.stopGrowth(memberId as MemberId);
+    else if (action === AlarmAction.ACTIVATE) alarms.activate(memberId as MemberId, alarm);
+    else alarms.deactivate(memberId as MemberId, alarm);
     raiser.logChanges();
     propose.call(replica, field, body, waiter);
   };

@@ -1,7 +1,9 @@
 // Goal: the leader compacts at the times and up to the revisions that its mode requires. Method: a fake
 // replica whose revision is the number of minutes that have passed.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Revision } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { decodeCompactionRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { AutoCompaction } from "../options.ts";
@@ -15,7 +17,7 @@ function start(mode: AutoCompaction, isLeader = true) {
     engine: { isLeader },
     store: {
       get currentRevision() {
-        return Math.max(1, Math.floor(replica.clock.now() / MINUTE_MILLIS)) as never;
+        return Math.max(1, Math.floor(replica.clock.now() / MINUTE_MILLIS)) as Revision;
       },
     },
   });

@@ -1,5 +1,6 @@
 // Hashes the key space in slices, for HashKV and the corruption checks. A hash that meets damaged data
 // continues after the repair.
+import type { Revision } from "../../base/brand.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
@@ -69,7 +70,7 @@ export function hashByRevision(
 ): Promise<PeerHash> {
   const { store, localId, membership, timings } = replica;
   const { clusterId } = membership;
-  const job = store.hashKv(revision as never);
+  const job = store.hashKv(revision as Revision);
   if (isEtcdError(job)) return Promise.reject(new EtcdFault(job));
   const current = store.currentRevision;
   return new Promise((resolve, reject) => {

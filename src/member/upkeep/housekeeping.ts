@@ -1,6 +1,6 @@
 // Writes checkpoints and reclaims space when they are due, one job at a time, in slices between requests. The
 // log and the store decide what is due and what is kept.
-import type { Index } from "../../base/brand.ts";
+import type { Index, Term } from "../../base/brand.ts";
 import { Code, errors, etcdError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -126,8 +126,8 @@ export function asDefragmentFault(error: unknown): unknown {
 function checkpointInput(replica: Replica): CheckpointInput {
   const { engine, store, applyContext } = replica;
   return {
-    appliedIndex: engine.appliedIndex as never,
-    appliedTerm: engine.appliedTerm as never,
+    appliedIndex: engine.appliedIndex as Index,
+    appliedTerm: engine.appliedTerm as Term,
     confState: engine.checkpointState(),
     tables: encodeTables(applyContext),
     image: store.checkpoint(),

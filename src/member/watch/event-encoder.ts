@@ -1,6 +1,7 @@
 // Encodes a watch event as one `events` field of a WatchResponse, with the previous key-value pair when the
 // watcher wants it.
 
+import type { Revision } from "../../base/brand.ts";
 import { allocate } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { NO_SLOT, type Slot, type ValueReader } from "../../core/mvcc/contract.ts";
@@ -62,5 +63,5 @@ function visiblePrevious(store: Store, slot: Slot, compacted: number): Slot {
   const main = store.mainOf(slot);
   if (!store.isTombstone(slot) && store.createRevisionOf(slot) === main) return NO_SLOT;
   if (main - 1 < compacted) return NO_SLOT;
-  return store.find(store.keyOf(slot), (main - 1) as never);
+  return store.find(store.keyOf(slot), (main - 1) as Revision);
 }

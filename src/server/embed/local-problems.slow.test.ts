@@ -1,8 +1,10 @@
 // Goal: a member that cannot work reports the reason in the same places as etcd, and healthy members report nothing.
 // Method: real members on simulated disks, queried in
 // the same way as by etcdctl, probes and scrapers.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Index } from "../../base/brand.ts";
 import { errors as etcdErrors } from "../../base/errors.ts";
 import type { ConditionName } from "../../member/health/conditions.ts";
 import { LIST_ALARMS } from "../../member/requests/request.ts";
@@ -217,7 +219,7 @@ for (const role of ["leader", "follower"])
     (role === "leader" ? leader : follower).diskMillis.flush = FROZEN_MILLIS;
     await cluster.put(third, "k", "v");
     await cluster.pass(20_000);
-    const entries = raft.entries(first, (raft.lastIndex() + 1) as never, 1 << 20);
+    const entries = raft.entries(first, (raft.lastIndex() + 1) as Index, 1 << 20);
     assert.ok(typeof entries !== "string" && entries.length > 5);
     const empty = entries.filter(({ data, term }, at) => data.length === 0 && term === entries[at - 1]?.term);
     assert.equal(empty.length, 0);

@@ -3,7 +3,7 @@
 // over a single store (FUZZ_SEED, FUZZ_RUNS), with each list compared to the plain encoding.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Revision } from "../../base/brand.ts";
+import { leaseId, type Revision } from "../../base/brand.ts";
 import { concatBytes, latin1ToBytes } from "../../base/bytes.ts";
 import type { FileNumber, Slot, SlotList, ValueReader } from "../../core/mvcc/contract.ts";
 import { KeyValueForm, keyValueSize, writeKeyValue } from "../../core/mvcc/key-value.ts";
@@ -51,7 +51,7 @@ class Listed {
 
   put(name: number, length: number): void {
     const txn = this.store.write();
-    txn.put(keyOf(name), BigInt(name % 3) as never, FILE, this.offset++, length);
+    txn.put(keyOf(name), leaseId(BigInt(name % 3)), FILE, this.offset++, length);
     txn.end();
   }
 

@@ -1,7 +1,9 @@
 // Goal: a transaction that would block the members is rejected before it is proposed, and large ones are decoded and
 // compared in steps with the same results as small ones. Method: a simulated member with some thousand keys.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { leaseId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
 import { describeTxn } from "../../member/observe/describe-request.ts";
@@ -190,7 +192,7 @@ test("a long list of leases is built in steps, the next to expire first", async 
   const serving = await Serving.start();
   const { lessor, clock } = serving.machine.member.replica;
   const ttls = times(3000, (i) => 1000 + ((i * 7919) % 1500));
-  for (const [i, ttl] of ttls.entries()) lessor.grant(BigInt(i + 1) as never, ttl, clock.now());
+  for (const [i, ttl] of ttls.entries()) lessor.grant(leaseId(BigInt(i + 1)), ttl, clock.now());
   const call = serving.begin("Lease/LeaseLeases", new Uint8Array(0));
   assert.equal(call.done, false);
   await serving.until(call.ended);

@@ -1,6 +1,7 @@
 // Checks raft's guarantees about committed entries after every event: a committed entry is the same on every member,
 // every leader of a later term has that entry, and no entry is committed while most running voters are missing it. The
 // logs of stopped machines are not checked.
+import type { Index } from "../../base/brand.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
 
@@ -113,13 +114,13 @@ function isAheadOfLeader({ member }: Machine, machines: readonly Machine[]): boo
 
 /** Undefined when the entry is compacted or not yet in the log. */
 function termAt(machine: Machine, index: number): number | undefined {
-  const term = machine.memberIfAny!.replica.log.raft.term(index as never);
+  const term = machine.memberIfAny!.replica.log.raft.term(index as Index);
   return typeof term === "number" ? term : undefined;
 }
 
 function mayHave(machine: Machine, index: number, term: number): boolean {
   // It may have acknowledged the entry before it lost its log. #elected checks that the entry survives.
   if (machine.memberIfAny!.replica.conditions.has("rebuilding")) return true;
-  const has = machine.memberIfAny!.replica.log.raft.term(index as never);
+  const has = machine.memberIfAny!.replica.log.raft.term(index as Index);
   return has === "compacted" || has === term;
 }

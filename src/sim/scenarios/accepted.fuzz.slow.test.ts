@@ -1,8 +1,10 @@
 // Goal: any request that a member accepts can be logged, replicated, applied, described and replayed after a
 // restart. Method: send valid, damaged, deeply nested and unknown-field requests to three members, kill and
 // restart all of them, and compare their contents. Seeded.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Index } from "../../base/brand.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { describeEntry } from "../../member/observe/describe-request.ts";
 import type { Entry } from "../../storage/log/contract.ts";
@@ -108,7 +110,7 @@ function changed(request: Uint8Array, random: SeededRandom): Uint8Array {
 
 function entriesOf({ machines }: Cluster): Entry[] {
   const { raft } = machines[0]!.member.replica.log;
-  const entries = raft.entries(raft.firstIndex(), (raft.lastIndex() + 1) as never, Number.MAX_SAFE_INTEGER);
+  const entries = raft.entries(raft.firstIndex(), (raft.lastIndex() + 1) as Index, Number.MAX_SAFE_INTEGER);
   assert.ok(typeof entries !== "string");
   return entries;
 }

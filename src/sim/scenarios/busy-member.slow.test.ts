@@ -2,7 +2,7 @@
 // that spend time on each entry, or are paused.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LeaseId } from "../../base/brand.ts";
+import type { Index, LeaseId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import {
@@ -106,7 +106,7 @@ test("a snapshot replaces the committed entries that a slow follower has not app
   cluster.network.partition([[slow.id], others(cluster, slow).map(({ id }) => id)]);
   await cluster.put(leader, "missed", "1");
   await cluster.put(leader, "missed", "2");
-  leader.member.replica.log.dropEntriesUpTo(leader.member.replica.engine.appliedIndex as never);
+  leader.member.replica.log.dropEntriesUpTo(leader.member.replica.engine.appliedIndex as Index);
   await cluster.finish("a checkpoint", leader.member.housekeeping.checkpointNow());
   const old = slow.member.replica.store;
   cluster.network.heal();

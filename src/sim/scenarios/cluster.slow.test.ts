@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
+import { memberId } from "../../base/brand.ts";
 import { transferLeadership } from "../../member/consensus/leadership.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { fuzzRuns, IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
@@ -170,7 +171,7 @@ test("an operator can transfer leadership to a given voter", async () => {
   assert.equal(await cluster.leader(), to);
   const refused = await cluster.finish(
     "a transfer",
-    transferLeadership(to.member.replica, 1n as never, 5000),
+    transferLeadership(to.member.replica, memberId(1n), 5000),
   );
   assert.equal(refused?.message, "etcdserver: bad leader transferee");
 });

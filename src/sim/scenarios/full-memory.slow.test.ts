@@ -1,7 +1,9 @@
 // Goal: a member's lack of memory is its own problem while a quorum of the others has room, and raises NOSPACE in every
 // other case. Method: real members in simulated time. Leases fill the memory, because a small heap holds only 20.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { memberId } from "../../base/brand.ts";
 import { errors, NO_CONNECTION, OUT_OF_MEMORY } from "../../base/errors.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { setAsidePath } from "../../member/damage/rebuild/set-aside.ts";
@@ -254,7 +256,7 @@ test("a member that has stopped applying follows a leader that has joined since"
   const joined = await cluster.join("joined", url, {
     kind: "join",
     clusterId,
-    localId: member!.id as never,
+    localId: memberId(member!.id),
     members,
   });
   await cluster.pass(6000);

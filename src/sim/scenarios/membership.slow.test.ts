@@ -2,7 +2,7 @@
 // real members on a simulated clock and network (testing/cluster.ts), called through their services.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memberId } from "../../base/brand.ts";
+import { leaseId, memberId } from "../../base/brand.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
 import { KnownHash } from "../../core/mvcc/hash-job.ts";
@@ -305,15 +305,15 @@ test("an isolated leader neither expires nor renews a lease", async () => {
   requests.message(encodeLeaseKeepAliveRequest({ id: 8n }));
   await cluster.until("the keepalive fails", () => call.done, 30_000);
   assert.deepEqual(call.messages, []);
-  assert.ok(leader.member.replica.lessor.lookup(7n as never) !== undefined);
+  assert.ok(leader.member.replica.lessor.lookup(leaseId(7n)) !== undefined);
   await cluster.until(
     "the others end it",
-    () => rest[0]!.member.replica.lessor.lookup(7n as never) === undefined,
+    () => rest[0]!.member.replica.lessor.lookup(leaseId(7n)) === undefined,
   );
   cluster.network.heal();
   await cluster.until(
     "so does the old leader",
-    () => leader.member.replica.lessor.lookup(7n as never) === undefined,
+    () => leader.member.replica.lessor.lookup(leaseId(7n)) === undefined,
   );
 });
 

@@ -1,7 +1,7 @@
 // An operator who changes the member list while other workloads run: adds learners and voters with empty disks,
 // promotes them, changes peer URLs, and removes members, including the leader. After a lost response the operator
 // checks the member list.
-import { memberId } from "../../base/brand.ts";
+import { clusterId, memberId } from "../../base/brand.ts";
 import { sleep } from "../../ports/clock.ts";
 import {
   decodeMemberAddResponse,
@@ -69,7 +69,7 @@ export class Operator {
     countFault(this.#sim, isLearner ? "learner added" : "voter added");
     return this.#sim.join(name, url, {
       kind: "join",
-      clusterId: list.header!.clusterId as never,
+      clusterId: clusterId(list.header!.clusterId),
       localId: memberId(found.id),
       members: list.members.map(({ id, peerUrls, name, isLearner: learns }) => ({
         id: memberId(id),

@@ -1,6 +1,7 @@
 // Goal: the real revision store and the log work together: checkpoints, restarts, compaction and reclaim
 // during writes keep the value of every retained revision. Method: a seeded history of puts on the
 // simulated disk, compared with a Map of all revisions.
+import type { FileNumber } from "../../core/mvcc/contract.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
@@ -83,7 +84,7 @@ class Member implements LogSource {
   apply(at: Index, data: Uint8Array, file: number, offset: number): void {
     const key = new DataView(data.buffer, data.byteOffset).getUint32(0);
     const txn = this.revisions.write();
-    txn.put(latin1ToBytes(`key-${key}`), NO_LEASE, file as never, offset + VALUE_AT, data.length - VALUE_AT);
+    txn.put(latin1ToBytes(`key-${key}`), NO_LEASE, file as FileNumber, offset + VALUE_AT, data.length - VALUE_AT);
     this.puts.set(txn.end(), { key, length: data.length - VALUE_AT });
     this.appliedIndex = at;
   }

@@ -1,11 +1,13 @@
 // Goal: etcdutl's commands have the output, errors and exit codes of the real one, and a restored data
 // directory can be started. Method: a small database created here; expected texts and hashes were captured
 // from etcdutl 3.7.1 with the same file.
+
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
+import { memberId } from "../../base/brand.ts";
 import { concatBytes, latin1ToBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
@@ -40,14 +42,14 @@ const TABLES: BackendTables = {
   storageVersion: "3.6.0",
   members: [
     {
-      id: 1n as never,
+      id: memberId(1n),
       peerUrls: ["http://old:2380"],
       isLearner: false,
       name: "old",
       clientUrls: ["http://old:2379"],
     },
   ],
-  removed: [77n as never],
+  removed: [memberId(77n)],
   clusterVersion: "3.6.0",
   downgrade: undefined,
   leases: [{ id: 7587862094297331233n, ttl: 60, remainingTtl: 0 }],

@@ -1,8 +1,10 @@
 // Goal: an operator can inspect an entry that a member cannot apply, and skip exactly this entry. Method: a
 // member on the real disk whose log contains a malformed request, and then the command on its directory.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
+import type { EncodedRequest } from "../../base/brand.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import type { Member } from "../../member/member.ts";
 import { CannotContinueError } from "../../member/membership/advice.ts";
@@ -53,7 +55,7 @@ test("cairn entry shows an entry that cannot be applied, and skips only that one
   const fatals: Error[] = [];
   const first = await openAt(directory, fatals);
   const index = first.replica.log.raft.lastIndex() + 1;
-  assert.equal(first.replica.engine.propose(Uint8Array.of(0x2a, 200) as never), undefined);
+  assert.equal(first.replica.engine.propose(Uint8Array.of(0x2a, 200) as EncodedRequest), undefined);
   while (fatals.length === 0) await turn();
   const [fatal] = fatals;
   assert.ok(fatal instanceof CannotContinueError);

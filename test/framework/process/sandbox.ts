@@ -26,11 +26,14 @@ export async function runTask<Result>(
   return JSON.parse(await mustRun([...ENTER, ...task], { timeoutMs: TASK_MILLIS_MAX, ...options })).result;
 }
 
+/** Declared as a method, so that each task may narrow the type of its argument. */
+type Task = { run(argument: unknown): unknown }["run"];
+
 /** Runs the task that the arguments of this process name, prints the result as JSON, and exits. */
-export function serveTask(tasks: Readonly<Record<string, (argument: never) => unknown>>): Promise<never> {
+export function serveTask(tasks: Readonly<Record<string, Task>>): Promise<never> {
   return runProgram(async () => {
     if (process.pid !== 1) throw new Error("tasks change mounts, and must be started in a sandbox");
     const [name, argument] = process.argv.slice(2) as [string, string];
-    console.log(JSON.stringify({ result: await tasks[name]!(JSON.parse(argument) as never) }));
+    console.log(JSON.stringify({ result: await tasks[name]!(JSON.parse(argument)) }));
   });
 }

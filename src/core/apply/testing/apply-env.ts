@@ -1,7 +1,7 @@
 // The environment of apply's data-driven tests: a store, a lessor, alarms, and an applier. Each command is
 // one log entry. Its response and the changed rows are returned as text. For tests only.
 import { assert, must } from "../../../base/assert.ts";
-import { clusterId, memberId } from "../../../base/brand.ts";
+import { clusterId, index, memberId, requestId, term } from "../../../base/brand.ts";
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { isEtcdError } from "../../../base/errors.ts";
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
@@ -114,13 +114,12 @@ export class ApplyEnv {
   }
 
   #apply(field: RequestField, body: Uint8Array): string {
-    const data = encodeRequest(field, body, BigInt(this.#entries.length) as never);
+    const data = encodeRequest(field, body, requestId(BigInt(this.#entries.length)));
     const file = this.#entries.length as FileNumber;
     this.#entries.push(data);
-    const index = file as number as never;
     const result = this.#applier.apply({
-      term: 1 as never,
-      index,
+      term: term(1),
+      index: index(file),
       data,
       file,
       offset: 0,

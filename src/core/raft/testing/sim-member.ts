@@ -1,7 +1,7 @@
 // One member of a simulated cluster: a RawNode, a disk that survives crashes, and a state machine that hashes
 // every entry. It can crash at any time and restart from its disk. Test support only.
 import { assert } from "../../../base/assert.ts";
-import type { MemberId } from "../../../base/brand.ts";
+import type { Index, MemberId } from "../../../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { decodeConfChangeEntry } from "../conf-change-codec.ts";
 import type { Config } from "../config.ts";
@@ -41,7 +41,7 @@ class SimDisk extends MemoryStorage {
     return { hardState: super.initialState().hardState, confState: this.confState };
   }
   override snapshot(): Snapshot {
-    const term = this.term(this.applied as never);
+    const term = this.term(this.applied as Index);
     assert(typeof term === "number", "the applied index is in the log");
     return newSnapshot(this.applied, term, this.confState, utf8ToBytes(this.hash));
   }
@@ -69,7 +69,7 @@ export class SimMember {
     this.#options = options;
     this.#safety = safety;
     this.#random = random;
-    safety.disks.set(id, (index, term) => this.#disk.term(index as never) === term);
+    safety.disks.set(id, (index, term) => this.#disk.term(index as Index) === term);
   }
 
   /** Initializes the member with this configuration, as if restored from a snapshot at index 2. */
@@ -102,7 +102,7 @@ export class SimMember {
       disk.setHardState(newHardState(hardState.term, hardState.vote, disk.applied));
     }
     const first = disk.firstIndex();
-    const stored = disk.entries(first, (disk.lastIndex() + 1) as never, Number.POSITIVE_INFINITY);
+    const stored = disk.entries(first, (disk.lastIndex() + 1) as Index, Number.POSITIVE_INFINITY);
     assert(typeof stored !== "string", "the disk holds its log");
     this.#shadow.restart(first - 1, stored);
     this.#raw = new RawNode({

@@ -33,7 +33,7 @@ async function newStore() {
   const cluster = await started(1, { catchUpEntries: 20 });
   const { member, disk } = await cluster.leader();
   const [random, states] = [new SeededRandom(seed), [new Map<string, string>(), new Map<string, string>()]];
-  const send = (field: number, body: Uint8Array) => cluster.finish("a write", propose(member, field, body));
+  const send = (field: RequestField, body: Uint8Array) => cluster.finish("a write", propose(member, field, body));
   const update = (key: string, value: string, read: number) =>
     send(
       RequestField.Txn,

@@ -1,6 +1,7 @@
 // Goal: with endless overwriting, the disk usage stays below twice the live bytes plus a fixed amount; short-lived
 // values are never copied; pinned files stay readable; the log survives a full disk. Method: a simple model of the
 // store, on the simulated disk.
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, term } from "../../../base/brand.ts";
@@ -217,7 +218,7 @@ test("a deleted file stays readable until the last older pin is released", async
   await put(bench, 1, 500);
   const place = { ...model.rows.get(1)! };
   const release = log.pin();
-  const read = (): Uint8Array => log.values.readValue(place.file as never, place.offset, place.length);
+  const read = (): Uint8Array => log.values.readValue(place.file as FileNumber, place.offset, place.length);
   const before = read().slice();
   for (let round = 0; round < 300; round++) await put(bench, 2 + (round % 3), 1000);
   await log.reclaim(model, true);

@@ -1,9 +1,10 @@
 // Goal: pages of one log become runs of another log, with the same values at the same offsets, even if the source has
 // not synced them. Pages that were not sent read as zeros, and the run is valid after reopening. Method: two logs on
 // simulated disks; only some values are live.
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clusterId, index, memberId } from "../../../base/brand.ts";
+import { clusterId, index, memberId, type Term } from "../../../base/brand.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { entryFor } from "../../../sim/log-model.ts";
@@ -101,7 +102,7 @@ test("values keep their offsets, durable or not, and pages that were not sent ar
   to.adoptRuns(files);
   const check = (): void => {
     for (const { file, offset, data } of values) {
-      const there = to.values.readValue(numbers.get(file)! as never, offset, data.length);
+      const there = to.values.readValue(numbers.get(file)! as FileNumber, offset, data.length);
       assert.ok(Buffer.from(there).equals(data), `the value at ${file}:${offset}`);
     }
   };
@@ -142,7 +143,7 @@ test("drain rejects when the disk is full, and discard deletes all files", async
   const { runs, image } = to.newState();
   image.begin({
     appliedIndex: index(1),
-    appliedTerm: 1 as never,
+    appliedTerm: 1 as Term,
     confState: new Uint8Array(0),
     tables: new Uint8Array(0),
   });
