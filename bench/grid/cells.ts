@@ -7,7 +7,7 @@ export type Degree = number | "hung";
 
 /** The degraded members. Member 0 is the leader when the fault begins. */
 export const PLACES = { leader: [0], follower: [1], two: [0, 1], all: [0, 1, 2] } as const;
-export type Place = keyof typeof PLACES;
+export type DegradedMembers = keyof typeof PLACES;
 
 export const VICTIMS = ["auto", "leader", "follower", "degraded"] as const;
 export type Victim = (typeof VICTIMS)[number];
@@ -18,7 +18,7 @@ export type Side = (typeof SIDES)[number];
 export type Cell = {
   readonly resource: Resource;
   readonly degree: Degree;
-  readonly place: Place;
+  readonly place: DegradedMembers;
   readonly kills: boolean;
 };
 
@@ -61,7 +61,7 @@ export const TIMES = [
 ] as const;
 
 export function cellsOf(resource: Resource, degree: Degree): Cell[] {
-  const places = Object.keys(PLACES) as Place[];
+  const places = Object.keys(PLACES) as DegradedMembers[];
   return [false, true].flatMap((kills) => places.map((place) => ({ resource, degree, place, kills })));
 }
 

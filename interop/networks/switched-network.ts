@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Cluster } from "../../test/framework/cluster.ts";
-import type { Place } from "../../test/framework/network.ts";
+import type { NetworkNamespace } from "../../test/framework/network.ts";
 import { peer } from "../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import type { ServerCommand } from "../../test/framework/server.ts";
@@ -54,7 +54,7 @@ export async function startNetwork(
   const names = new NameServer();
   await names.listen(await configureHost(0, []), dir);
   const hosts: number[] = [];
-  const add = async (): Promise<Place> => {
+  const add = async (): Promise<NetworkNamespace> => {
     const host = hosts.push(hosts.length + 1);
     const [namespace, peerName] = [join(dir, `host${host}`), `m${host}.cluster.test`];
     writeFileSync(namespace, "");

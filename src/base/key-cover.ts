@@ -5,7 +5,7 @@ import { isOpenEnd, isSingleKey, type Key, keyFromBytes, type RangeEnd } from ".
 import type { Pace, Steps } from "./pace.ts";
 
 /** The index range [from, to) in the sorted keys. */
-export type Places = { readonly from: number; readonly to: number };
+export type KeyIndexRange = { readonly from: number; readonly to: number };
 
 /**
  * The cost, in steps (see pace.ts), of one operation on a key: converting it, finding it, or counting the intervals
@@ -41,7 +41,7 @@ export class KeyCover {
   }
 
   /** Returns the indexes of the keys in a request's range. A single key matches only the first of any duplicates. */
-  placesOf(key: Uint8Array, end: RangeEnd): Places {
+  indexesOf(key: Uint8Array, end: RangeEnd): KeyIndexRange {
     const start = keyFromBytes(key);
     const from = this.#firstFrom(start);
     if (isSingleKey(end)) return { from, to: this.#sorted[from] === start ? from + 1 : from };
@@ -50,15 +50,15 @@ export class KeyCover {
   }
 
   /** Adds an interval, or with a `count` of −1 removes it. */
-  add({ from, to }: Places, count: 1 | -1): void {
+  add({ from, to }: KeyIndexRange, count: 1 | -1): void {
     const tree = this.#tree;
     for (let i = from + 1; i < tree.length; i += i & -i) tree[i]! += count;
     for (let i = to + 1; i < tree.length; i += i & -i) tree[i]! -= count;
   }
 
-  isCovered(place: number): boolean {
+  isCovered(keyIndex: number): boolean {
     let count = 0;
-    for (let i = place + 1; i > 0; i -= i & -i) count += this.#tree[i]!;
+    for (let i = keyIndex + 1; i > 0; i -= i & -i) count += this.#tree[i]!;
     return count > 0;
   }
 

@@ -103,7 +103,7 @@ export class Cluster {
       ...(this.#options.hasHttpPort === true ? { httpPort: await freePort() } : {}),
       ...(peerTls === undefined ? {} : { peerTls: peerTls(name) }),
       ...(peerProxy === undefined ? {} : { peerListenPort: await peerProxy(peerPort) }),
-      ...(network === undefined ? {} : { place: { ...(await network.add()), clients: network.exec } }),
+      ...(network === undefined ? {} : { namespace: { ...(await network.add()), clients: network.exec } }),
     };
     return { name, server: Server.plan(command, options, clientPort, peerPort) };
   }

@@ -8,7 +8,7 @@ import { mustRun, runCommand } from "./process/command.ts";
 const PEERS = "10.77.1";
 const CLIENTS = "10.77.2";
 
-export interface Place {
+export interface NetworkNamespace {
   /** The command prefix that runs a program in this namespace. */
   readonly exec: readonly string[];
   readonly peerHost: string;
@@ -48,7 +48,7 @@ export class Network {
     return ["ip", "netns", "exec", this.#hub];
   }
 
-  async add(): Promise<Place> {
+  async add(): Promise<NetworkNamespace> {
     const number = ++this.#members;
     const space = await this.#space(`m${number}`);
     await mustRun(["ip", "-n", space, "link", "set", "lo", "up"]);

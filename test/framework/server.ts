@@ -7,7 +7,7 @@ import { errorText } from "../../src/base/error-text.ts";
 import { parseMetrics } from "../../src/tools/doctor/facts/metrics-view.ts";
 import type { Certificates } from "./certificates.ts";
 import { type HttpResponse, noResponse, request } from "./http.ts";
-import { isHealthy, type Place } from "./network.ts";
+import { isHealthy, type NetworkNamespace } from "./network.ts";
 import { peer } from "./peers/go-programs.ts";
 import { freePort } from "./ports.ts";
 import { killOnExit } from "./process/children.ts";
@@ -51,7 +51,7 @@ export interface ServerOptions {
   readonly httpPort?: number;
   /** The port to listen on for peers, if a proxy listens on the advertised one. */
   readonly peerListenPort?: number;
-  /** Omits the flags for peer URLs. The server then needs a `place`, because it uses port 2380. */
+  /** Omits the flags for peer URLs. The server then needs a `namespace`, because it uses port 2380. */
   readonly hasDefaultPeerUrls?: boolean;
   readonly logLevel?: string;
   /** For a server that starts slowly, such as an emulated one. */
@@ -60,7 +60,7 @@ export interface ServerOptions {
    * The server's network namespace; by default the server uses loopback. `clients` is the command prefix for its
    * clients.
    */
-  readonly place?: Place & { readonly clients: readonly string[] };
+  readonly namespace?: NetworkNamespace & { readonly clients: readonly string[] };
 }
 
 const readyTimeoutMs = 30_000;
@@ -115,7 +115,7 @@ export class Server {
   }
 
   get endpoint(): string {
-    return `${this.options.place?.clientHost ?? "127.0.0.1"}:${this.clientPort}`;
+    return `${this.options.namespace?.clientHost ?? "127.0.0.1"}:${this.clientPort}`;
   }
 
   get clientUrl(): string {
@@ -128,10 +128,10 @@ export class Server {
   }
 
   get peerUrl(): string {
-    return this.#peerUrlWith(this.peerPort, this.options.place?.peerName);
+    return this.#peerUrlWith(this.peerPort, this.options.namespace?.peerName);
   }
 
-  #peerUrlWith(port: number, host = this.options.place?.peerHost ?? "127.0.0.1"): string {
+  #peerUrlWith(port: number, host = this.options.namespace?.peerHost ?? "127.0.0.1"): string {
     const scheme = this.options.peerTls === undefined ? "http" : "https";
     return `${scheme}://${host}:${port}`;
   }
@@ -203,7 +203,7 @@ export class Server {
   spawn(): void {
     if (this.#child !== undefined) throw new Error("the server is already running");
     const log = openSync(this.logFile, "a");
-    const argv = [...(this.options.place?.exec ?? []), ...this.command.argv, ...this.flags()];
+    const argv = [...(this.options.namespace?.exec ?? []), ...this.command.argv, ...this.flags()];
     const child = spawn(argv[0]!, argv.slice(1), {
       stdio: ["ignore", log, log],
     });
@@ -228,8 +228,8 @@ export class Server {
   }
 
   async #healthy(): Promise<boolean> {
-    const { place } = this.options;
-    if (place !== undefined) return isHealthy(place.clients, this.clientFlags);
+    const { namespace } = this.options;
+    if (namespace !== undefined) return isHealthy(namespace.clients, this.clientFlags);
     return (await this.httpStatus("/health")) === 200;
   }
 
@@ -288,7 +288,8 @@ export class Server {
   #http(url: string): Promise<HttpResponse> {
     // The server's address exists only in its namespace, so a request from here would leave through the host's default
     // route.
-    if (this.options.place !== undefined) throw new Error(`${url} exists only inside its network namespace`);
+    if (this.options.namespace !== undefined)
+      throw new Error(`${url} exists only inside its network namespace`);
     const tls = this.options.tls && { ...readTls(this.options.tls), allowPartialTrustChain: true };
     return request(url, { timeout: 5_000, ...tls }).catch(noResponse);
   }

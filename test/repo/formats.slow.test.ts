@@ -70,7 +70,7 @@ const WAIT_MILLIS = 120_000;
 
 const { digest } = transfer;
 const disk = nodeDisk();
-const placeOf = (dataDirectory: string) => ({ dataDirectory, walDirectory: "" });
+const directoriesOf = (dataDirectory: string) => ({ dataDirectory, walDirectory: "" });
 const jsonIn = (...path: string[]) => JSON.parse(readFileSync(join(...path), "utf8"));
 const cairn = (...args: string[]) => runCommand([ownProgram("cairn"), ...args], { timeoutMs: WAIT_MILLIS });
 
@@ -90,7 +90,7 @@ function refusalOf(known: number): RegExp {
 
 async function formatsOf(dataDirectory: string): Promise<FileFormat[]> {
   const found: FileFormat[] = [];
-  for await (const each of formatsIn(placeOf(dataDirectory), { disk, digest })) found.push(each);
+  for await (const each of formatsIn(directoriesOf(dataDirectory), { disk, digest })) found.push(each);
   return found;
 }
 
@@ -274,7 +274,7 @@ for (const release of NAMES) {
   test(`a data directory of ${release} opens twice, and its marker files are read`, async () => {
     const fixture = unpacked(release, "directory");
     const data = `${fixture}/data`;
-    const { condition, keys } = await inspectDirectory(placeOf(data));
+    const { condition, keys } = await inspectDirectory(directoriesOf(data));
     assert.deepEqual([condition, keys], ["whole", 4]);
     const lineage = await new LineageFile(`${data}/member/cairn`, disk, digest).read();
     assert.match(lineage?.origin ?? "none", /^revision-5-/);
@@ -410,9 +410,9 @@ for (const { kind, known, step } of OTHER_FORMATS)
         return true;
       };
       await assert.rejects(open(data, format === "journal" ? journalOf(fixture) : undefined), isNamed);
-      await assert.rejects(inspectBeforeChange(placeOf(data)), isNamed);
-      await assert.rejects(exportSnapshot(placeOf(data), `${fixture}/db`), isNamed);
-      const { condition, problem = "" } = await inspectDirectory(placeOf(data));
+      await assert.rejects(inspectBeforeChange(directoriesOf(data)), isNamed);
+      await assert.rejects(exportSnapshot(directoriesOf(data), `${fixture}/db`), isNamed);
+      const { condition, problem = "" } = await inspectDirectory(directoriesOf(data));
       assert.ok(isNamed({ message: problem }));
       assert.equal(condition, "unreadable");
       assert.ok(JSON.stringify(treeOf(fixture)) === before, "no byte has changed");
@@ -462,8 +462,8 @@ test("the commands reject a newer directory, and the doctor does not mistake tha
 test("without a log, the doctor advises the newer version for a newer directory", async () => {
   const fixture = unpacked(NEWEST, "directory");
   await withOtherFormat(fixture, "tables");
-  const place = placeOf(`${fixture}/data`);
-  const directory = await directoryView(place, place);
+  const directories = directoriesOf(`${fixture}/data`);
+  const directory = await directoryView(directories, directories);
   const seen = withNode(withDown(healthy("cairn"), "a"), { isRunning: false, directory });
   const advice = JSON.stringify(findingOf("member.cannot-start").check(seen));
   assert.match(advice, /start the version that last ran here/);

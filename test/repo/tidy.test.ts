@@ -369,6 +369,16 @@ test("only test files cast to never", () => {
   none(wrong);
 });
 
+test("no type is called Place", () => {
+  const vague = /\b(?:type|interface|class) (\w*Places?)\b/;
+  const wrong = code
+    .filter(({ text }) => vague.test(bare(text)))
+    .map(
+      ({ path, text }) => `${path}: "${vague.exec(bare(text))![1]}": name what it holds, such as FileRange`,
+    );
+  none(wrong);
+});
+
 test("only our resolver uses the lookups of node:dns", () => {
   const direct = /^import (?!type |\{ getServers \})[^;]* from "node:dns/m;
   const users = product.filter(({ text }) => direct.test(text)).map(({ path }) => path);

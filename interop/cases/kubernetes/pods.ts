@@ -9,7 +9,7 @@ import { dirname, join, relative } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { check } from "../../../test/framework/case.ts";
-import { Network, type Place } from "../../../test/framework/network.ts";
+import { Network, type NetworkNamespace } from "../../../test/framework/network.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import type { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
@@ -62,7 +62,7 @@ export type Workload = {
 type Pod = {
   readonly name: string;
   readonly spec: PodSpec;
-  readonly place: Place;
+  readonly netns: NetworkNamespace;
   /** The host directory of each volume. */
   readonly folders: ReadonlyMap<string, string>;
   isStopped: boolean;
@@ -149,8 +149,8 @@ export class Pods {
 
   publishNames(): void {
     const lines = [...this.#pods.values()].map(
-      ({ name, spec, place }) =>
-        `${place.clientHost} ${name}.${spec.subdomain}.${this.#namespace}.svc.cluster.local\n`,
+      ({ name, spec, netns }) =>
+        `${netns.clientHost} ${name}.${spec.subdomain}.${this.#namespace}.svc.cluster.local\n`,
     );
     fs.writeFileSync(join(this.#dir, "root/etc/hosts"), `127.0.0.1 localhost\n${lines.join("")}`);
   }
@@ -191,7 +191,7 @@ export class Pods {
   }
 
   async passes(name: string, probe: Probe): Promise<boolean> {
-    const { spec, place } = this.#pods.get(name)!;
+    const { spec, netns } = this.#pods.get(name)!;
     const { path, port } = spec.containers[0][probe]!.httpGet;
     const { containerPort } = spec.containers[0].ports!.find((one) => one.name === port)!;
     const argv = [
@@ -200,7 +200,7 @@ export class Pods {
       "-c",
       GET,
       "get",
-      place.clientHost,
+      netns.clientHost,
       `${containerPort}`,
       path,
     ];
@@ -281,7 +281,7 @@ export class Pods {
     const folders = new Map<string, string>();
     for (const volume of spec.volumes)
       folders.set(volume.name, await this.#makeVolume(volume, spec.securityContext.fsGroup));
-    const pod: Pod = { name, spec, folders, place: await this.#network.add(), isStopped: false };
+    const pod: Pod = { name, spec, folders, netns: await this.#network.add(), isStopped: false };
     this.#pods.set(name, pod);
     this.#logs.add(name);
     fs.writeFileSync(join(this.#dir, `${name}.log`), "");
@@ -405,7 +405,7 @@ export class Pods {
     const { runAsUser, runAsGroup, fsGroup } = pod.spec.securityContext;
     return [
       ...[
-        ...pod.place.exec,
+        ...pod.netns.exec,
         "unshare",
         "--mount",
         "--uts",

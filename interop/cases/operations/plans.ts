@@ -95,20 +95,20 @@ export async function injectFault(site: Site, states: readonly string[], hasBack
 
 async function nodeOf({ name, home, peerUrl, url }: Machine, site: Site): Promise<NodeView> {
   const wal = join(home, "wal");
-  const place = { dataDirectory: join(home, "data"), walDirectory: existsSync(wal) ? wal : "" };
+  const directories = { dataDirectory: join(home, "data"), walDirectory: existsSync(wal) ? wal : "" };
   return {
     hostname: name,
     memberName: name,
-    dataDirectory: place.dataDirectory,
+    dataDirectory: directories.dataDirectory,
     flags: {
       "initial-advertise-peer-urls": peerUrl,
       "advertise-client-urls": url,
       "initial-cluster": site.machines.map((one) => `${one.name}=${one.peerUrl}`).join(),
     },
     settings: { form: "unit", path: "etcd.service" },
-    directory: await directoryView(place, place),
+    directory: await directoryView(directories, directories),
     certificates: [],
-    snapshots: findSnapshots([home], place.dataDirectory, home),
+    snapshots: findSnapshots([home], directories.dataDirectory, home),
   };
 }
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { findPostgres, type Postgres } from "../../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
-import { isHealthy, Network, type Place } from "../../../test/framework/network.ts";
+import { isHealthy, Network, type NetworkNamespace } from "../../../test/framework/network.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
@@ -15,7 +15,7 @@ import { until } from "../../../test/framework/until.ts";
 
 async function etcdctl(server: Server, ...args: string[]): Promise<string> {
   const argv = [await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args];
-  return (await mustRun([...(server.options.place?.clients ?? []), ...argv])).trim();
+  return (await mustRun([...(server.options.namespace?.clients ?? []), ...argv])).trim();
 }
 
 /** Runs the page's own commands, and then a replica with the default durability. */
@@ -44,11 +44,11 @@ async function setUpAsAdministrator(subject: ServerCommand, postgres: Postgres):
 
 type Pods = {
   readonly dir: string;
-  add(): Promise<Place>;
+  add(): Promise<NetworkNamespace>;
   /** Starts a replica that has only the journal's and the clients' flags, and waits until it is ready. */
-  start(pod: Place, directory: string, clientPort?: number): Promise<Server>;
+  start(pod: NetworkNamespace, directory: string, clientPort?: number): Promise<Server>;
   /** Starts a real etcd on the default peer port. */
-  startEtcd(pod: Place, directory: string): Promise<void>;
+  startEtcd(pod: NetworkNamespace, directory: string): Promise<void>;
 };
 
 /** The pods reach PostgreSQL through its Unix socket. */
@@ -65,17 +65,22 @@ async function withPods(subject: ServerCommand, body: (pods: Pods) => Promise<vo
     const network = await Network.create();
     const dir = makeRunDir("sidecars");
     const servers: Server[] = [];
-    const start = async (pod: Place, directory: string, clientPort = 2379): Promise<Server> => {
-      const place = { ...pod, clients: network.exec };
-      const options = { dataDir: join(dir, directory), place, hasDefaultPeerUrls: true, logLevel: "info" };
+    const start = async (pod: NetworkNamespace, directory: string, clientPort = 2379): Promise<Server> => {
+      const namespace = { ...pod, clients: network.exec };
+      const options = {
+        dataDir: join(dir, directory),
+        namespace,
+        hasDefaultPeerUrls: true,
+        logLevel: "info",
+      };
       const server = Server.plan(command, options, clientPort, 0);
       servers.push(server);
       await server.restart();
       return server;
     };
-    const startEtcd = async (pod: Place, directory: string): Promise<void> => {
-      const place = { ...pod, peerHost: "127.0.0.1", clients: network.exec };
-      const server = Server.plan(await realEtcd(), { dataDir: join(dir, directory), place }, 12379, 2380);
+    const startEtcd = async (pod: NetworkNamespace, directory: string): Promise<void> => {
+      const namespace = { ...pod, peerHost: "127.0.0.1", clients: network.exec };
+      const server = Server.plan(await realEtcd(), { dataDir: join(dir, directory), namespace }, 12379, 2380);
       servers.push(server);
       await server.restart();
     };
@@ -140,7 +145,7 @@ async function rollingUpdate(pods: Pods, isPortTaken: boolean): Promise<void> {
   const isCutOff = async () => /reach the leader/.test(String((await status(older)).errors));
   await until(isCutOff, "the older replica to report that it is cut off", 60_000, 200);
   check(
-    !(await isHealthy(older.options.place!.clients, older.clientFlags)),
+    !(await isHealthy(older.options.namespace!.clients, older.clientFlags)),
     "the older replica is not ready",
   );
   await etcdctl(newer, "put", "a", "3");

@@ -133,7 +133,7 @@ function* isTooMuch({ store }: ApplyContext, work: Work, pace: Pace): Steps<bool
   function* keysIn({ key, rangeEnd }: KeyRange): Steps<number> {
     if (pace.left <= 0) yield;
     const stored = store.indexedKeysIn(key, rangeEnd, Number.MAX_SAFE_INTEGER);
-    const { from, to } = ownKeys.placesOf(key, rangeEnd);
+    const { from, to } = ownKeys.indexesOf(key, rangeEnd);
     pace.left -= 2 * COVER_STEPS + stored / KEYS_COUNTED_PER_STEP;
     return stored + to - from;
   }

@@ -146,9 +146,9 @@ function checkDeletedFirst({ ops }: TxnPlan): EtcdError | undefined {
   if (kept === undefined || kept.length === 0) return undefined;
   const deleted = finish(newKeyCover(kept, UNPACED));
   for (const { request: op } of ops) {
-    if (op?.case === "requestDeleteRange") deleted.add(deleted.placesOf(op.value.key, op.value.rangeEnd), 1);
+    if (op?.case === "requestDeleteRange") deleted.add(deleted.indexesOf(op.value.key, op.value.rangeEnd), 1);
     else if (op?.case === "requestPut" && keepsPrevious(op.value)) {
-      const { from, to } = deleted.placesOf(op.value.key, EMPTY);
+      const { from, to } = deleted.indexesOf(op.value.key, EMPTY);
       if (from < to && deleted.isCovered(from)) return errors.keyNotFound;
     }
   }

@@ -128,6 +128,6 @@ export function relocate(tables: Tables, relocation: Relocation): boolean {
   const length = rows.lengthOf(slot);
   const to = files.retain(relocation.toFile, length);
   files.release(file, length);
-  rows.setPlace(slot, to, relocation.toOffset, length);
+  rows.setLocation(slot, to, relocation.toOffset, length);
   return true;
 }

@@ -163,7 +163,7 @@ export class RowTable {
     writeCreateAndVersion(this.words[slot >>> CHUNK_BITS]!, (slot & CHUNK_MASK) * ROW_WORDS, create, version);
   }
 
-  setPlace(slot: Slot, file: number, offset: number, length: number): void {
+  setLocation(slot: Slot, file: number, offset: number, length: number): void {
     const words = this.words[slot >>> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * ROW_WORDS;
     words[at + FILE] = file | (Math.floor(offset / TWO_32) << 16);

@@ -84,8 +84,8 @@ export class Tables {
     rows.setWord(slot, LEASE, this.leases.retain(lease));
     this.checksums.set(slot, NO_CHECKSUM);
     // An empty value refers to no file, so it does not prevent a file from being deleted.
-    if (length === 0) rows.setPlace(slot, this.files.retain(this.files.numbers[0]!, 0), 0, 0);
-    else rows.setPlace(slot, this.files.retain(file, length), offset, length);
+    if (length === 0) rows.setLocation(slot, this.files.retain(this.files.numbers[0]!, 0), 0, 0);
+    else rows.setLocation(slot, this.files.retain(file, length), offset, length);
     this.liveBytes += length;
   }
 

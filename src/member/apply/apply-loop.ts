@@ -105,7 +105,7 @@ export class ApplyLoop {
   #applyEntry(entry: Entry, now: number): boolean {
     if (!isPut(entry)) this.#timer.separate();
     const replica = this.#replica;
-    const { file, offset } = replica.log.writer.placeOf(entry.index);
+    const { file, offset } = replica.log.writer.locationOf(entry.index);
     const current: CurrentEntry = {
       term: entry.term,
       index: entry.index,

@@ -24,9 +24,9 @@ export function readAhead(replica: Parts, entries: readonly Entry[]): void {
     for (const key of keysReadBy(replica, data)) {
       const slot = store.find(key, store.currentRevision);
       if (slot === NO_SLOT) continue;
-      const place = [store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)] as const;
-      if (cold !== undefined) cold.add(...place);
-      else cold = log.values.coldAt(...place);
+      const location = [store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)] as const;
+      if (cold !== undefined) cold.add(...location);
+      else cold = log.values.coldAt(...location);
     }
   }
   cold?.whenRead(() => {});

@@ -39,7 +39,7 @@ class HandWriter implements LogWriter {
     throw new Error("not used by this test");
   }
 
-  placeOf(): never {
+  locationOf(): never {
     throw new Error("not used by this test");
   }
 

@@ -75,14 +75,14 @@ export async function setAside(disk: Disk, data: string, why: SetAsideReason): P
   try {
     const parent = `${data}/${SET_ASIDE}`;
     const earlier = (await namesIn(disk, parent)) ?? [];
-    const place = `${parent}/${Math.max(0, ...earlier.map((name) => Number.parseInt(name, 10) || 0)) + 1}-${why}`;
+    const target = `${parent}/${Math.max(0, ...earlier.map((name) => Number.parseInt(name, 10) || 0)) + 1}-${why}`;
     for (const name of earlier) {
       if (why !== "damaged" || !name.endsWith(why)) continue;
       const log = logDirectory(`${parent}/${name}`, "");
       for (const file of (await namesIn(disk, log)) ?? []) await disk.remove(`${log}/${file}`);
     }
-    await disk.makeDirectory(place);
-    const move = (): Promise<void> => disk.rename(`${data}/member`, `${place}/member`);
+    await disk.makeDirectory(target);
+    const move = (): Promise<void> => disk.rename(`${data}/member`, `${target}/member`);
     try {
       await move();
     } catch (error) {
@@ -93,8 +93,8 @@ export async function setAside(disk: Disk, data: string, why: SetAsideReason): P
       lock = undefined;
       await move();
     }
-    for (const directory of [place, parent, data]) await disk.syncDirectory(directory);
-    return place;
+    for (const directory of [target, parent, data]) await disk.syncDirectory(directory);
+    return target;
   } finally {
     await lock?.unlock();
   }

@@ -50,16 +50,16 @@ const FIRST_LINE = /^cairn-[a-z]+ (\d+)\s/;
 const JSON_FORMAT = /^\s*\{\s*"format":\s*"?(\d+)/;
 
 /** Throws a LogOpenError. */
-export async function refuseOtherFormats(place: Directories, reader: Reader): Promise<void> {
+export async function refuseOtherFormats(directories: Directories, reader: Reader): Promise<void> {
   try {
-    for await (const { path, kind, version } of formatsIn(place, reader)) {
+    for await (const { path, kind, version } of formatsIn(directories, reader)) {
       // No format has had version 0, so that is damage.
       if (version === DIRECTORY_FORMATS[kind] || version === 0) continue;
       const text = otherFormatText(`${path} (${kind})`, version, DIRECTORY_FORMATS[kind]);
       throw new LogOpenError("other-format", path, `${text}. Nothing was changed`);
     }
   } catch (error) {
-    throw asOpenError(error, place.dataDirectory);
+    throw asOpenError(error, directories.dataDirectory);
   }
 }
 

@@ -5,7 +5,7 @@
 import { copyBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { otherFormatText } from "../../base/format-version.ts";
-import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
+import { CheckpointLocations } from "../../core/mvcc/checkpoint-locations.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
 import type { Store } from "../../core/mvcc/store.ts";
@@ -82,7 +82,7 @@ class Intake {
   readonly #image: ImageDraft;
   readonly #options: CopyOptions;
   readonly #restorer: Restorer;
-  readonly #places = new CheckpointPlaces();
+  readonly #locations = new CheckpointLocations();
   readonly #sums: PageSums;
   /** Pages that have not arrived yet, by our own file numbers. */
   readonly #missing = new LivePages();
@@ -131,12 +131,12 @@ class Intake {
   }
 
   #takeBlock(block: Uint8Array, offset: number): void {
-    this.#places.rename(block, (file) => this.#numberOf(file));
+    this.#locations.rename(block, (file) => this.#numberOf(file));
     if (!this.#restorer.push(block)) {
       const restored = this.#restorer.finish();
       throw new FormatError(offset, restored.ok ? "a block is invalid" : restored.problem);
     }
-    this.#places.visit(block, (file, at, length) => {
+    this.#locations.visit(block, (file, at, length) => {
       if (at + length >= FILE_BYTES_MAX)
         throw new FormatError(offset, "a value's offset exceeds the maximum file size");
       this.#missing.add(file, at, length);
@@ -155,7 +155,7 @@ class Intake {
   }
 
   #takeFile(payload: Uint8Array, offset: number): void {
-    if (!this.#places.complete) throw new FormatError(offset, "a file record precedes the last row");
+    if (!this.#locations.complete) throw new FormatError(offset, "a file record precedes the last row");
     if (payload.length !== FILE_BYTES) throw new FormatError(offset, "a file record has an invalid length");
     const name = getU64(payload, 0) as FileNumber;
     const number = this.#numbers.get(name);

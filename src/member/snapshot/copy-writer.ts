@@ -6,7 +6,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { Checkpoint } from "../../core/mvcc/checkpoint.ts";
-import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
+import { CheckpointLocations } from "../../core/mvcc/checkpoint-locations.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { BlockCache } from "../../storage/log/files/block-cache.ts";
@@ -48,7 +48,7 @@ export class CopyWriter {
   readonly #values: BlockCache;
   readonly #checkpoint: Checkpoint;
   readonly #unpin: () => void;
-  readonly #places = new CheckpointPlaces();
+  readonly #locations = new CheckpointLocations();
   readonly #pages = new LivePages();
   readonly #sums = new Uint32Array(PAGES_MAX);
   readonly #chunks: Uint8Array[] = Array.from({ length: CHUNKS }, () => new Uint8Array(CHUNK_BYTES));
@@ -109,7 +109,7 @@ export class CopyWriter {
       return this.#pagesChunk() ?? this.#blockChunk();
     }
     const block = this.#blockChunk();
-    if (this.#places.complete) this.#pagesDue = PAGES_PER_BLOCK;
+    if (this.#locations.complete) this.#pagesDue = PAGES_PER_BLOCK;
     return block ?? this.#pagesChunk();
   }
 
@@ -132,7 +132,7 @@ export class CopyWriter {
   #blockChunk(): Uint8Array | undefined {
     const block = this.#checkpoint.next();
     if (block === undefined) return undefined;
-    this.#places.visit(block, (file, offset, length) => this.#pages.add(file, offset, length));
+    this.#locations.visit(block, (file, offset, length) => this.#pages.add(file, offset, length));
     const size = RECORD_HEAD_BYTES + block.length;
     let chunk = this.#chunks[this.#turn]!;
     if (chunk.length < size) {

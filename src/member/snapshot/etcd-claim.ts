@@ -43,37 +43,37 @@ type EtcdEnd = {
 
 const NO_DATA: EtcdEnd = { transaction: 0, index: 0, term: 0 };
 
-type Place = { readonly log: string; readonly data: string; readonly wal: string };
+type ClaimPaths = { readonly log: string; readonly data: string; readonly wal: string };
 
 type Reader = Pick<World, "disk" | "digest" | "lockDatabase">;
 type Directories = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
 
-function placeOf(log: string, options: Directories): Place {
+function pathsOf(log: string, options: Directories): ClaimPaths {
   const { dataDirectory: data, walDirectory } = options;
   return { log, data, wal: walDirectory === "" ? `${data}/member/wal` : walDirectory };
 }
 
 /** Rejects a directory that etcd has written to since Cairn took it over. Otherwise marks it as used by Cairn. */
 export async function claimFromEtcd(log: string, options: MemberOptions, world: World): Promise<void> {
-  const place = placeOf(log, options);
+  const paths = pathsOf(log, options);
   try {
     const { disk } = world;
-    const hasDatabase = await disk.exists(databasePath(place));
+    const hasDatabase = await disk.exists(databasePath(paths));
     // Without a database the record decides nothing, so an unreadable one is replaced.
     const recorded = await (hasDatabase ? readRecord(world, log) : unlessDamaged(readRecord(world, log)));
     if (hasDatabase) {
-      if (!(await isImported(place, recorded, world))) throw twoHistories(place);
-      await freezeDatabase(place, world);
+      if (!(await isImported(paths, recorded, world))) throw twoHistories(paths);
+      await freezeDatabase(paths, world);
     }
     if (recorded?.transaction !== 0) {
       // Once the new record is written, any database at etcd's path is taken as a sign that etcd has run. The rename
       // must therefore be durable first.
-      const snap = `${place.data}/member/snap`;
+      const snap = `${paths.data}/member/snap`;
       if (await disk.exists(snap)) await disk.syncDirectory(snap);
       await disk.makeDirectory(log);
       await writeRecord(world, log, NO_DATA);
     }
-    await mark(disk, place);
+    await mark(disk, paths);
   } catch (error) {
     throw asOpenError(error, log);
   }
@@ -81,20 +81,20 @@ export async function claimFromEtcd(log: string, options: MemberOptions, world: 
 
 /** Performs only the check of claimFromEtcd, and changes nothing. */
 export async function refuseTwoHistories(log: string, options: Directories, reader: Reader): Promise<void> {
-  const place = placeOf(log, options);
-  if (!(await reader.disk.exists(databasePath(place)))) return;
-  if (!(await isImported(place, await readRecord(reader, log), reader))) throw twoHistories(place);
+  const paths = pathsOf(log, options);
+  if (!(await reader.disk.exists(databasePath(paths)))) return;
+  if (!(await isImported(paths, await readRecord(reader, log), reader))) throw twoHistories(paths);
 }
 
 /** Whether the database is the one from which the log was built. */
-async function isImported(place: Place, recorded: EtcdEnd | undefined, world: Reader): Promise<boolean> {
+async function isImported(paths: ClaimPaths, recorded: EtcdEnd | undefined, world: Reader): Promise<boolean> {
   if (recorded === undefined || recorded.transaction === 0) return false;
   // All restored directories end at the same entry. Only the missing marker shows that this directory was restored
   // again.
-  if (!(await isMarked(world.disk, place.data))) return false;
-  if ((await readTransaction(world.disk, place)) === recorded.transaction) return true;
+  if (!(await isMarked(world.disk, paths.data))) return false;
+  if ((await readTransaction(world.disk, paths)) === recorded.transaction) return true;
   // etcdutl may have rewritten the file (defrag).
-  const now = await readEnd(place, world);
+  const now = await readEnd(paths, world);
   return now.index === recorded.index && now.term === recorded.term;
 }
 
@@ -102,19 +102,19 @@ async function isImported(place: Place, recorded: EtcdEnd | undefined, world: Re
  * Renames etcd's database after the import. Operators copy member/snap/db as a backup, and such a copy must fail rather
  * than yield stale data.
  */
-async function freezeDatabase(place: Place, { disk, logger }: World): Promise<void> {
+async function freezeDatabase(paths: ClaimPaths, { disk, logger }: World): Promise<void> {
   // A start that was killed may have renamed the log without an fsync.
-  await disk.syncDirectory(place.log.slice(0, place.log.lastIndexOf("/")));
-  const first = `${place.data}/${FROZEN_DATABASE}`;
+  await disk.syncDirectory(paths.log.slice(0, paths.log.lastIndexOf("/")));
+  const first = `${paths.data}/${FROZEN_DATABASE}`;
   let path = first;
   for (let n = 2; await disk.exists(path); n++) path = `${first}.${n}`;
-  await disk.rename(databasePath(place), path);
+  await disk.rename(databasePath(paths), path);
   logger.info("renamed etcd's database, which is no longer written to", { path });
 }
 
-function twoHistories(place: Place): EtcdDataError {
-  const { data, log } = place;
-  const database = databasePath(place);
+function twoHistories(paths: ClaimPaths): EtcdDataError {
+  const { data, log } = paths;
+  const database = databasePath(paths);
   return new EtcdDataError(
     "written-by-etcd",
     database,
@@ -124,13 +124,13 @@ function twoHistories(place: Place): EtcdDataError {
   );
 }
 
-function databasePath({ data }: Place): string {
+function databasePath({ data }: ClaimPaths): string {
   return `${data}/${DATABASE}`;
 }
 
 /** 0 when there is no readable database. */
-async function readTransaction(disk: Disk, place: Place): Promise<number> {
-  const path = databasePath(place);
+async function readTransaction(disk: Disk, paths: ClaimPaths): Promise<number> {
+  const path = databasePath(paths);
   const file = await disk.open(path, "read");
   try {
     return new BoltFile(new FileSource(file)).meta.transaction;
@@ -142,11 +142,11 @@ async function readTransaction(disk: Disk, place: Place): Promise<number> {
   }
 }
 
-async function readEnd(place: Place, world: Reader): Promise<EtcdEnd> {
+async function readEnd(paths: ClaimPaths, world: Reader): Promise<EtcdEnd> {
   const { disk } = world;
-  const data = await readEtcdDataDir(disk, place.data, { walDirectory: place.wal, lock: world.lockDatabase });
+  const data = await readEtcdDataDir(disk, paths.data, { walDirectory: paths.wal, lock: world.lockDatabase });
   try {
-    return await endOf(data, disk, place);
+    return await endOf(data, disk, paths);
   } finally {
     await data.close();
   }
@@ -162,14 +162,14 @@ export async function recordImport(
   options: MemberOptions,
   world: World,
 ): Promise<void> {
-  const place = placeOf(log, options);
-  await writeRecord(world, `${log}${IMPORT_SUFFIX}`, await endOf(data, world.disk, place));
-  await mark(world.disk, place);
+  const paths = pathsOf(log, options);
+  await writeRecord(world, `${log}${IMPORT_SUFFIX}`, await endOf(data, world.disk, paths));
+  await mark(world.disk, paths);
 }
 
-async function endOf(data: EtcdData, disk: Disk, place: Place): Promise<EtcdEnd> {
+async function endOf(data: EtcdData, disk: Disk, paths: ClaimPaths): Promise<EtcdEnd> {
   const last = data.entries.at(-1) ?? { index: data.tables.consistentIndex, term: data.term };
-  return { transaction: await readTransaction(disk, place), index: last.index, term: last.term };
+  return { transaction: await readTransaction(disk, paths), index: last.index, term: last.term };
 }
 
 const RECORD = /^cairn-etcd 1 ([0-9a-f]+) (transaction (\d+) index (\d+) term (\d+))\n$/;
@@ -202,7 +202,7 @@ function checksum(digest: Digest, text: string): string {
   return digest.crc32(utf8ToBytes(text)).toString(16);
 }
 
-async function mark(disk: Disk, { data, log }: Place): Promise<void> {
+async function mark(disk: Disk, { data, log }: ClaimPaths): Promise<void> {
   const marker = `${data}/${MARKER}`;
   if (!(await isMarked(disk, data))) {
     // Sync the log's files before writing the marker: a marker with an empty log directory would mean that the log is

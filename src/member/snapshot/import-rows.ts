@@ -28,7 +28,7 @@ const NEVER = -1;
 /** The index is preallocated with one key per this many bytes of the file, up to a million keys (eight megabytes). */
 const BYTES_PER_KEY = 512;
 const KEYS_EXPECTED_MAX = 1 << 20;
-const NO_PLACE = { file: 0 as FileNumber, offset: 0 };
+const NO_LOCATION = { file: 0 as FileNumber, offset: 0 };
 
 /** What a revision, and a key besides its length, take in the index at most (decision 311). */
 const ROW_MEMORY_BYTES = 56;
@@ -82,21 +82,21 @@ export async function importRows(
   }
 }
 
-type Places = { add(value: Uint8Array): { readonly file: FileNumber; readonly offset: number } };
+type ValueSink = { add(value: Uint8Array): { readonly file: FileNumber; readonly offset: number } };
 type IndexOptions = Pick<ImportOptions, "seed" | "rowCheck">;
 
 /**
- * Builds only the index, without yielding to the event loop. Rows are checked as in an import. `places` has the
+ * Builds only the index, without yielding to the event loop. Rows are checked as in an import. `sink` has the
  * location of each value.
  */
 export function indexRows(
   cursor: KeyCursor,
   tables: BackendTables,
-  places: Places,
+  sink: ValueSink,
   options: IndexOptions,
 ): Store {
   const { importer, finish } = beginImport(cursor, tables, options);
-  while (cursor.next()) addRow(cursor, importer, places, options.rowCheck);
+  while (cursor.next()) addRow(cursor, importer, sink, options.rowCheck);
   return finish();
 }
 
@@ -164,11 +164,11 @@ function restBytes(cursor: KeyCursor, compacted: number): number {
 function addRow(
   { revision, fields, offset }: KeyCursor,
   importer: Importer,
-  runs: Places,
+  runs: ValueSink,
   rowCheck: RowCheck | undefined,
 ): void {
   const { value } = fields;
-  const place = value.length === 0 ? NO_PLACE : runs.add(value);
+  const location = value.length === 0 ? NO_LOCATION : runs.add(value);
   const problem = importer.add({
     main: revision.main,
     sub: revision.sub,
@@ -177,8 +177,8 @@ function addRow(
     create: fields.createRevision,
     version: fields.version,
     lease: fields.lease as LeaseId,
-    file: place.file,
-    offset: place.offset,
+    file: location.file,
+    offset: location.offset,
     length: value.length,
     checksum: crc32c(value),
   });

@@ -49,7 +49,7 @@ export async function survivorState(
     if (lastStrandedIndex(parts) === undefined || log.raft.term(lastIndex) !== lastTerm) return false;
     const entries = log.raft.entries(index, (index + 1) as Index, 0);
     if (typeof entries === "string") return false;
-    const { file, offset } = log.writer.placeOf(index);
+    const { file, offset } = log.writer.locationOf(index);
     apply(entries[0]!, file, offset);
     return true;
   };

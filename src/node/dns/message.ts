@@ -27,7 +27,12 @@ const parts = packet as unknown as {
 };
 
 /** The offsets of a record, of its fields, and of its end. */
-type Place = { readonly start: number; readonly fields: number; readonly end: number; readonly type: number };
+type RecordBounds = {
+  readonly start: number;
+  readonly fields: number;
+  readonly end: number;
+  readonly type: number;
+};
 
 export function encodeQuery(id: number, question: Question): Buffer {
   const edns = { name: ".", type: "OPT", udpPayloadSize: UDP_BYTES_MAX } as packet.OptAnswer;
@@ -51,15 +56,15 @@ export function decodeResponse(
   if (word(2) !== 1) return "failed";
   const isTruncated = (flags & packet.TRUNCATED_RESPONSE) !== 0;
   if (isTruncated && !isTcp) return "truncated";
-  const places = placesOf(bytes, start, additionalsFrom + word(5));
-  const additionals = places.slice(additionalsFrom);
+  const bounds = boundsOf(bytes, start, additionalsFrom + word(5));
+  const additionals = bounds.slice(additionalsFrom);
   // An OPT record has the upper bits of the response code.
   const edns = additionals.find(({ type }) => type === OPT);
   const code = (edns === undefined ? 0 : bytes[edns.fields + 4]! << 4) | (flags & 0xf);
   if (code === NXDOMAIN) return [];
   const isFinal = (flags & (packet.AUTHORITATIVE_ANSWER | packet.RECURSION_AVAILABLE)) !== 0;
   if (code !== 0 || (!isFinal && answers === 0 && additionals.length === 0)) return "failed";
-  const records = readAnswers(bytes, places.slice(0, answers), question.type, places.length >= answers);
+  const records = readAnswers(bytes, bounds.slice(0, answers), question.type, bounds.length >= answers);
   return isTruncated && records.length === 0 ? "truncated" : records;
 }
 
@@ -88,23 +93,23 @@ function endOfQuestion(bytes: Buffer, id: number, { name, type }: Question): num
 }
 
 /** Stops before the first record that is incomplete. */
-function placesOf(bytes: Buffer, first: number, count: number): Place[] {
-  const places: Place[] = [];
-  for (let start = first; places.length < count; start = places.at(-1)!.end) {
+function boundsOf(bytes: Buffer, first: number, count: number): RecordBounds[] {
+  const bounds: RecordBounds[] = [];
+  for (let start = first; bounds.length < count; start = bounds.at(-1)!.end) {
     if (unlessMalformed(() => nameAt(bytes, start)) === undefined) break;
     const fields = start + parts.name.decode.bytes;
     if (fields + FIELDS_BYTES > bytes.length) break;
     const end = fields + FIELDS_BYTES + bytes.readUInt16BE(fields + FIELDS_BYTES - 2);
     if (end > bytes.length) break;
-    places.push({ start, fields, end, type: bytes.readUInt16BE(fields) });
+    bounds.push({ start, fields, end, type: bytes.readUInt16BE(fields) });
   }
-  return places;
+  return bounds;
 }
 
 /** A recursive server follows aliases itself, so CNAME records are skipped. */
-function readAnswers(bytes: Buffer, places: Place[], type: RecordType, isComplete: boolean): Response {
-  const wanted = places.filter((place) => place.type === RECORD_TYPES[type]);
-  const read = wanted.map((place) => unlessMalformed(() => readRecord(bytes, place, type)));
+function readAnswers(bytes: Buffer, bounds: RecordBounds[], type: RecordType, isComplete: boolean): Response {
+  const wanted = bounds.filter((record) => record.type === RECORD_TYPES[type]);
+  const read = wanted.map((record) => unlessMalformed(() => readRecord(bytes, record, type)));
   const bad = read.indexOf(undefined);
   const records = (bad < 0 ? read : read.slice(0, bad)) as DnsRecord[];
   const isWhole = isComplete && bad < 0;
@@ -115,7 +120,11 @@ function readAnswers(bytes: Buffer, places: Place[], type: RecordType, isComplet
   return isWhole && (type === "PTR" || valid.length === named.length) ? valid : "failed";
 }
 
-function readRecord(bytes: Buffer, { start, fields, end }: Place, type: RecordType): DnsRecord | undefined {
+function readRecord(
+  bytes: Buffer,
+  { start, fields, end }: RecordBounds,
+  type: RecordType,
+): DnsRecord | undefined {
   const at = fields + FIELDS_BYTES;
   const { data } = parts.answer.decode(bytes, start);
   if (typeof data !== "string")

@@ -102,7 +102,7 @@ export class LengthFraming implements Framing {
 }
 
 /** The position of the next byte within a chunked body. */
-type Place =
+type ChunkState =
   | "size"
   | "padding"
   | "extension"
@@ -115,7 +115,7 @@ type Place =
 
 /** A chunked body. As in Go, its lines must end in CRLF. Extensions and trailers are dropped: nothing reads them. */
 export class ChunkedFraming implements Framing {
-  #place: Place = "size";
+  #state: ChunkState = "size";
   #missing = 0;
   /** Bytes of the current size line, or of all trailers. */
   #lineBytes = 0;
@@ -123,7 +123,7 @@ export class ChunkedFraming implements Framing {
   #endBytes = 0;
 
   get isComplete(): boolean {
-    return this.#place === "end";
+    return this.#state === "end";
   }
 
   next(input: GrowingBuffer): Buffer | Refusal {
@@ -132,14 +132,14 @@ export class ChunkedFraming implements Framing {
     let length = 0;
     let at = 0;
     for (; at < bytes.length && !this.isComplete; at++) {
-      if (this.#place === "data") {
+      if (this.#state === "data") {
         data[length++] = bytes[at]!;
-        if (--this.#missing === 0) this.#place = "data CR";
+        if (--this.#missing === 0) this.#state = "data CR";
         continue;
       }
-      const place = this.#placeAfter(bytes[at]!);
-      if (place === undefined || this.#lineBytes > CHUNK_LINE_BYTES_MAX) return BAD_REQUEST;
-      this.#place = place;
+      const state = this.#stateAfter(bytes[at]!);
+      if (state === undefined || this.#lineBytes > CHUNK_LINE_BYTES_MAX) return BAD_REQUEST;
+      this.#state = state;
     }
     input.take(at);
     const last = this.isComplete ? "0\r\n\r\n" : "";
@@ -149,9 +149,9 @@ export class ChunkedFraming implements Framing {
   }
 
   /** Returns undefined if the byte is invalid here. */
-  #placeAfter(byte: number): Place | undefined {
+  #stateAfter(byte: number): ChunkState | undefined {
     this.#lineBytes++;
-    switch (this.#place) {
+    switch (this.#state) {
       case "size":
         return this.#sizeByte(byte);
       case "padding":
@@ -172,14 +172,14 @@ export class ChunkedFraming implements Framing {
     }
   }
 
-  #sizeByte(byte: number): Place | undefined {
+  #sizeByte(byte: number): ChunkState | undefined {
     const digit = hexDigit(byte);
     if (digit < 0) return this.#lineBytes > 1 ? afterSize(byte) : undefined;
     this.#missing = this.#missing * 16 + digit;
     return this.#missing <= Number.MAX_SAFE_INTEGER ? "size" : undefined;
   }
 
-  #trailerByte(byte: number): Place | undefined {
+  #trailerByte(byte: number): ChunkState | undefined {
     const followsCr = this.#endBytes % 2 === 1;
     if (followsCr !== (byte === LF)) return undefined;
     this.#endBytes = byte === CR || byte === LF ? this.#endBytes + 1 : 0;
@@ -187,7 +187,7 @@ export class ChunkedFraming implements Framing {
   }
 }
 
-function afterSize(byte: number): Place | undefined {
+function afterSize(byte: number): ChunkState | undefined {
   if (byte === SPACE || byte === TAB) return "padding";
   return byte === CR ? "size LF" : byte === SEMICOLON ? "extension" : undefined;
 }

@@ -30,14 +30,14 @@ export type SessionOptions = {
 };
 
 /** Indexes of a host and of one of its addresses. */
-type Place = { readonly host: number; readonly address: number };
+type ServerIndexes = { readonly host: number; readonly address: number };
 
 export class Session {
   readonly #options: SessionOptions;
   readonly #connectMillis: number;
   #connection: Connection | undefined;
   /** The host and address indexes of the last suitable server. */
-  #place: Place | undefined;
+  #lastServer: ServerIndexes | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   #idleTimer: NodeJS.Timeout | undefined;
   #succeededAt = 0;
@@ -91,7 +91,7 @@ export class Session {
     this.#isStale = false;
     await this.#connection?.close();
     const { target, side } = this.#options;
-    const last = (side === undefined ? undefined : side.main.#place) ?? this.#place;
+    const last = (side === undefined ? undefined : side.main.#lastServer) ?? this.#lastServer;
     const step = side === undefined ? 1 : 0;
     const failures: JournalError[] = [];
     for (const [hostAt, host] of rotated(target.hosts, last === undefined ? 0 : last.host + step)) {
@@ -101,7 +101,7 @@ export class Session {
       });
       for (const [at, address] of rotated(addresses, last?.host === hostAt ? last.address + step : 0)) {
         if (!(await this.#try(host, address, failures))) continue;
-        this.#place = { host: hostAt, address: at };
+        this.#lastServer = { host: hostAt, address: at };
         return;
       }
     }

@@ -201,11 +201,11 @@ function startError(error: unknown, config: Config): unknown {
 
 /** The paths are absolute, because the operator's working directory is not the member's. */
 function salvageAdvice(config: Config): { readonly "next-step": string } {
-  const place = {
+  const directories = {
     dataDirectory: resolve(config.dataDir),
     walDirectory: config.walDir && resolve(config.walDir),
   };
-  const command = salvageCommand({ ...memberOptions(config, undefined), ...place });
+  const command = salvageCommand({ ...memberOptions(config, undefined), ...directories });
   return {
     "next-step": `unless other members still serve, see what can be recovered and what is lost: ${command}`,
   };

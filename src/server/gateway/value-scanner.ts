@@ -7,14 +7,14 @@ import { goQuoteRune } from "../../base/go/quote.ts";
 const DEPTH_MAX = 10_000;
 
 /** Innermost open object or array, and what comes next in it. */
-type Place = "key" | "member" | "item";
+type Nesting = "key" | "member" | "item";
 /** Consumes one byte and returns the state for the next byte. */
 type State = (scanner: ValueScanner, byte: number) => State;
 
 export class ValueScanner {
   /** Why the value is invalid. */
   error: string | undefined;
-  readonly #open: Place[] = [];
+  readonly #open: Nesting[] = [];
   #state: State = beginValue;
   #started = false;
   #ended: "with this byte" | "before this byte" | undefined;
@@ -49,8 +49,8 @@ export class ValueScanner {
     return beginValue;
   }
 
-  enter(byte: number, place: Place, next: State): State {
-    this.#open.push(place);
+  enter(byte: number, nesting: Nesting, next: State): State {
+    this.#open.push(nesting);
     return this.#open.length <= DEPTH_MAX ? next : this.fail(byte, "exceeded max depth");
   }
 
@@ -62,15 +62,15 @@ export class ValueScanner {
 
   /** Handles the byte after a complete value. */
   afterValue(byte: number): State {
-    const place = this.#open.at(-1);
-    if (place === undefined) {
+    const nesting = this.#open.at(-1);
+    if (nesting === undefined) {
       this.#ended = "before this byte";
       return endValue;
     }
     if (isSpace(byte)) return endValue;
-    if (place === "key")
+    if (nesting === "key")
       return byte === COLON ? this.#expect("member", beginValue) : this.fail(byte, "after object key");
-    if (place === "member") {
+    if (nesting === "member") {
       if (byte === COMMA) return this.#expect("key", beginKey);
       return byte === CLOSE_OBJECT ? this.leave() : this.fail(byte, "after object key:value pair");
     }
@@ -78,8 +78,8 @@ export class ValueScanner {
     return byte === CLOSE_ARRAY ? this.leave() : this.fail(byte, "after array element");
   }
 
-  #expect(place: Place, next: State): State {
-    this.#open[this.#open.length - 1] = place;
+  #expect(nesting: Nesting, next: State): State {
+    this.#open[this.#open.length - 1] = nesting;
     return next;
   }
 }

@@ -6,7 +6,7 @@
 // key an earlier operation in that order has touched, unless the two are in opposite branches of one transaction.
 import { EMPTY } from "../../base/bytes.ts";
 import { isOpenEnd } from "../../base/key.ts";
-import { COVER_STEPS, newKeyCover, type Places } from "../../base/key-cover.ts";
+import { COVER_STEPS, type KeyIndexRange, newKeyCover } from "../../base/key-cover.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import type { RequestOp, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 
@@ -34,7 +34,7 @@ export function* hasDuplicates(request: TxnRequest, pace: Pace): Steps<boolean> 
   const { puts, sizes } = yield* survey(request, pace);
   if (puts.length === 0) return false;
   const cover = yield* newKeyCover(puts, pace);
-  const writes: Places[] = [];
+  const writes: KeyIndexRange[] = [];
   const tasks: Task[] = [{ case: "requestTxn", value: request }];
   for (let task = tasks.pop(); task !== undefined; task = tasks.pop()) {
     if (task.case === "requestTxn") pushTxn(tasks, task.value, sizes);
@@ -42,10 +42,10 @@ export function* hasDuplicates(request: TxnRequest, pace: Pace): Steps<boolean> 
       const end = task.case === "requestPut" ? EMPTY : task.value.rangeEnd;
       // etcd compares an open range end as a plain string, so for this check an open-ended range is empty.
       if (isOpenEnd(end)) continue;
-      const places = cover.placesOf(task.value.key, end);
-      if (task.case === "requestPut" && cover.isCovered(places.from)) return true;
-      cover.add(places, 1);
-      writes.push(places);
+      const indexes = cover.indexesOf(task.value.key, end);
+      if (task.case === "requestPut" && cover.isCovered(indexes.from)) return true;
+      cover.add(indexes, 1);
+      writes.push(indexes);
     } else if (task.case === "begin") task.value.from = writes.length;
     else if (task.case === "hide" || task.case === "show") {
       if (task.case === "hide") task.value.to = writes.length;

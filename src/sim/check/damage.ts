@@ -9,7 +9,7 @@ import { fileKind } from "../file-kind.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
 
-export type Place = { readonly path: string; readonly from: number; readonly to: number };
+export type FileRange = { readonly path: string; readonly from: number; readonly to: number };
 
 /** The files that hold data. Damage in any other file may stay, if it does no harm. */
 const DATA_KINDS: ReadonlySet<string> = new Set(["segment", "run", "image", "MANIFEST"]);
@@ -152,7 +152,7 @@ export class DamageCheck {
   #unverifiable(): Set<string> {
     const page = (offset: number): number => Math.floor(offset / CHECKSUM_BYTES);
     // A reassembled log has copies of the set-aside files, under the same names.
-    const isOnBadPage = ({ disk }: Machine, { path, from, to }: Place): boolean =>
+    const isOnBadPage = ({ disk }: Machine, { path, from, to }: FileRange): boolean =>
       [...disk.inodes]
         .filter(([other]) => other.endsWith(path.slice(path.lastIndexOf("/"))))
         .flatMap(([, { damages }]) => damages)
@@ -163,7 +163,7 @@ export class DamageCheck {
       return (
         holder !== undefined &&
         others.length === 0 &&
-        copiesOf(holder, value).every((place) => isOnBadPage(holder, place))
+        copiesOf(holder, value).every((range) => isOnBadPage(holder, range))
       );
     });
     return new Set(values);
@@ -203,7 +203,7 @@ export class DamageCheck {
 }
 
 /** Where a machine has sound copies of a value, in the files that it uses. */
-export function copiesOf(machine: Machine, value: string): Place[] {
+export function copiesOf(machine: Machine, value: string): FileRange[] {
   return contentsOf(machine, dataFiles(machine)).flatMap(({ path, text }) => {
     const from = text.indexOf(value);
     return from < 0 ? [] : [{ path, from, to: from + value.length }];

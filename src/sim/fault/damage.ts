@@ -1,7 +1,7 @@
 // Flips bits, zeroes blocks and makes sectors unreadable, in any file of running and stopped members. The faults do not
 // avoid damage that is beyond repair: check/damage.ts recognizes it.
 import { sleep } from "../../ports/clock.ts";
-import { copiesOf, dataFiles, isSetAside, type Place } from "../check/damage.ts";
+import { copiesOf, dataFiles, type FileRange, isSetAside } from "../check/damage.ts";
 import { putRequest, SimClient } from "../client.ts";
 import { countFault, type FaultKind, leading, type SimContext } from "../context.ts";
 import { type Damage, SECTOR_BYTES } from "../disk-inode.ts";
@@ -97,11 +97,11 @@ export const damageTogether: FaultKind = {
     const recent = sim.damage!.liveValues().slice(-RECENT_VALUES);
     for (const machine of sim.members) {
       // The end of the log is spared, because zeros in the last flush can lose a committed write (see `damageVoter`).
-      const places = recent
+      const ranges = recent
         .flatMap((value) => copiesOf(machine, value))
         .filter(({ path, to }) => to + 4 * SECTOR_BYTES < usedBytes(machine.disk.bytesOf(path)));
-      if (places.length === 0) continue;
-      const { path, from: at } = random.pick(places);
+      if (ranges.length === 0) continue;
+      const { path, from: at } = random.pick(ranges);
       const from = at - (at % SECTOR_BYTES);
       sim.damage!.inject(machine, path, { kind: "zeroed block", from, to: from + SECTOR_BYTES });
     }
@@ -113,14 +113,14 @@ async function onMembers(
   sim: SimContext,
   random: SeededRandom,
   count: number,
-  placesOf: (machine: Machine) => readonly Place[],
+  rangesOf: (machine: Machine) => readonly FileRange[],
 ): Promise<void> {
   for (const machine of shuffled(sim.members, random).slice(0, count)) {
     const roll = random.below(12);
     if (roll === 0 && machine.up) await machine.stop();
     else if (roll === 1) machine.kill();
     else if (roll === 2) machine.powerLoss();
-    for (const place of placesOf(machine)) damage(sim, random, machine, place);
+    for (const range of rangesOf(machine)) damage(sim, random, machine, range);
   }
   if (count === sim.members.length) countFault(sim, "damage: on all members at once");
 }
@@ -134,13 +134,13 @@ function pickFile({ disk }: Machine, paths: readonly string[], random: SeededRan
   return random.pick(filled.filter((path) => kindOf(path) === kind));
 }
 
-function damage(sim: SimContext, random: SeededRandom, machine: Machine, place: Place): void {
+function damage(sim: SimContext, random: SeededRandom, machine: Machine, range: FileRange): void {
   const kind = random.pick(KINDS);
   const bytes = kind === "flipped bit" ? 1 : random.pick(BLOCK_BYTES);
-  const at = random.between(place.from, place.to - 1);
+  const at = random.between(range.from, range.to - 1);
   const from = at - (at % bytes);
-  const to = Math.min(from + bytes, machine.disk.sizeOf(place.path));
-  sim.damage!.inject(machine, place.path, { kind, from, to, bit: random.below(8) });
+  const to = Math.min(from + bytes, machine.disk.sizeOf(range.path));
+  sim.damage!.inject(machine, range.path, { kind, from, to, bit: random.below(8) });
   countFault(sim, `damage: on a ${machine.on ? "running" : "stopped"} member`);
 }
 

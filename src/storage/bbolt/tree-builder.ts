@@ -17,16 +17,20 @@ const CHILDREN_MIN = 2;
 type Level = { keys: Uint8Array[]; pages: number[]; bytes: number; closed: number };
 
 /** Receives a full branch page and returns its page id. */
-export type PlaceBranch = (keys: readonly Uint8Array[], pages: readonly number[], bytes: number) => number;
+export type BranchAllocator = (
+  keys: readonly Uint8Array[],
+  pages: readonly number[],
+  bytes: number,
+) => number;
 
 export class TreeBuilder {
   readonly #levels: Level[] = [];
-  readonly #place: PlaceBranch;
+  readonly #allocate: BranchAllocator;
   readonly #pageSize: number;
 
-  constructor(pageSize: number, place: PlaceBranch) {
+  constructor(pageSize: number, allocate: BranchAllocator) {
     this.#pageSize = pageSize;
-    this.#place = place;
+    this.#allocate = allocate;
   }
 
   /** Adds a leaf page with its first key. `key` is retained until the parent branch page is complete. */
@@ -56,7 +60,7 @@ export class TreeBuilder {
 
   #close(depth: number): void {
     const level = this.#levels[depth]!;
-    const id = this.#place(level.keys, level.pages, level.bytes);
+    const id = this.#allocate(level.keys, level.pages, level.bytes);
     const first = level.keys[0]!;
     level.keys = [];
     level.pages = [];

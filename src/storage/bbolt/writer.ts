@@ -260,7 +260,7 @@ class BucketWriter {
     this.#emit = emit;
     this.#cursor = plan.source.rows();
     this.#nextPage = plan.firstPage;
-    this.#tree = new TreeBuilder(PAGE_SIZE, (keys, pages, bytes) => this.#placeBranch(keys, pages, bytes));
+    this.#tree = new TreeBuilder(PAGE_SIZE, (keys, pages, bytes) => this.#allocateBranch(keys, pages, bytes));
   }
 
   /**
@@ -316,7 +316,7 @@ class BucketWriter {
     return length;
   }
 
-  #placeBranch(keys: readonly Uint8Array[], pages: readonly number[], bytes: number): number {
+  #allocateBranch(keys: readonly Uint8Array[], pages: readonly number[], bytes: number): number {
     const id = this.#nextPage;
     const run = branchPage(id, keys, pages, bytes, PAGE_SIZE);
     this.#nextPage += run.length / PAGE_SIZE;

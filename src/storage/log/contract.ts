@@ -22,7 +22,7 @@ export type HardState = { readonly term: Term; readonly vote: bigint; readonly c
 export type Identity = { readonly memberId: MemberId; readonly clusterId: ClusterId };
 
 /** The file and the offset at which an entry's `data` starts. */
-export type EntryPlace = { readonly file: FileNumber; readonly offset: number };
+export type EntryLocation = { readonly file: FileNumber; readonly offset: number };
 
 export interface LogWriter {
   /**
@@ -37,7 +37,7 @@ export interface LogWriter {
    */
   appendAndWrite(entries: readonly Entry[], hardState: HardState | undefined): void;
   /** The position of a staged or written entry's data. */
-  placeOf(index: Index): EntryPlace;
+  locationOf(index: Index): EntryLocation;
   /**
    * Writes and flushes all staged records on this thread, and returns when they are durable. Meant for an idle member
    * on a fast disk. If an asynchronous flush is running, that flush's records become durable too, but its `done`

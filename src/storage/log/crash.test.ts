@@ -81,7 +81,7 @@ async function work(
     acknowledged.last = commit;
     acknowledged.commit = commit;
     for (const { index: at, data } of entries) {
-      const { file, offset } = log.writer.placeOf(at);
+      const { file, offset } = log.writer.locationOf(at);
       model.apply(at, data, file, offset);
     }
     if (round % 9 === 8) await log.checkpoint(model);
@@ -188,7 +188,7 @@ async function historyDuringCheckpoints(operation: number): Promise<boolean> {
   };
   const apply = (log: Log): void => {
     for (let at = model.applied + 1; at <= log.raft.lastIndex(); at++) {
-      const { file, offset } = log.writer.placeOf(index(at));
+      const { file, offset } = log.writer.locationOf(index(at));
       model.apply(at, entry(at).data, file, offset);
     }
     acknowledged = model.applied;

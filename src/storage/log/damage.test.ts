@@ -48,7 +48,7 @@ async function build(disk: SimDisk): Promise<{ model: LogModel; files: Map<strin
     const entry = entryFor(at, at <= 20 ? 100 + at : random.below(6), 40 + random.below(300));
     log.writer.append([entry], at % 3 === 0 ? { term: term(1), vote: 11n, commit: index(at) } : undefined);
     log.writer.flushSync();
-    const { file, offset } = log.writer.placeOf(index(at));
+    const { file, offset } = log.writer.locationOf(index(at));
     model.apply(at, entry.data, file, offset);
     if (at === 30) await log.reclaim(model, true);
     if (at === 36) await log.checkpoint(model);

@@ -10,7 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { type OperationKind, SimDisk } from "../../sim/disk.ts";
 import { entryFor, LogModel } from "../../sim/log-model.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import type { EntryPlace } from "./contract.ts";
+import type { EntryLocation } from "./contract.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
 import { PAGE_BYTES } from "./files/format.ts";
 import type { Log } from "./log.ts";
@@ -33,8 +33,7 @@ class Gate {
       return { cancel: () => {} };
     },
   };
-  delay = (kind: OperationKind): number =>
-    this.closed && (kind === "write" || kind === "sync") ? 1 : 0;
+  delay = (kind: OperationKind): number => (this.closed && (kind === "write" || kind === "sync") ? 1 : 0);
   async open(): Promise<void> {
     this.closed = false;
     while (this.held.length > 0) {
@@ -143,7 +142,7 @@ test("a power loss while a segment is sealed loses nothing acknowledged, whateve
   let lost = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const { disk, gate, log, append } = await start(seed);
-    const newest = (): EntryPlace => log.writer.placeOf(index(log.raft.lastIndex()));
+    const newest = (): EntryLocation => log.writer.locationOf(index(log.raft.lastIndex()));
     do append(1000);
     while (newest().offset < 0.6 * limits.segmentBytesMax);
     log.writer.flushSync();
@@ -173,13 +172,13 @@ test("a segment with a torn trailer is continued from where its seal started", a
   for (let seed = 1; seed <= 8; seed++) {
     const { disk, gate, log, append } = await start(seed);
     append(600);
-    const { file } = log.writer.placeOf(index(1));
+    const { file } = log.writer.locationOf(index(1));
     do append(600);
-    while (log.writer.placeOf(index(log.raft.lastIndex())).offset < 0.6 * limits.segmentBytesMax);
+    while (log.writer.locationOf(index(log.raft.lastIndex())).offset < 0.6 * limits.segmentBytesMax);
     log.writer.flushSync();
     for (let i = 0; i < 20; i++) await turn();
     do append(600);
-    while (log.writer.placeOf(index(log.raft.lastIndex())).file === file);
+    while (log.writer.locationOf(index(log.raft.lastIndex())).file === file);
     const last = log.raft.lastIndex() - 1;
     const path = `${directory}/0000000001.segment`;
     let written: Uint8Array = new Uint8Array();
@@ -251,7 +250,7 @@ test("no flush runs inline while a checkpoint or a new segment is written", asyn
   append(500);
   assert.equal(log.writer.prefersSync, true);
   log.writer.flushSync();
-  const { file, offset } = log.writer.placeOf(index(1));
+  const { file, offset } = log.writer.locationOf(index(1));
   model.apply(1, entryFor(1, 1, 500).data, file, offset);
   gate.closed = true;
   const written = log.checkpoint(model);
@@ -262,7 +261,7 @@ test("no flush runs inline while a checkpoint or a new segment is written", asyn
   assert.equal(log.writer.prefersSync, true);
   gate.closed = true;
   do append(600);
-  while (log.writer.placeOf(index(log.raft.lastIndex())).offset < 0.6 * limits.segmentBytesMax);
+  while (log.writer.locationOf(index(log.raft.lastIndex())).offset < 0.6 * limits.segmentBytesMax);
   log.writer.flushSync();
   append(500);
   assert.equal(log.writer.prefersSync, false);
@@ -277,7 +276,7 @@ test("a checkpoint is postponed on a full disk, and the log continues", async ()
   const model = new LogModel();
   append(500);
   log.writer.flushSync();
-  const { file, offset } = log.writer.placeOf(index(1));
+  const { file, offset } = log.writer.locationOf(index(1));
   model.apply(1, entryFor(1, 1, 500).data, file, offset);
   disk.capacityBytes = disk.usedBytes;
   await log.checkpoint(model);
@@ -310,7 +309,7 @@ for (const death of ["killProcess", "crash"] as const) {
       const rotates = seed % 2 === 0;
       for (let n = 0; n < (rotates ? 40 : 10); n++) write(200);
       const last = log.raft.lastIndex();
-      assert.equal(log.writer.placeOf(last).file !== log.writer.placeOf(index(1)).file, rotates);
+      assert.equal(log.writer.locationOf(last).file !== log.writer.locationOf(index(1)).file, rotates);
       disk[death]();
       await gate.open();
       disk.restart();

@@ -30,7 +30,7 @@ async function filled(): Promise<{ disk: SimDisk; model: LogModel }> {
     const entry = entryFor(at, at % 7, 600);
     log.writer.append([entry], { term: term(1), vote: 11n, commit: index(at) });
     log.writer.flushSync();
-    const { file, offset } = log.writer.placeOf(index(at));
+    const { file, offset } = log.writer.locationOf(index(at));
     model.apply(at, entry.data, file, offset);
     await new Promise((resolve) => setImmediate(resolve));
     if (at === 30) await log.checkpoint(model);

@@ -1,12 +1,13 @@
 // Goal: the real revision store and the log work together: checkpoints, restarts, compaction and reclaim
 // during writes keep the value of every retained revision. Method: a seeded history of puts on the
 // simulated disk, compared with a Map of all revisions.
-import type { FileNumber } from "../../core/mvcc/contract.ts";
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { clusterId, type Index, index, memberId, NO_LEASE, type Revision, term } from "../../base/brand.ts";
 import { latin1ToBytes } from "../../base/bytes.ts";
+import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
 import { Store } from "../../core/mvcc/store.ts";
 import { reclaimStore } from "../../member/upkeep/reclaim-store.ts";
@@ -84,7 +85,13 @@ class Member implements LogSource {
   apply(at: Index, data: Uint8Array, file: number, offset: number): void {
     const key = new DataView(data.buffer, data.byteOffset).getUint32(0);
     const txn = this.revisions.write();
-    txn.put(latin1ToBytes(`key-${key}`), NO_LEASE, file as FileNumber, offset + VALUE_AT, data.length - VALUE_AT);
+    txn.put(
+      latin1ToBytes(`key-${key}`),
+      NO_LEASE,
+      file as FileNumber,
+      offset + VALUE_AT,
+      data.length - VALUE_AT,
+    );
     this.puts.set(txn.end(), { key, length: data.length - VALUE_AT });
     this.appliedIndex = at;
   }
@@ -96,7 +103,7 @@ class Member implements LogSource {
     data.set(bytesFor(key, this.revisions.currentRevision + 1, length), VALUE_AT);
     this.log.writer.append([{ term: term(1), index: at, type: 0, data }], undefined);
     this.log.writer.flushSync();
-    const { file, offset } = this.log.writer.placeOf(at);
+    const { file, offset } = this.log.writer.locationOf(at);
     this.apply(at, data, file, offset);
   }
 

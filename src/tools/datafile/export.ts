@@ -16,7 +16,7 @@ import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { readCairn } from "../host/data-directory/cairn-contents.ts";
 import { readSoundEtcd } from "../host/data-directory/etcd-salvage/hidden-damage.ts";
-import type { Contents, DataPlace } from "../host/data-directory/facts.ts";
+import type { Contents, MemberDirectories } from "../host/data-directory/facts.ts";
 import { locate, recordedWalDirectory } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { readOnlyDisk } from "../host/data-directory/read-only-disk.ts";
@@ -50,15 +50,15 @@ export async function lastWalDirectory(dataDirectory: string): Promise<string> {
 }
 
 /** Creates the file `path`. The caller removes it after a failure. */
-export async function exportSnapshot(typed: DataPlace, path: string): Promise<Contents> {
+export async function exportSnapshot(typed: MemberDirectories, path: string): Promise<Contents> {
   const { dataDirectory } = typed;
   try {
     const located = await locate(typed);
     const walDirectory = located.walDirectory || (await lastWalDirectory(dataDirectory));
-    const place = { dataDirectory, walDirectory };
-    if ((await useOf(place)).state === "in-use")
+    const directories = { dataDirectory, walDirectory };
+    if ((await useOf(directories)).state === "in-use")
       fail(Exit.Error, `${dataDirectory} is in use: stop the member, or use etcdctl snapshot save`);
-    await refuseOtherFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() });
+    await refuseOtherFormats(directories, { disk: readOnlyDisk(), digest: nodeDigest() });
     const log = logDirectory(dataDirectory, walDirectory);
     const layout = await layoutOf(readOnlyDisk(), dataDirectory, walDirectory);
     const { problem, mismatch } = layout;
@@ -77,7 +77,7 @@ export async function exportSnapshot(typed: DataPlace, path: string): Promise<Co
     const note = (facts: Contents): void => void Object.assign(contents, facts);
     const found = await (isEtcd ? readSoundEtcd : readCairn)(
       isEtcd ? layout.logDirectory : log,
-      { ...place, learnersMax: learnersMaxOf(located.settings), note },
+      { ...directories, learnersMax: learnersMaxOf(located.settings), note },
       (state) => writeDatabase(path, stoppedBuckets(state), createHash("sha256")),
     );
     if (found === "empty") fail(Exit.Error, none);

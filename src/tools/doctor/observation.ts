@@ -5,7 +5,7 @@
 import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
-import type { DataPlace, DirectoryFacts } from "../host/data-directory/facts.ts";
+import type { MemberDirectories, DirectoryFacts } from "../host/data-directory/facts.ts";
 import type { SpareCopy } from "../host/data-directory/spare-copies.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
@@ -421,7 +421,7 @@ export type NodeView = Usage & {
 
 /** `DirectoryFacts` as JSON, with the host's paths. A fact that could not be read is absent, never zero. */
 export type DirectoryView = Omit<Partial<DirectoryFacts>, "clusterId" | "memberId" | "members" | "removed"> &
-  Pick<DirectoryFacts, keyof DataPlace | "condition"> & {
+  Pick<DirectoryFacts, keyof MemberDirectories | "condition"> & {
     /** Set if the damaged data can be salvaged. The revision, the keys and the last entry are then those of the result. */
     readonly salvage?: { readonly mayLackKeys: boolean; readonly needsLaterWrites: boolean };
     /** What a member that has set its log aside, and finds no leader, has learned from the others. */

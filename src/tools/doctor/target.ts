@@ -136,10 +136,10 @@ export function findTarget(
   local?: MemberSettings,
   neighbour?: MemberSettings,
 ): Found {
-  const place = placeOf(local ?? neighbour, root);
+  const access = accessOf(local ?? neighbour, root);
   const isSecure = asked.endpoints.every((url) => url.startsWith("https:"));
   const found =
-    asked.endpoints.length > 0 ? { ...asked, files: isSecure ? place.files : asked.files } : place;
+    asked.endpoints.length > 0 ? { ...asked, files: isSecure ? access.files : asked.files } : access;
   const isAsked = asked.files.cacert + asked.files.cert !== "";
   const files = isAsked ? asked.files : found.files;
   const metricsUrls = asked.metricsUrls.length > 0 ? asked.metricsUrls : found.metricsUrls;
@@ -183,9 +183,9 @@ export function findTarget(
 
 /** A stopped member that nothing supervises has left its address only in its data. */
 async function storedEndpoints(dataDirectory: string): Promise<string[]> {
-  const place = { dataDirectory, walDirectory: "" };
+  const directories = { dataDirectory, walDirectory: "" };
   // The vote file is tried first, because the log takes long to read.
-  for (const read of [() => readVote(place), () => directoryView(place, place)]) {
+  for (const read of [() => readVote(directories), () => directoryView(directories, directories)]) {
     const { members = [], memberId } = (await read()) ?? {};
     const url = members.find(({ id }) => id === memberId)?.clientUrls[0];
     if (url !== undefined) return [dialable(url)];
@@ -198,9 +198,9 @@ function filesBelow(root: string, { cacert, cert, key }: TlsFiles): TlsFiles {
   return { cacert: below(cacert), cert: below(cert), key: below(key) };
 }
 
-type Place = Pick<Asked, "endpoints" | "foundBy" | "files" | "metricsUrls">;
+type LocalAccess = Pick<Asked, "endpoints" | "foundBy" | "files" | "metricsUrls">;
 
-function placeOf(local: MemberSettings | undefined, root: string): Place {
+function accessOf(local: MemberSettings | undefined, root: string): LocalAccess {
   if (local === undefined)
     return { endpoints: [DEFAULT_ENDPOINT], foundBy: USUAL_ADDRESS, files: NO_FILES, metricsUrls: [] };
   return {

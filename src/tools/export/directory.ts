@@ -14,7 +14,7 @@ import { createFile } from "../backup/store/directory.ts";
 import { syncDirectory } from "../datafile/database.ts";
 import { exportSnapshot, lastWalDirectory } from "../datafile/export.ts";
 import { restoredIdentity } from "../host/copies/origin.ts";
-import type { DataPlace } from "../host/data-directory/facts.ts";
+import type { MemberDirectories } from "../host/data-directory/facts.ts";
 import { locate } from "../host/data-directory/guards.ts";
 import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
 import {
@@ -29,7 +29,7 @@ import { withStateFile } from "../restore/source.ts";
 
 export async function exportDirectory(invocation: Invocation, path: string): Promise<void> {
   const { flags, output } = invocation;
-  const place = { dataDirectory: flags.string("data-dir"), walDirectory: flags.string("wal-dir") };
+  const directories = { dataDirectory: flags.string("data-dir"), walDirectory: flags.string("wal-dir") };
   const part = `${path}.${process.pid}.part`;
   try {
     const {
@@ -38,11 +38,11 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
       lastIndex = 0,
       commitIndex = 0,
       members = [],
-    } = await exportSnapshot(place, part);
+    } = await exportSnapshot(directories, part);
     fileCall("rename", part, () => renameSync(part, path));
     syncDirectory(dirname(path));
     output.out(printableLine(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.`));
-    if (isReplica(place))
+    if (isReplica(directories))
       return output.out(
         "This is a replica's copy. The database may have newer data: cairn export --journal-url URL FILE.\n",
       );
@@ -55,7 +55,7 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
         ),
       );
   } catch (error) {
-    const source = await damagedSource(place).catch(() => undefined);
+    const source = await damagedSource(directories).catch(() => undefined);
     if (source === undefined) throw error;
     rmSync(part, { force: true });
     await exportSalvaged(source, { path, part }, invocation);
@@ -65,7 +65,7 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
 }
 
 /** Returns undefined unless the directory is damaged, and its member is stopped. */
-async function damagedSource(typed: DataPlace): Promise<SalvageSource | undefined> {
+async function damagedSource(typed: MemberDirectories): Promise<SalvageSource | undefined> {
   const located = await locate(typed);
   const walDirectory = located.walDirectory || (await lastWalDirectory(typed.dataDirectory));
   const facts = await inspectDirectory({ ...located, walDirectory });

@@ -16,7 +16,7 @@ import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { openLogForReading } from "../host/data-directory/cairn-contents.ts";
-import type { DataPlace } from "../host/data-directory/facts.ts";
+import type { MemberDirectories } from "../host/data-directory/facts.ts";
 import { DirectoryRefusal, inspectBeforeChange, locate } from "../host/data-directory/guards.ts";
 
 const SHOW_LONG = `
@@ -81,7 +81,7 @@ export const ROOT: CommandSpec = {
 export const main = (words: readonly string[]): Promise<number> => runCommands(ROOT, words);
 
 async function show({ flags, output }: Invocation): Promise<void> {
-  await withLog(await locate(typedPlace(flags)).catch(fail), async (log) => {
+  await withLog(await locate(typedDirectories(flags)).catch(fail), async (log) => {
     const first = flags.number("index") || log.raft.lastIndex();
     const last = Math.min(first + Math.max(1, flags.number("limit")) - 1, log.raft.lastIndex());
     entryAt(log, first);
@@ -92,7 +92,7 @@ async function show({ flags, output }: Invocation): Promise<void> {
 async function skip({ flags, output }: Invocation): Promise<void> {
   const index = flags.number("index");
   if (index === 0) throw new ExitError(Exit.BadArgs, "--index is required");
-  const facts = await inspectBeforeChange(typedPlace(flags)).catch(fail);
+  const facts = await inspectBeforeChange(typedDirectories(flags)).catch(fail);
   const { dataDirectory } = facts;
   await withLog(facts, async (log) => {
     const entry = entryAt(log, index);
@@ -130,7 +130,7 @@ function textOf(entry: Entry): string {
   return `${describeCommitted(entry)}${state}`;
 }
 
-function typedPlace(flags: Invocation["flags"]): DataPlace {
+function typedDirectories(flags: Invocation["flags"]): MemberDirectories {
   const dataDirectory = flags.string("data-dir");
   if (dataDirectory === "") throw new ExitError(Exit.BadArgs, "--data-dir is required");
   return { dataDirectory, walDirectory: flags.string("wal-dir") };
@@ -144,7 +144,7 @@ function fail(error: unknown): never {
 
 /** Opens the log for reading and closes it after `work`. */
 async function withLog(
-  { dataDirectory, walDirectory }: DataPlace,
+  { dataDirectory, walDirectory }: MemberDirectories,
   work: (log: Log) => Promise<void>,
 ): Promise<void> {
   const directory = logDirectory(dataDirectory, walDirectory);

@@ -94,10 +94,10 @@ lost, the revision is raised and marked compacted, so that watchers list again.`
     SAVE_FLAG,
   ],
   run: withJournal("write", async (journal, { flags }, task) => {
-    const place = { dataDirectory: flags.string("data-dir"), walDirectory: flags.string("wal-dir") };
+    const directories = { dataDirectory: flags.string("data-dir"), walDirectory: flags.string("wal-dir") };
     const [acceptLoss, savePath] = [flags.bool("accept-loss"), savePathOf(flags)];
-    if (place.dataDirectory !== "")
-      return await recoverFromDirectory(journal, { ...place, acceptLoss, savePath }, task);
+    if (directories.dataDirectory !== "")
+      return await recoverFromDirectory(journal, { ...directories, acceptLoss, savePath }, task);
     // Reject an empty --data-dir: an unset shell variable must not select the recovery that loses more data.
     if (flags.changed("data-dir")) fail(Exit.BadArgs, "--data-dir must not be an empty string");
     await recoverFromJournal(journal, { acceptLoss, savePath }, task);

@@ -22,7 +22,7 @@ import type { Comparison } from "../host/copies/compare.ts";
 import { fullLines } from "../host/copies/lost-keys.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
-import type { DataPlace } from "../host/data-directory/facts.ts";
+import type { MemberDirectories } from "../host/data-directory/facts.ts";
 import { readOnlyDisk } from "../host/data-directory/read-only-disk.ts";
 import { type Content, withContent } from "./content.ts";
 import { startGeneration } from "./generation.ts";
@@ -30,7 +30,7 @@ import { readState, type State, stateText } from "./state.ts";
 import { newestAlarm } from "./status.ts";
 import { refuse, type Task } from "./task.ts";
 
-export type RecoverOptions = DataPlace & { readonly acceptLoss: boolean; readonly savePath: string };
+export type RecoverOptions = MemberDirectories & { readonly acceptLoss: boolean; readonly savePath: string };
 
 /** The data of a stopped replica. */
 export type Copy = {
@@ -41,7 +41,7 @@ export type Copy = {
 
 export async function recoverFromJournal(
   journal: Journal,
-  { acceptLoss, savePath }: Omit<RecoverOptions, keyof DataPlace>,
+  { acceptLoss, savePath }: Omit<RecoverOptions, keyof MemberDirectories>,
   task: Task,
 ): Promise<void> {
   await withContent(journal, task, async (old) => {
@@ -88,20 +88,26 @@ export async function recoverFromDirectory(
   );
 }
 
-async function withCopy(place: DataPlace, task: Task, use: (copy: Copy) => Promise<void>): Promise<void> {
-  await refuseOtherFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() }).catch((error: unknown) =>
-    fail(Exit.Error, errorText(error)),
+async function withCopy(
+  directories: MemberDirectories,
+  task: Task,
+  use: (copy: Copy) => Promise<void>,
+): Promise<void> {
+  await refuseOtherFormats(directories, { disk: readOnlyDisk(), digest: nodeDigest() }).catch(
+    (error: unknown) => fail(Exit.Error, errorText(error)),
   );
-  const origin = await originOf(place.dataDirectory);
+  const origin = await originOf(directories.dataDirectory);
   const folder = fileCall("mkdir", tmpdir(), () => mkdtempSync(join(tmpdir(), "cairn-export-")));
   const path = join(folder, "db");
-  const { memberId, database } = await exportSnapshot(place, path)
+  const { memberId, database } = await exportSnapshot(directories, path)
     .then(async (contents) => ({ ...contents, database: await openDatabase(path, "shared", 0) }))
     // The open file stays readable.
     .finally(() => rmSync(folder, { recursive: true, force: true }));
   await withDatabase(database, async ({ source }) => {
     const state = await readState(source, task);
-    task.print(`${place.dataDirectory} has entry ${state.tables.consistentIndex}, ${stateText(state)}.`);
+    task.print(
+      `${directories.dataDirectory} has entry ${state.tables.consistentIndex}, ${stateText(state)}.`,
+    );
     await use({ state, origin, memberId });
   });
 }

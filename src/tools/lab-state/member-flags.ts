@@ -10,14 +10,14 @@ export type Flags = Readonly<Record<string, string>>;
 export function defaultFlags(
   plan: MemberPlan,
   members: readonly MemberPlan[],
-  place: { readonly data: string; readonly pki: string | undefined },
+  directories: { readonly data: string; readonly pki: string | undefined },
 ): Flags {
-  const scheme = place.pki === undefined ? "http" : "https";
+  const scheme = directories.pki === undefined ? "http" : "https";
   const url = (port: number, host = plan.address): string => `${scheme}://${host}:${port}`;
   const listen = plan.address === plan.linkAddress ? plan.address : "0.0.0.0";
   return {
     name: plan.name,
-    "data-dir": place.data,
+    "data-dir": directories.data,
     "listen-client-urls": url(plan.clientPort, listen),
     "advertise-client-urls": url(plan.clientProxyPort),
     "listen-peer-urls": url(plan.peerPort, listen),
@@ -27,7 +27,7 @@ export function defaultFlags(
       .join(","),
     "initial-cluster-state": "new",
     "initial-cluster-token": "cairn-lab",
-    ...(place.pki === undefined ? {} : tlsFlags(place.pki, plan.name)),
+    ...(directories.pki === undefined ? {} : tlsFlags(directories.pki, plan.name)),
   };
 }
 

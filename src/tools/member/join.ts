@@ -32,7 +32,7 @@ import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts, Owner } from "../host/data-directory/facts.ts";
-import { requireKnownFormat, requireOwner, requireRightPlace } from "../host/data-directory/guards.ts";
+import { requireKnownFormat, requireOwner, requireRightDirectory } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
@@ -132,7 +132,7 @@ export async function readDirectory({ local, access }: Reach): Promise<Directory
   const facts = await inspectLocal({ local, access });
   requireKnownFormat(facts);
   requireOwner(facts);
-  requireRightPlace(facts);
+  requireRightDirectory(facts);
   // A log that is merely in another directory would be used again at the next start. A lost log is a reason to join.
   const last = facts.isLogMissing ? await lastLogDirectory(guardedDisk(), local.dataDirectory) : undefined;
   if (last !== undefined && ((await namesIn(guardedDisk(), last)) ?? []).length > 0)

@@ -25,16 +25,16 @@ import { timeText } from "../backup/format/records.ts";
 import { openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
 import { writeMember } from "../datafile/write-member.ts";
-import type { DataPlace, DirectoryFacts, Owner } from "../host/data-directory/facts.ts";
+import type { DirectoryFacts, MemberDirectories, Owner } from "../host/data-directory/facts.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { raiseFence, readFence, removeFence } from "./fence.ts";
 import { type Receipt, writeReceipt } from "./receipt.ts";
 
-type OwnedPlace = DataPlace & { readonly owner: Owner | undefined };
+type OwnedDirectories = MemberDirectories & { readonly owner: Owner | undefined };
 
 /** Runs `use` while no member of etcd or Cairn can start on the directory. Rejects if a member is running. */
 async function whileStopped<T>(
-  { dataDirectory, walDirectory, owner }: OwnedPlace,
+  { dataDirectory, walDirectory, owner }: OwnedDirectories,
   use: () => Promise<T>,
 ): Promise<T> {
   const inUse = new BackupError(`${dataDirectory} is in use: stop this member first`);
@@ -55,37 +55,37 @@ async function whileStopped<T>(
 }
 
 /** A log inside the member's directory is replaced with it. */
-function hasOwnLogDirectory({ dataDirectory, walDirectory }: DataPlace): boolean {
+function hasOwnLogDirectory({ dataDirectory, walDirectory }: MemberDirectories): boolean {
   return walDirectory !== "" && !isWithin(join(dataDirectory, "member"), walDirectory);
 }
 
 /** A --wal-dir is often a mount point or a link, so only its files are replaced, not the directory itself. */
-function staged(place: DataPlace): { member: string; log: string } {
-  const { dataDirectory, walDirectory } = place;
+function staged(directories: MemberDirectories): { member: string; log: string } {
+  const { dataDirectory, walDirectory } = directories;
   const member = join(dataDirectory, "member.restoring");
-  if (hasOwnLogDirectory(place)) return { member, log: join(walDirectory, "restoring") };
+  if (hasOwnLogDirectory(directories)) return { member, log: join(walDirectory, "restoring") };
   const inside = walDirectory === "" ? "wal" : relative(join(dataDirectory, "member"), walDirectory);
   return { member, log: join(member, inside) };
 }
 
-function discardStaged(place: DataPlace): void {
-  for (const path of Object.values(staged(place)))
+function discardStaged(directories: MemberDirectories): void {
+  for (const path of Object.values(staged(directories)))
     fileCall("remove", path, () => guarded.rmSync(path, { recursive: true, force: true }));
 }
 
 /** Writes the new data beside the old, and reads it back. It ends by raising the fence. */
 export function stage(
-  place: OwnedPlace & Pick<DirectoryFacts, "format">,
+  directories: OwnedDirectories & Pick<DirectoryFacts, "format">,
   { snapshot, cluster, receipt }: { snapshot: ByteSource; cluster: InitialCluster; receipt: Receipt },
 ): Promise<void> {
-  const { dataDirectory, walDirectory, owner } = place;
-  const { member, log } = staged(place);
-  return whileStopped(place, async () => {
+  const { dataDirectory, walDirectory, owner } = directories;
+  const { member, log } = staged(directories);
+  return whileStopped(directories, async () => {
     try {
       createDirectory(dataDirectory, owner);
-      if (hasOwnLogDirectory(place)) createDirectory(walDirectory, owner);
-      discardStaged(place);
-      requireRoom(place, roomForMember(snapshot.size, place.format));
+      if (hasOwnLogDirectory(directories)) createDirectory(walDirectory, owner);
+      discardStaged(directories);
+      requireRoom(directories, roomForMember(snapshot.size, directories.format));
       const [file, snapDirectory] = [new BoltFile(snapshot), join(member, "snap")];
       guarded.asOwner(owner, () =>
         writeMember(file, { snapDirectory, walDirectory: log, cluster, bump: 0 }, () => {}),
@@ -95,7 +95,7 @@ export function stage(
       // The fence promises that the staged data is complete, also after a power failure.
       for (const path of [member, log]) syncDirectory(dirname(path));
     } catch (error) {
-      discardStaged(place);
+      discardStaged(directories);
       throw error;
     }
     const label = `before-restore-${timeText(Date.now()).replaceAll(":", "")}-${randomBytes(3).toString("hex")}`;
@@ -107,26 +107,26 @@ export function stage(
  * Swaps in the data that `stage` has written, and removes the fence. It can be repeated after an interruption at any
  * point. Returns the new locations of the old data.
  */
-export function replaceData(local: DataPlace): Promise<string[]> {
+export function replaceData(local: MemberDirectories): Promise<string[]> {
   const { dataDirectory } = local;
   const fence = must(readFence(local), "the data is staged");
-  const place = { dataDirectory, walDirectory: fence.walDirectory, owner: fence.owner };
-  return whileStopped(place, async () => {
+  const directories = { dataDirectory, walDirectory: fence.walDirectory, owner: fence.owner };
+  return whileStopped(directories, async () => {
     if (!fence.isVacated) {
       // Without this check, a volume that is not mounted would end with neither the old nor the new data in place.
-      const missing = Object.values(staged(place)).find((path) => !fs.existsSync(path));
+      const missing = Object.values(staged(directories)).find((path) => !fs.existsSync(path));
       if (missing !== undefined)
         throw new BackupError(`${missing} is missing: mount its disk, and run this command again`);
-      moveOldData(place, fence.label);
+      moveOldData(directories, fence.label);
       raiseFence(dataDirectory, { ...fence, isVacated: true });
     }
-    moveNewData(place);
+    moveNewData(directories);
     removeFence(dataDirectory);
     const kept = [
       join(dataDirectory, `member.${fence.label}`),
-      join(place.walDirectory || dataDirectory, `${SET_ASIDE}.${fence.label}`),
+      join(directories.walDirectory || dataDirectory, `${SET_ASIDE}.${fence.label}`),
     ];
-    if (hasOwnLogDirectory(place)) kept.push(join(place.walDirectory, fence.label));
+    if (hasOwnLogDirectory(directories)) kept.push(join(directories.walDirectory, fence.label));
     return kept.filter((path) => fs.existsSync(path));
   });
 }
@@ -158,8 +158,8 @@ function move(from: string, to: string): void {
   }
 }
 
-function moveOldData(place: OwnedPlace, label: string): void {
-  const { dataDirectory, walDirectory, owner } = place;
+function moveOldData(directories: OwnedDirectories, label: string): void {
+  const { dataDirectory, walDirectory, owner } = directories;
   // The join marker describes the old member. A later rebuild would delete the set-aside logs.
   const paths = [
     join(walDirectory || dataDirectory, SET_ASIDE),
@@ -167,7 +167,7 @@ function moveOldData(place: OwnedPlace, label: string): void {
     join(dataDirectory, "member"),
   ];
   for (const path of paths) if (fs.existsSync(path)) move(path, `${path}.${label}`);
-  if (!hasOwnLogDirectory(place)) return;
+  if (!hasOwnLogDirectory(directories)) return;
   const names = guarded
     .readdirSync(walDirectory)
     .filter((name) => /^cairn(\.import)?$|\.wal(\.|$)/.test(name));
@@ -178,10 +178,10 @@ function moveOldData(place: OwnedPlace, label: string): void {
   syncDirectory(walDirectory);
 }
 
-function moveNewData(place: DataPlace): void {
-  const { dataDirectory, walDirectory } = place;
-  const { member, log } = staged(place);
-  if (hasOwnLogDirectory(place) && fs.existsSync(log)) {
+function moveNewData(directories: MemberDirectories): void {
+  const { dataDirectory, walDirectory } = directories;
+  const { member, log } = staged(directories);
+  if (hasOwnLogDirectory(directories) && fs.existsSync(log)) {
     for (const name of guarded.readdirSync(log)) move(join(log, name), join(walDirectory, name));
     guarded.rmdirSync(log);
     syncDirectory(walDirectory);

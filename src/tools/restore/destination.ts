@@ -8,9 +8,9 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import {
   refuseReplica,
   requireKnownFormat,
-  requireLogPlace,
+  requireLogDirectory,
   requireOwner,
-  requireRightPlace,
+  requireRightDirectory,
 } from "../host/data-directory/guards.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { salvageWords } from "../host/data-directory/salvage.ts";
@@ -32,11 +32,11 @@ export async function inspectDestination(procedure: Procedure): Promise<Director
   // An interrupted restore has passed these checks, and may have moved the files since.
   if (facts.isRestoring) return facts;
   requireKnownFormat(facts);
-  requireRightPlace(facts);
+  requireRightDirectory(facts);
   if (applies) requireAccess(procedure, facts);
   if (facts.isLogMissing && procedure.invocation.flags.bool("from-member"))
     throw noOwnData(facts, local.name);
-  requireLogPlace(facts);
+  requireLogDirectory(facts);
   return { ...facts, owner: memberOwner(local.settings, facts) };
 }
 

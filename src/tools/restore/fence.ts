@@ -9,7 +9,7 @@ import * as guarded from "../../node/guarded/files.ts";
 import { isSamePath } from "../../node/host/same-path.ts";
 import { BackupError } from "../backup/errors.ts";
 import { syncDirectory } from "../datafile/database.ts";
-import type { DataPlace, Owner } from "../host/data-directory/facts.ts";
+import type { MemberDirectories, Owner } from "../host/data-directory/facts.ts";
 import { recordedWalDirectory } from "../host/data-directory/guards.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { isReceipt, type Receipt, replaceJson } from "./receipt.ts";
@@ -32,7 +32,7 @@ const isFence = shape({
 });
 
 /** The member's user can write this file, so its text decides neither whose rights are used nor where files go. */
-export function readFence(local: DataPlace): Fence | undefined {
+export function readFence(local: MemberDirectories): Fence | undefined {
   const path = join(local.dataDirectory, RESTORE_FENCE);
   if (!fs.existsSync(path)) return undefined;
   const text = fileCall("open", path, () => guarded.readFileSync(path).toString());
@@ -45,7 +45,7 @@ export function readFence(local: DataPlace): Fence | undefined {
   return { ...fence, walDirectory: walDirectoryOf(fence, local), owner: { uid, gid } };
 }
 
-function walDirectoryOf({ walDirectory }: Fence, local: DataPlace): string {
+function walDirectoryOf({ walDirectory }: Fence, local: MemberDirectories): string {
   const { dataDirectory } = local;
   if (local.walDirectory === "")
     return recordedWalDirectory(dataDirectory, join(dataDirectory, RESTORE_FENCE), walDirectory);

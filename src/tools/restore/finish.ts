@@ -11,7 +11,7 @@ import { timeText } from "../backup/format/records.ts";
 import { listed, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
-import type { DataPlace, DirectoryFacts } from "../host/data-directory/facts.ts";
+import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import { ownerOf } from "../host/data-directory/inspect.ts";
 import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -99,7 +99,7 @@ async function isRepeated(
 }
 
 /** The step adds the new places of the old data to `setAside`. */
-export function replaceStep(local: DataPlace, setAside: string[] = []): Step {
+export function replaceStep(local: MemberDirectories, setAside: string[] = []): Step {
   return {
     text: "Rename the old data, and put the new data in its place.",
     async run(report) {

@@ -68,8 +68,8 @@ export class Model {
     const old = this.find(key, main);
     const create = old?.create ?? main;
     const version = (old?.version ?? 0) + 1;
-    const place = length === 0 ? { file: 0, offset: 0 } : { file, offset };
-    this.#add({ key, main, sub, tombstone: false, create, version, lease, ...place, length });
+    const location = length === 0 ? { file: 0, offset: 0 } : { file, offset };
+    this.#add({ key, main, sub, tombstone: false, create, version, lease, ...location, length });
   }
 
   delete(main: number, sub: number, key: string): void {

@@ -29,8 +29,8 @@ import { RepairHistory } from "../repair/repair-history.ts";
 import {
   adoptDraft,
   clearDraft,
+  type MemberDirectories,
   moveLog,
-  type Place,
   planMove,
   REBUILDING_NAME,
   setAsidePath,
@@ -40,8 +40,11 @@ import { hasOtherVoters, laterVote, VOTE_NAMES, VoteFile, type VoteRecord } from
 
 const PROBE_BYTES = 1 << 20;
 
-export function logFiles(place: Place, { disk, digest }: Pick<World, "disk" | "digest">): LogFiles {
-  return { directory: logDirectory(place.dataDirectory, place.walDirectory), disk, digest };
+export function logFiles(
+  directories: MemberDirectories,
+  { disk, digest }: Pick<World, "disk" | "digest">,
+): LogFiles {
+  return { directory: logDirectory(directories.dataDirectory, directories.walDirectory), disk, digest };
 }
 
 /** The rules by which a start and every tool judge a log. They depend on whether the vote file lists other voters. */
@@ -112,14 +115,14 @@ function withSalvage({ kind, path, message, cause }: LogOpenError, options: Memb
 
 /** Whether a start would begin or continue a rebuild of this damaged log. Changes nothing. */
 export async function canRebuild(
-  place: Place,
+  directories: MemberDirectories,
   world: Pick<World, "disk" | "digest" | "clock">,
 ): Promise<boolean> {
-  const files = logFiles(place, world);
+  const files = logFiles(directories, world);
   const stored = await new VoteFile(files).read();
   if (stored?.lost !== undefined) return true;
   if (await world.disk.exists(`${files.directory}/${REBUILDING_NAME}`)) return false;
-  const history = await RepairHistory.read(place.dataDirectory, world.disk, world.clock);
+  const history = await RepairHistory.read(directories.dataDirectory, world.disk, world.clock);
   return history.refusal("copy") === undefined && (await voteRecordOf(files, stored, world)) !== undefined;
 }
 

@@ -18,31 +18,31 @@ export const WAITING_NAME = "WAITING";
 /** Room for the log of the last finished rebuild, and for as many attempts as one day allows. */
 export const SLOTS: readonly number[] = [1, 2, 3, 4];
 
-export type Place = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
+export type MemberDirectories = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
 
-export function setAsidePath(place: Place, slot: number): string {
-  return `${volumeOf(place)}/${SET_ASIDE}/${slot}-damaged`;
+export function setAsidePath(directories: MemberDirectories, slot: number): string {
+  return `${volumeOf(directories)}/${SET_ASIDE}/${slot}-damaged`;
 }
 
-function volumeOf({ dataDirectory, walDirectory }: Place): string {
+function volumeOf({ dataDirectory, walDirectory }: MemberDirectories): string {
   return walDirectory || dataDirectory;
 }
 
 /** Plans to give up a log that ends at `end`. `earlier` is the log that an unfinished rebuild has given up. */
 export async function planMove(
   disk: Disk,
-  place: Place,
+  directories: MemberDirectories,
   end: LogEnd,
   earlier: LostLog | undefined,
 ): Promise<LostLog> {
   const { term, index } = earlier === undefined || coversLostLog(end, earlier) ? end : earlier;
   for (const slot of SLOTS) {
-    const names = (await namesIn(disk, logDirectory(setAsidePath(place, slot), ""))) ?? [];
+    const names = (await namesIn(disk, logDirectory(setAsidePath(directories, slot), ""))) ?? [];
     if (names.length === 0) return { term, index, slot: earlier?.slot ?? slot, movesTo: slot };
   }
   throw new BeyondRepairError(
     "this member's data is damaged again and again, so it has stopped repairing it",
-    advice(`${volumeOf(place)}/${SET_ASIDE} already has ${SLOTS.length} damaged logs`, [
+    advice(`${volumeOf(directories)}/${SET_ASIDE} already has ${SLOTS.length} damaged logs`, [
       "check dmesg, smartctl and the memory of this node, and replace what has failed",
       "move the damaged logs to another disk, and start the member",
     ]),
@@ -50,31 +50,35 @@ export async function planMove(
 }
 
 /** Leaves an empty log with its lock, lineage, start stamp and vote file. The caller holds the lock. */
-export async function moveLog(disk: Disk, place: Place, slot: number): Promise<void> {
-  const from = logDirectory(place.dataDirectory, place.walDirectory);
-  const path = setAsidePath(place, slot);
+export async function moveLog(disk: Disk, directories: MemberDirectories, slot: number): Promise<void> {
+  const from = logDirectory(directories.dataDirectory, directories.walDirectory);
+  const path = setAsidePath(directories, slot);
   const to = logDirectory(path, "");
   await (await disk.open(`${from}/${REBUILDING_NAME}`, "write")).close();
   await disk.makeDirectory(to);
-  const volume = volumeOf(place);
+  const volume = volumeOf(directories);
   for (const directory of [from, `${path}/member`, path, `${volume}/${SET_ASIDE}`, volume])
     await disk.syncDirectory(directory);
   await moveFiles(disk, from, to);
 }
 
 /** The directory in which a reassembled log is written. */
-export function draftPath(place: Place): string {
-  return `${volumeOf(place)}/${SET_ASIDE}/reassembly`;
+export function draftPath(directories: MemberDirectories): string {
+  return `${volumeOf(directories)}/${SET_ASIDE}/reassembly`;
 }
 
 /** Moves the reassembled log into the log's directory, which has no other log. The caller holds the lock. */
-export async function adoptDraft(disk: Disk, place: Place): Promise<void> {
-  if (await disk.exists(draftPath(place)))
-    await moveFiles(disk, draftPath(place), logDirectory(place.dataDirectory, place.walDirectory));
+export async function adoptDraft(disk: Disk, directories: MemberDirectories): Promise<void> {
+  if (await disk.exists(draftPath(directories)))
+    await moveFiles(
+      disk,
+      draftPath(directories),
+      logDirectory(directories.dataDirectory, directories.walDirectory),
+    );
 }
 
-export function clearDraft(disk: Disk, place: Place): Promise<void> {
-  return removeFiles(disk, draftPath(place));
+export function clearDraft(disk: Disk, directories: MemberDirectories): Promise<void> {
+  return removeFiles(disk, draftPath(directories));
 }
 
 async function removeFiles(disk: Disk, directory: string): Promise<void> {
@@ -98,12 +102,12 @@ async function moveFiles(disk: Disk, from: string, to: string): Promise<void> {
 /** Call when the new log is complete and durable. Deletes the set-aside logs that are obsolete. */
 export async function cleanUpRebuild(
   disk: Disk,
-  place: Place,
+  directories: MemberDirectories,
   isObsolete: (slot: number) => boolean,
 ): Promise<void> {
   for (const slot of SLOTS.filter(isObsolete))
-    await removeFiles(disk, logDirectory(setAsidePath(place, slot), ""));
-  const directory = logDirectory(place.dataDirectory, place.walDirectory);
+    await removeFiles(disk, logDirectory(setAsidePath(directories, slot), ""));
+  const directory = logDirectory(directories.dataDirectory, directories.walDirectory);
   for (const name of [WAITING_NAME, REBUILDING_NAME]) await removeIfPresent(disk, `${directory}/${name}`);
   await disk.syncDirectory(directory);
 }

@@ -18,7 +18,7 @@ import type { Replica } from "../../replica.ts";
 import { EtcdFault } from "../../requests/fault.ts";
 
 type Holder = Pick<Replica, "log" | "store" | "engine" | "membership" | "stopped">;
-type Place = Span & { readonly file: FileNumber; readonly key?: Uint8Array };
+type ValueLocation = Span & { readonly file: FileNumber; readonly key?: Uint8Array };
 
 /** Undefined on a journal, whose replicas compare their databases when they connect. */
 export function appliedHistory({
@@ -47,29 +47,29 @@ export async function serveCopies(
 
 async function copyOf(holder: Holder, item: Wanted, digest: Digest): Promise<Copy> {
   if (holder.stopped) throw new EtcdFault(errors.stopped);
-  const place = placeOf(holder, item);
-  if (typeof place === "string") return { state: place, bytes: EMPTY };
-  if (place.length !== item.length) return { state: "compacted", bytes: EMPTY };
-  const copy = await readPlace(holder, place, digest);
-  return place.key === undefined ? copy : { ...copy, key: place.key };
+  const location = locationOf(holder, item);
+  if (typeof location === "string") return { state: location, bytes: EMPTY };
+  if (location.length !== item.length) return { state: "compacted", bytes: EMPTY };
+  const copy = await readCopy(holder, location, digest);
+  return location.key === undefined ? copy : { ...copy, key: location.key };
 }
 
-async function readPlace(holder: Holder, place: Place, digest: Digest): Promise<Copy> {
+async function readCopy(holder: Holder, location: ValueLocation, digest: Digest): Promise<Copy> {
   const { values } = holder.log;
-  const bytes = new Uint8Array(place.length);
+  const bytes = new Uint8Array(location.length);
   try {
-    values.copyValue(place.file, place.offset, place.length, bytes, 0);
+    values.copyValue(location.file, location.offset, location.length, bytes, 0);
     return { state: "sound", bytes };
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
-    const file = values.fileOf(place.file);
-    const sound = file && (await readFromRecord(file, place, digest));
+    const file = values.fileOf(location.file);
+    const sound = file && (await readFromRecord(file, location, digest));
     if (sound !== undefined) return { state: "sound", bytes: sound };
-    return { state: "damaged", bytes: (file && (await readRaw(file, place, bytes))) ?? EMPTY };
+    return { state: "damaged", bytes: (file && (await readRaw(file, location, bytes))) ?? EMPTY };
   }
 }
 
-function placeOf({ log, store }: Holder, item: Wanted): Place | "behind" | "compacted" {
+function locationOf({ log, store }: Holder, item: Wanted): ValueLocation | "behind" | "compacted" {
   if (item.kind === "entry") {
     if (item.index < log.raft.firstIndex()) return "compacted";
     if (log.raft.term(item.index as Index) !== item.term) return "behind";

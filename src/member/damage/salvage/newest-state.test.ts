@@ -25,7 +25,7 @@ import { clock, DIRECTORY, digest, newDisk, propose, seed, wholeOf } from "../..
 import { moveLog } from "../rebuild/set-aside.ts";
 import { NoStateError, salvageMember } from "./newest-state.ts";
 
-const PLACE = { dataDirectory: "/data", walDirectory: "", learnersMax: 1 };
+const DIRECTORIES = { dataDirectory: "/data", walDirectory: "", learnersMax: 1 };
 const ALL = Uint8Array.of(0);
 
 /** A single member, with the state of each of its revisions. A value begins with its revision. */
@@ -33,7 +33,8 @@ async function newStore() {
   const cluster = await started(1, { catchUpEntries: 20 });
   const { member, disk } = await cluster.leader();
   const [random, states] = [new SeededRandom(seed), [new Map<string, string>(), new Map<string, string>()]];
-  const send = (field: RequestField, body: Uint8Array) => cluster.finish("a write", propose(member, field, body));
+  const send = (field: RequestField, body: Uint8Array) =>
+    cluster.finish("a write", propose(member, field, body));
   const update = (key: string, value: string, read: number) =>
     send(
       RequestField.Txn,
@@ -106,7 +107,7 @@ function withoutValueOf(revision: number, files: Map<string, Uint8Array>): SimDi
 }
 
 function salvage(disk: SimDisk, keepsLaterWrites = false) {
-  return salvageMember({ ...PLACE, keepsLaterWrites }, { disk, digest, clock }, async (state, loss) => {
+  return salvageMember({ ...DIRECTORIES, keepsLaterWrites }, { disk, digest, clock }, async (state, loss) => {
     const [{ store, reader }, rows, keys] = [state, newSlotList(), new Map<string, string>()];
     store.range(ALL, ALL, store.currentRevision, Number.MAX_SAFE_INTEGER, rows);
     for (const slot of [...rows.slots.subarray(0, rows.length)] as Slot[]) {
@@ -183,7 +184,7 @@ test("writes behind a gap are named, also in a set-aside log, and are applied on
   const { write, files, states } = await newStore();
   await write(80, 5);
   const disk = withoutValueOf(5, files());
-  await moveLog(disk, PLACE, 2);
+  await moveLog(disk, DIRECTORIES, 2);
   const { revision, laterKeys } = await checkedSalvage(disk, states);
   assert.deepEqual([revision, laterKeys], [4, ["k0", "k1", "k2", "k3", "k4"]]);
   assert.deepEqual((await salvage(disk, true)).keys, states.at(-1));

@@ -19,14 +19,14 @@ import { replayContext, replayer } from "../../snapshot/replayer.ts";
 import { attachLeases, newSmallTables } from "../../snapshot/small-tables.ts";
 import type { World } from "../../world.ts";
 import { logFiles } from "../rebuild/damaged-log.ts";
-import { type Place, REBUILDING_NAME, SLOTS, setAsidePath } from "../rebuild/set-aside.ts";
+import { type MemberDirectories, REBUILDING_NAME, SLOTS, setAsidePath } from "../rebuild/set-aside.ts";
 import { hasOtherVoters, VoteFile, type VoteRecord } from "../rebuild/vote-file.ts";
 import { addChangedKeys, applyLaterWrites } from "./later-writes.ts";
 import { type Loss, writesKept } from "./loss.ts";
 
 const ROWS_PER_STEP = 4096;
 
-export type SalvageOptions = Place & {
+export type SalvageOptions = MemberDirectories & {
   readonly learnersMax: number;
   /** Also apply the readable entries behind a gap. The result may be a state that never existed. */
   readonly keepsLaterWrites?: boolean;

@@ -18,7 +18,7 @@ import type { LogLimits } from "../disk-budget.ts";
 import { CorruptionError } from "../errors.ts";
 import { CacheSize } from "./cache-size.ts";
 import { ColdReads } from "./cold-reads.ts";
-import { ColdValueError, type Fetcher, type Place } from "./fetch.ts";
+import { ColdValueError, type Fetcher, type ValueLocation } from "./fetch.ts";
 import { FileDamage, pageParts } from "./file-damage.ts";
 import { PAGE_BYTES, PAGE_SHIFT } from "./format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "./log-file.ts";
@@ -95,8 +95,8 @@ export class BlockCache implements ValueReader {
       get windowBytes() {
         return limits.coldBytesMax / 2;
       },
-      placeOf: (file, offset, length) => this.#missingPlace(file, offset, length),
-      fetch: (places, retry, call) => this.cold.fetch(places, retry, call),
+      locationOf: (file, offset, length) => this.#missingLocation(file, offset, length),
+      fetch: (locations, retry, call) => this.cold.fetch(locations, retry, call),
     };
   }
 
@@ -117,8 +117,8 @@ export class BlockCache implements ValueReader {
 
   /** Returns the error with which to read a value ahead, unless it is cached. */
   coldAt(number: FileNumber, offset: number, length: number): ColdDataError | undefined {
-    const place = this.#missingPlace(number, offset, length);
-    return place && new ColdValueError(this.#fetcher, place);
+    const location = this.#missingLocation(number, offset, length);
+    return location && new ColdValueError(this.#fetcher, location);
   }
 
   get misses(): number {
@@ -371,7 +371,7 @@ export class BlockCache implements ValueReader {
   }
 
   /** The part of a value that only the disk has, unless it is cached or damaged. */
-  #missingPlace(number: FileNumber, offset: number, whole: number): Place | undefined {
+  #missingLocation(number: FileNumber, offset: number, whole: number): ValueLocation | undefined {
     const file = this.#files.get(number);
     if (file === undefined || whole === 0 || offset + whole > file.dataEnd) return undefined;
     const length = this.#durableEnd(file, offset, offset + whole) - offset;

@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
-import { bytesOf, type Place, planReads, type Read, readOf } from "./fetch.ts";
+import { bytesOf, planReads, type Read, readOf, type ValueLocation } from "./fetch.ts";
 import { PAGE_BYTES } from "./format.ts";
 import type { LogFile } from "./log-file.ts";
 import type { ReadPace } from "./read-pace.ts";
@@ -48,7 +48,7 @@ type Fetch = {
   /** The bytes of its first places, which must be held together however little is free. */
   readonly neededBytes: number;
   /** What was asked for; once the fetch has been admitted, what it holds. */
-  places: readonly Place[];
+  locations: readonly ValueLocation[];
   /** Reads that have not started, and the number of those that have not ended. */
   reads: Read[];
   unfinished: number;
@@ -137,25 +137,25 @@ export class ColdReads {
   };
 
   /** See ColdDataError.whenRead. */
-  fetch(wanted: readonly Place[], retry: () => void, call: ColdCall | undefined): boolean {
+  fetch(wanted: readonly ValueLocation[], retry: () => void, call: ColdCall | undefined): boolean {
     if (this.#isStopped) return false;
     const owner = call?.peer.owner ?? THE_MEMBER;
     const began = this.#options.clock.now();
     const last = call && this.#lastOfCall.get(call);
     // A step that starts again needs the values that it has just used, or it might never have all of them at once.
-    const needed = [wanted[0]!, ...(last?.places.filter((place) => this.#wasJustUsed(place)) ?? [])];
+    const needed = [wanted[0]!, ...(last?.locations.filter((location) => this.#wasJustUsed(location)) ?? [])];
     const keys = new Set(needed.map(keyOf));
-    const places = needed.concat(wanted.filter((place) => !keys.has(keyOf(place))));
-    const lane = this.#laneOf(places, call);
+    const locations = needed.concat(wanted.filter((location) => !keys.has(keyOf(location))));
+    const lane = this.#laneOf(locations, call);
     const fetch = {
       lane,
-      waitsForMemory: lane !== this.#urgent && totalBytes(places) > SMALL_BYTES_MAX,
+      waitsForMemory: lane !== this.#urgent && totalBytes(locations) > SMALL_BYTES_MAX,
       owner,
       call,
       retry,
       began,
       neededBytes: totalBytes(needed),
-      places,
+      locations,
       reads: [],
       unfinished: 0,
       bytes: 0,
@@ -179,13 +179,13 @@ export class ColdReads {
     for (const fetch of this.#waiting) if (this.#waiting.delete(fetch)) fetch.retry();
   }
 
-  #laneOf(places: readonly Place[], call: ColdCall | undefined): Lane {
+  #laneOf(locations: readonly ValueLocation[], call: ColdCall | undefined): Lane {
     if (call?.isUrgent === true) return this.#urgent;
-    if (call !== undefined && places.length === 1) return this.#single;
-    return totalBytes(places) <= SHORT_BYTES_MAX ? this.#short : this.#long;
+    if (call !== undefined && locations.length === 1) return this.#single;
+    return totalBytes(locations) <= SHORT_BYTES_MAX ? this.#short : this.#long;
   }
 
-  #wasJustUsed({ file, offset }: Place): boolean {
+  #wasJustUsed({ file, offset }: ValueLocation): boolean {
     return this.#held.get(file)?.get(offset)?.usedInTurn === this.#turn;
   }
 
@@ -217,17 +217,17 @@ export class ColdReads {
   #admit(fetch: Fetch): void {
     const { bytesMax, clock } = this.#options;
     let room = Math.max(STEP_BYTES, fetch.neededBytes, (bytesMax - this.bytes + this.#spentBytes) / 2);
-    const [kept, missing]: [Place[], Place[]] = [[], []];
-    for (const place of fetch.call?.done === true ? [] : fetch.places) {
+    const [kept, missing]: [ValueLocation[], ValueLocation[]] = [[], []];
+    for (const location of fetch.call?.done === true ? [] : fetch.locations) {
       if (room <= 0) break;
-      const held = this.#held.get(place.file)?.get(place.offset);
-      if (held?.value instanceof Uint8Array && held.length >= place.length) {
+      const held = this.#held.get(location.file)?.get(location.offset);
+      if (held?.value instanceof Uint8Array && held.length >= location.length) {
         // The next attempt needs this value again, and its fetch may be dropped before that.
-        this.#hold(fetch, place, held.value.slice(0, place.length));
-        kept.push(place);
+        this.#hold(fetch, location, held.value.slice(0, location.length));
+        kept.push(location);
       } else {
-        missing.push(place);
-        room -= bytesOf(place);
+        missing.push(location);
+        room -= bytesOf(location);
       }
     }
     fetch.reads = planReads(missing);
@@ -235,8 +235,8 @@ export class ColdReads {
       missing.length = READS_MAX;
       fetch.reads = planReads(missing);
     }
-    fetch.places = kept.concat(missing);
-    fetch.bytes = totalBytes(fetch.places);
+    fetch.locations = kept.concat(missing);
+    fetch.bytes = totalBytes(fetch.locations);
     fetch.unfinished = fetch.reads.length;
     this.bytes += fetch.bytes;
     if (fetch.waitsForMemory) fetch.lane.bytes += fetch.bytes;
@@ -300,21 +300,21 @@ export class ColdReads {
   }
 
   /** Only a value's own pages may fail it, so the values of a failed read are read again one by one. */
-  #failed(fetch: Fetch, { places }: Read, error: CorruptionError): void {
-    if (places.length === 1) {
-      this.#hold(fetch, places[0]!, error);
+  #failed(fetch: Fetch, { locations }: Read, error: CorruptionError): void {
+    if (locations.length === 1) {
+      this.#hold(fetch, locations[0]!, error);
       return;
     }
-    for (const place of places) fetch.reads.push(readOf(place));
-    fetch.unfinished += places.length;
+    for (const location of locations) fetch.reads.push(readOf(location));
+    fetch.unfinished += locations.length;
     fetch.lane.reading.add(fetch.owner, fetch);
   }
 
-  #verify(fetch: Fetch, { file, from, places }: Read, pages: Uint8Array): void {
-    const values = new Uint8Array(places.reduce((sum, { length }) => sum + length, 0));
+  #verify(fetch: Fetch, { file, from, locations }: Read, pages: Uint8Array): void {
+    const values = new Uint8Array(locations.reduce((sum, { length }) => sum + length, 0));
     let [verified, at] = [from, 0];
-    for (const place of places) {
-      const { offset, length } = place;
+    for (const location of locations) {
+      const { offset, length } = location;
       let error: CorruptionError | undefined;
       for (
         verified = Math.max(verified, offset - (offset % PAGE_BYTES));
@@ -327,12 +327,12 @@ export class ColdReads {
         break;
       }
       values.set(pages.subarray(offset - from, offset - from + length), at);
-      this.#hold(fetch, place, error ?? values.subarray(at, at + length));
+      this.#hold(fetch, location, error ?? values.subarray(at, at + length));
       at += length;
     }
   }
 
-  #hold(fetch: Fetch, { file, offset, length }: Place, value: Held["value"]): void {
+  #hold(fetch: Fetch, { file, offset, length }: ValueLocation, value: Held["value"]): void {
     const ofFile = this.#held.get(file) ?? new Map<number, Held>();
     this.#held.set(file, ofFile);
     const before = ofFile.get(offset);
@@ -368,7 +368,7 @@ export class ColdReads {
     const isUnwanted = call !== undefined && (call.done === true || this.#lastOfCall.get(call) !== fetch);
     if (fetch.unused === 0 || isUnwanted) this.#spend(fetch);
     this.#sweep ??= clock.after(SWEEP_MILLIS, this.#dropIdle);
-    this.onWaited?.(clock.now() - fetch.began, fetch.places.length);
+    this.onWaited?.(clock.now() - fetch.began, fetch.locations.length);
     fetch.retry();
   }
 
@@ -386,19 +386,19 @@ export class ColdReads {
     this.#complete.delete(fetch);
     this.bytes -= fetch.bytes;
     this.#spentBytes -= fetch.bytes;
-    for (const { file, offset } of fetch.places) {
+    for (const { file, offset } of fetch.locations) {
       const ofFile = this.#held.get(file);
       if (ofFile?.get(offset)?.fetch === fetch) ofFile.delete(offset);
       if (ofFile?.size === 0) this.#held.delete(file);
     }
-    fetch.places = [];
+    fetch.locations = [];
   }
 }
 
-function keyOf({ file, offset }: Place): number {
+function keyOf({ file, offset }: ValueLocation): number {
   return file.number * 2 ** 32 + offset;
 }
 
-function totalBytes(places: readonly Place[]): number {
-  return places.reduce((sum, place) => sum + bytesOf(place), 0);
+function totalBytes(locations: readonly ValueLocation[]): number {
+  return locations.reduce((sum, location) => sum + bytesOf(location), 0);
 }

@@ -8,47 +8,52 @@ import type { LogFile } from "./log-file.ts";
 const GAP_BYTES_MAX = 32 << 10;
 const READ_BYTES_MAX = 512 << 10;
 /** Sorting more would take too long for one turn. */
-const PLACES_MAX = 16_384;
+const LOCATIONS_MAX = 16_384;
 /** The memory of a fetched value besides its bytes. */
-const PLACE_BYTES = 256;
+const LOCATION_BYTES = 256;
 
-export type Place = { readonly file: LogFile; readonly offset: number; readonly length: number };
+export type ValueLocation = { readonly file: LogFile; readonly offset: number; readonly length: number };
 
-/** The pages [from, to) of a file, which hold `places`. */
-export type Read = { readonly file: LogFile; readonly from: number; to: number; readonly places: Place[] };
+/** The pages [from, to) of a file, which hold `locations`. */
+export type Read = {
+  readonly file: LogFile;
+  readonly from: number;
+  to: number;
+  readonly locations: ValueLocation[];
+};
 
-export const bytesOf = ({ length }: Place): number => length + PLACE_BYTES;
+export const bytesOf = ({ length }: ValueLocation): number => length + LOCATION_BYTES;
 
 export interface Fetcher {
   /** The most that one waiter may read ahead. */
   readonly windowBytes: number;
   /** Undefined if the value needs no read, or cannot have one. */
-  placeOf(file: FileNumber, offset: number, length: number): Place | undefined;
-  fetch(places: readonly Place[], retry: () => void, call: ColdCall | undefined): boolean;
+  locationOf(file: FileNumber, offset: number, length: number): ValueLocation | undefined;
+  fetch(locations: readonly ValueLocation[], retry: () => void, call: ColdCall | undefined): boolean;
 }
 
 export class ColdValueError extends ColdDataError {
   readonly #fetcher: Fetcher;
-  readonly #places: Place[];
+  readonly #locations: ValueLocation[];
   #bytes: number;
   /** Watchers of many streams can wait for the same values. */
   #retries: (() => void)[] | undefined;
 
-  constructor(fetcher: Fetcher, place: Place) {
-    super(`the value at offset ${place.offset} of ${place.file.disk.path} has not been read yet`);
+  constructor(fetcher: Fetcher, location: ValueLocation) {
+    super(`the value at offset ${location.offset} of ${location.file.disk.path} has not been read yet`);
     this.#fetcher = fetcher;
-    this.#places = [place];
-    this.#bytes = bytesOf(place);
+    this.#locations = [location];
+    this.#bytes = bytesOf(location);
   }
 
   add(file: number, offset: number, length: number): boolean {
-    if (this.#bytes >= this.#fetcher.windowBytes || this.#places.length >= PLACES_MAX) return false;
-    const first = this.#places[0]!;
+    if (this.#bytes >= this.#fetcher.windowBytes || this.#locations.length >= LOCATIONS_MAX) return false;
+    const first = this.#locations[0]!;
     const isFirst = offset === first.offset && file === first.file.number && length <= first.length;
-    const place = isFirst ? undefined : this.#fetcher.placeOf(file as FileNumber, offset, length);
-    if (place === undefined) return true;
-    this.#places.push(place);
-    this.#bytes += bytesOf(place);
+    const location = isFirst ? undefined : this.#fetcher.locationOf(file as FileNumber, offset, length);
+    if (location === undefined) return true;
+    this.#locations.push(location);
+    this.#bytes += bytesOf(location);
     return true;
   }
 
@@ -59,34 +64,34 @@ export class ColdValueError extends ColdDataError {
       this.#retries = undefined;
       for (const each of retries) each();
     };
-    const isWaiting = this.#fetcher.fetch(this.#places, retryAll, call);
+    const isWaiting = this.#fetcher.fetch(this.#locations, retryAll, call);
     if (isWaiting) this.#retries = retries;
     return isWaiting;
   }
 }
 
-/** Returns the reads of `places`, with the first one last. */
-export function planReads(places: readonly Place[]): Read[] {
+/** Returns the reads of `locations`, with the first one last. */
+export function planReads(locations: readonly ValueLocation[]): Read[] {
   const reads: Read[] = [];
-  for (const place of places.toSorted((a, b) => a.file.number - b.file.number || a.offset - b.offset)) {
-    const next = readOf(place);
+  for (const location of locations.toSorted((a, b) => a.file.number - b.file.number || a.offset - b.offset)) {
+    const next = readOf(location);
     const last = reads.at(-1);
     // In a damaged file, a page in the gap could make the read fail.
     const joins =
-      last?.file === place.file &&
-      place.file.damage === undefined &&
+      last?.file === location.file &&
+      location.file.damage === undefined &&
       next.from - last.to <= GAP_BYTES_MAX &&
       next.to - last.from <= READ_BYTES_MAX;
     if (joins) {
       last.to = Math.max(last.to, next.to);
-      last.places.push(place);
+      last.locations.push(location);
     } else reads.push(next);
   }
   return reads.reverse();
 }
 
-export function readOf(place: Place): Read {
-  const { file, offset, length } = place;
+export function readOf(location: ValueLocation): Read {
+  const { file, offset, length } = location;
   const to = Math.min(file.dataEnd, Math.ceil((offset + length) / PAGE_BYTES) * PAGE_BYTES);
-  return { file, from: offset - (offset % PAGE_BYTES), to, places: [place] };
+  return { file, from: offset - (offset % PAGE_BYTES), to, locations: [location] };
 }

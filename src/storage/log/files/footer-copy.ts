@@ -3,7 +3,7 @@
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
-import { applySeal, type SealPlace } from "./footer.ts";
+import { applySeal, type SealLocation } from "./footer.ts";
 import { encodeSeal, FRAME_BYTES, getU32, placeSeed, putU32 } from "./format.ts";
 import type { LogFile } from "./log-file.ts";
 import { filePath } from "./paths.ts";
@@ -29,7 +29,7 @@ export async function readFooterCopy(
   file: LogFile,
   { disk, directory, digest }: { readonly disk: Disk; readonly directory: string; readonly digest: Digest },
   size: number,
-): Promise<SealPlace | undefined> {
+): Promise<SealLocation | undefined> {
   const bytes = await readWholeFile(disk, filePath(directory, file.number, "footer")).catch(asDamage);
   if (bytes === undefined || bytes instanceof CorruptionError || bytes.length < FRAME_BYTES) return undefined;
   if (digest.crc32(bytes.subarray(4), placeSeed(file.number, size)) !== getU32(bytes, 0)) return undefined;

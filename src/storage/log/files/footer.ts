@@ -57,7 +57,7 @@ export async function openFile(
   return new LogFile(number as FileNumber, kind, handle, allocated, await handle.size());
 }
 
-export type SealPlace = { readonly offset: number; readonly next: number };
+export type SealLocation = { readonly offset: number; readonly next: number };
 
 /**
  * Reads the seal of a file that ends at `size`, and fills in the page checksums. Returns undefined if there is no
@@ -69,7 +69,7 @@ export async function readSeal(
   digest: Digest,
   size: number,
   promised: boolean,
-): Promise<SealPlace | undefined> {
+): Promise<SealLocation | undefined> {
   if (size < HEADER_BYTES + TRAILER_BYTES) return undefined;
   const magic = file.kind === "segment" ? SEGMENT_MAGIC : RUN_MAGIC;
   const trailer = new Uint8Array(TRAILER_BYTES);
@@ -90,7 +90,7 @@ export async function readSeal(
 }
 
 /** Marks a file of `size` bytes as sealed by the verified record `bytes`, which belongs at `offset`. */
-export function applySeal(file: LogFile, bytes: Uint8Array, offset: number, size: number): SealPlace {
+export function applySeal(file: LogFile, bytes: Uint8Array, offset: number, size: number): SealLocation {
   file.firstIndex = getU64(bytes, FRAME_BYTES);
   file.lastIndex = getU64(bytes, FRAME_BYTES + 8);
   file.dataEnd = offset;

@@ -7,7 +7,7 @@ import type { DiskFile } from "../../../ports/disk.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { entryFor } from "../../../sim/log-model.ts";
 import { SeededRandom } from "../../../sim/random.ts";
-import type { EntryPlace } from "../contract.ts";
+import type { EntryLocation } from "../contract.ts";
 import { LOG_LIMITS } from "../disk-budget.ts";
 import { CorruptionError } from "../errors.ts";
 import { PAGE_BYTES } from "../files/format.ts";
@@ -29,7 +29,7 @@ const ENTRIES = 1200;
 /** Space for the destination buffer, which precedes the read buffer (window) in the same allocation. */
 const ROOM_BYTES = 256 << 10;
 
-type Value = EntryPlace & { readonly data: Uint8Array };
+type Value = EntryLocation & { readonly data: Uint8Array };
 
 /** A bit that is flipped in the result of every read. */
 type Flip = { file: number; offset: number; bit: number };
@@ -68,7 +68,7 @@ async function write(log: Log, flushed: number): Promise<Value[]> {
     const entry = entryFor(at, at % 6, length);
     log.writer.append([entry], undefined);
     if (at <= flushed && (at % 20 === 0 || at === flushed)) log.writer.flushSync();
-    values.push({ ...log.writer.placeOf(index(at)), data: entry.data });
+    values.push({ ...log.writer.locationOf(index(at)), data: entry.data });
     if (at % 20 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   return values;

@@ -4,7 +4,7 @@ import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { FileDamage } from "../files/file-damage.ts";
-import { openFile, type SealPlace } from "../files/footer.ts";
+import { openFile, type SealLocation } from "../files/footer.ts";
 import {
   FRAME_BYTES,
   getU64,
@@ -56,7 +56,7 @@ export async function sealFromRecords(
   size: number,
   next: number,
   digest: Digest,
-): Promise<SealPlace | undefined> {
+): Promise<SealLocation | undefined> {
   if (file.kind !== "segment") return undefined;
   const visit: RecordVisitor = (kind, bytes, start) => {
     if (kind !== RecordKind.Entry) return;

@@ -59,7 +59,7 @@ async function write(disk: SimDisk, random: SeededRandom): Promise<Written> {
     await flush(log);
     if (!random.once(5)) continue;
     for (const { index: at, data } of entries.slice(model.applied, entries.length - random.below(3))) {
-      const { file, offset } = log.writer.placeOf(at);
+      const { file, offset } = log.writer.locationOf(at);
       model.apply(at, data, file, offset);
     }
     if (model.applied === 0 || !random.once(5)) continue;

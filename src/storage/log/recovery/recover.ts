@@ -9,7 +9,7 @@ import type { HardState, Identity } from "../contract.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
 import { EntryTable } from "../files/entry-table.ts";
 import { FileDamage } from "../files/file-damage.ts";
-import { readSeal, type SealPlace } from "../files/footer.ts";
+import { readSeal, type SealLocation } from "../files/footer.ts";
 import { readFooterCopy } from "../files/footer-copy.ts";
 import {
   ENTRY_DATA_OFFSET,
@@ -34,7 +34,7 @@ import {
 } from "../files/paths.ts";
 import { asDamage, readAround } from "../files/unreadable.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
-import { type FlushPlace, readFlushMark } from "../write/flush-mark.ts";
+import { type FlushPosition, readFlushMark } from "../write/flush-mark.ts";
 import { recoverFromBest } from "./checkpoints.ts";
 import {
   findSuccessor,
@@ -77,7 +77,7 @@ class Recovery {
   #previous = 0;
   /** The segment that follows the last sealed one, or 0. */
   #successor = 0;
-  #flushMark: FlushPlace | undefined;
+  #flushMark: FlushPosition | undefined;
   #cut: Recovered["cut"];
   #untrimmed: { file: LogFile; size: number }[] = [];
   #leftovers: string[] = [];
@@ -211,7 +211,7 @@ class Recovery {
     if (header !== undefined && !file.sealed && !isComplete) throw header;
   }
 
-  async #replaySegment(file: LogFile, trailer: SealPlace | undefined): Promise<void> {
+  async #replaySegment(file: LogFile, trailer: SealLocation | undefined): Promise<void> {
     for (let from = HEADER_BYTES; ; ) {
       const result = await scanRecords(
         file.disk,
@@ -254,7 +254,7 @@ class Recovery {
   }
 
   /** Reads the footer of a file that the manifest lists as sealed, or what can take its place. */
-  async #listedSeal(file: LogFile, size: number): Promise<SealPlace | undefined> {
+  async #listedSeal(file: LogFile, size: number): Promise<SealLocation | undefined> {
     const reading = readSeal(file, this.#options.digest, size, true);
     const found = await reading.catch(asDamage);
     if (found !== undefined && !(found instanceof CorruptionError)) return found;

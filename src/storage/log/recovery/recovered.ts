@@ -5,7 +5,7 @@ import type { EntryTable } from "../files/entry-table.ts";
 import type { LogFile } from "../files/log-file.ts";
 import type { Manifest } from "../files/manifest.ts";
 import type { ImageHead } from "../runs/image.ts";
-import type { FlushPlace } from "../write/flush-mark.ts";
+import type { FlushPosition } from "../write/flush-mark.ts";
 
 export type Recovered = {
   readonly manifest: Manifest | undefined;
@@ -22,7 +22,7 @@ export type Recovered = {
   readonly previous: number;
   readonly spare: LogFile | undefined;
   /** The flush mark: the position up to which the log is known to be durable. */
-  readonly flushMark: FlushPlace | undefined;
+  readonly flushMark: FlushPosition | undefined;
   /** The first damaged record that was tolerated. */
   readonly gap: CorruptionError | undefined;
   /**

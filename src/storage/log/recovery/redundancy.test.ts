@@ -100,7 +100,7 @@ class Store {
       const entry = entryFor(at, at % 2 === 0 ? at : 1, 300);
       log.writer.append([entry], { term: term(1), vote: 11n, commit: index(at) });
       log.writer.flushSync();
-      const { file, offset } = log.writer.placeOf(index(at));
+      const { file, offset } = log.writer.locationOf(index(at));
       model.apply(at, entry.data, file, offset);
       await turn();
     }
@@ -149,7 +149,7 @@ const empty = (): Uint8Array => new Uint8Array(0);
 for (const kind of ["zeros", "garbage", "EIO"]) {
   test(`a page of ${kind} in any file before the log's tail costs only its own values`, async () => {
     const store = await oldStore();
-    const tail = store.log.writer.placeOf(store.log.raft.firstIndex()).file;
+    const tail = store.log.writer.locationOf(store.log.raft.firstIndex()).file;
     await store.log.close();
     for (const name of await store.names(/./)) {
       if (name.endsWith(".segment") && parseName(name)?.number === tail) continue;

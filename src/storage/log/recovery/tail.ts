@@ -31,7 +31,7 @@ const WINDOW_BYTES = 1 << 20;
 const SHORT_RECORD_BYTES = 4096;
 
 /** The end of a segment, as found by the scan and the flush mark. */
-export type TailPlace = {
+export type SegmentEnd = {
   readonly file: DiskFile;
   readonly number: number;
   /** The end of the last good record, or the start of a seal without a trailer. */
@@ -45,8 +45,8 @@ export type TailPlace = {
  * Returns the end of the torn flush that starts at `end`, or `end` when only zeros follow. Throws
  * CorruptionError when acknowledged data is damaged.
  */
-export async function classifyTail(place: TailPlace, digest: Digest): Promise<number> {
-  const { file, number, end, flushed, allocatedBytes } = place;
+export async function classifyTail(segment: SegmentEnd, digest: Digest): Promise<number> {
+  const { file, number, end, flushed, allocatedBytes } = segment;
   if (flushed !== undefined && end < flushed) {
     throw new CorruptionError(
       file.path,

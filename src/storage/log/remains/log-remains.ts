@@ -23,7 +23,7 @@ import { type Manifest, manifestCopies, readManifest } from "../files/manifest.t
 import { FLUSH_MARK_NAME, filePath, type NumberedKind, parseName } from "../files/paths.ts";
 import { unlessDamaged } from "../files/unreadable.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
-import { type FlushPlace, readFlushMark } from "../write/flush-mark.ts";
+import { type FlushPosition, readFlushMark } from "../write/flush-mark.ts";
 import { readableBytes, recordsOf } from "./records.ts";
 
 /** An entry whose record is valid. `offset` and `length` are those of its data, in bytes. */
@@ -56,14 +56,14 @@ export class LogRemains implements ValueReader {
   isEndUnknown = true;
   /** The entries after this one were written in the member's last seconds. Infinity if that is unknown. */
   settledIndex = Number.POSITIVE_INFINITY;
-  #laggingMark: FlushPlace | undefined;
+  #laggingMark: FlushPosition | undefined;
   #lastEntryIndex = 0;
   #hasFirstEntry = false;
   readonly #world: Omit<LogFiles, "directory">;
   readonly #files = new Map<number, Surveyed>();
   /** The highest index in each segment, by ascending file number. */
   readonly #segments = new Map<number, number>();
-  #end: FlushPlace = { file: 0, offset: 0 };
+  #end: FlushPosition = { file: 0, offset: 0 };
   #window = { file: 0, from: 0, bytes: EMPTY };
 
   constructor(world: Omit<LogFiles, "directory">) {
@@ -74,7 +74,7 @@ export class LogRemains implements ValueReader {
   async survey(directories: readonly string[]): Promise<void> {
     const { disk, digest } = this.#world;
     const found = new Map<number, Found>();
-    let mark: FlushPlace | undefined;
+    let mark: FlushPosition | undefined;
     for (const directory of directories) {
       for (const name of (await unlessDamaged(disk.list(directory))) ?? []) {
         const parsed = parseName(name);

@@ -21,7 +21,7 @@ import { filePath, parseCopyName } from "../files/paths.ts";
 import { ensureContent, removeIfPresent } from "../files/replace-file.ts";
 import { setFileAside } from "../files/set-aside.ts";
 import type { SupersededFiles } from "../files/superseded.ts";
-import type { LogPlace } from "../write/appender.ts";
+import type { LogPosition } from "../write/appender.ts";
 import { writeImage } from "./image.ts";
 
 /** Below this many log bytes since the last checkpoint, replaying the log is cheaper than writing an image. */
@@ -57,7 +57,7 @@ export type CheckpointerOptions = {
   readonly nextNumber: () => number;
   readonly peekNumber: () => number;
   /** The end of the durable part of the log. */
-  readonly safe: () => LogPlace;
+  readonly safe: () => LogPosition;
   /**
    * Resolves when all staged records are durable, which a manifest requires before it refers to them. On a full disk it
    * rejects, or waits if `waitsForSpace` is set.
@@ -315,7 +315,7 @@ export class Checkpointer {
    * Returns where replay starts: at the first retained entry, or at the end of the durable log if that is earlier.
    * Records that are not durable can be lost in a crash, and may then be rewritten at another position.
    */
-  #replayFrom(): LogPlace {
+  #replayFrom(): LogPosition {
     const { table, files } = this.#options;
     const safe = this.#options.safe();
     const first = table.startIndex + 1;

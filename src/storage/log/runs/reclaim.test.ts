@@ -1,10 +1,11 @@
 // Goal: with endless overwriting, the disk usage stays below twice the live bytes plus a fixed amount; short-lived
 // values are never copied; pinned files stay readable; the log survives a full disk. Method: a simple model of the
 // store, on the simulated disk.
-import type { FileNumber } from "../../../core/mvcc/contract.ts";
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, term } from "../../../base/brand.ts";
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import { SimDisk } from "../../../sim/disk.ts";
@@ -69,7 +70,7 @@ async function put(bench: Bench, key: number, length: number): Promise<void> {
   const entry = entryFor(++bench.last, key, length);
   bench.log.writer.append([entry], { term: term(1), vote: 11n, commit: index(bench.last) });
   await new Promise<void>((resolve) => bench.log.writer.flush(resolve));
-  const { file, offset } = bench.log.writer.placeOf(index(bench.last));
+  const { file, offset } = bench.log.writer.locationOf(index(bench.last));
   bench.model.apply(bench.last, entry.data, file, offset);
 }
 

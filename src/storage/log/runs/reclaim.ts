@@ -7,7 +7,7 @@ import { asCold, type ColdDataError } from "../../../base/cold-data.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import { type Clock, sleep } from "../../../ports/clock.ts";
 import type { TimeBudget } from "../../../ports/time-budget.ts";
-import type { EntryPlace, ReclaimStore } from "../contract.ts";
+import type { EntryLocation, ReclaimStore } from "../contract.ts";
 import { HEADER_BYTES } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
 import { type RunOptions, RunWriter } from "./run.ts";
@@ -111,7 +111,7 @@ class Moves {
   offsets = new Uint32Array(MOVES_FIRST);
   length = 0;
 
-  add({ main, sub, file, offset }: Row, to: EntryPlace): void {
+  add({ main, sub, file, offset }: Row, to: EntryLocation): void {
     if (this.length === this.mains.length) this.#grow();
     const at = this.length++;
     this.mains[at] = main;

@@ -1,15 +1,16 @@
 // Goal: pages of one log become runs of another log, with the same values at the same offsets, even if the source has
 // not synced them. Pages that were not sent read as zeros, and the run is valid after reopening. Method: two logs on
 // simulated disks; only some values are live.
-import type { FileNumber } from "../../../core/mvcc/contract.ts";
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, type Term } from "../../../base/brand.ts";
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { entryFor } from "../../../sim/log-model.ts";
 import { SeededRandom } from "../../../sim/random.ts";
-import type { EntryPlace } from "../contract.ts";
+import type { EntryLocation } from "../contract.ts";
 import { LOG_LIMITS } from "../disk-budget.ts";
 import { openFile, readSeal } from "../files/footer.ts";
 import { PAGE_BYTES } from "../files/format.ts";
@@ -32,7 +33,7 @@ const limits = {
   reserveBytes: 0,
 };
 
-type Value = EntryPlace & { readonly data: Uint8Array };
+type Value = EntryLocation & { readonly data: Uint8Array };
 
 async function open(disk: SimDisk): Promise<Log> {
   const log = await openTestLog({ directory, disk: disk.attach(), digest, expected: identity, limits });
@@ -48,7 +49,7 @@ async function write(log: Log, count: number, unflushed: number): Promise<Value[
     const entry = entryFor(at, at % 6, at % 90 === 0 ? 150_000 : 1 + random.below(2500));
     log.writer.append([entry], undefined);
     if (at % 20 === 0 && at <= count - unflushed) log.writer.flushSync();
-    values.push({ ...log.writer.placeOf(index(at)), data: entry.data });
+    values.push({ ...log.writer.locationOf(index(at)), data: entry.data });
     if (at % 20 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   return values;

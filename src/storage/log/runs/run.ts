@@ -2,7 +2,7 @@
 // used only after a manifest lists it. A run does not contain the keys, because the index image has them.
 import { must } from "../../../base/assert.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
-import type { EntryPlace } from "../contract.ts";
+import type { EntryLocation } from "../contract.ts";
 import { PAGE_BYTES } from "../files/format.ts";
 import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 import { type RunFileOptions, RunFiles, runHeader } from "./run-files.ts";
@@ -47,11 +47,11 @@ export class RunWriter {
   }
 
   /** Copies the value and returns its future position. */
-  add(value: Uint8Array): EntryPlace {
+  add(value: Uint8Array): EntryLocation {
     this.#run ??= this.#begin();
-    const place = { file: this.#run.number, offset: this.#run.end };
+    const location = { file: this.#run.number, offset: this.#run.end };
     this.#put(this.#run, value);
-    return place;
+    return location;
   }
 
   /** Queues the full buffers, and closes the run when it has reached its size. */

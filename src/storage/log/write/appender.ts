@@ -7,7 +7,7 @@ import { EMPTY } from "../../../base/bytes.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import type { Entry, EntryPlace, HardState, Identity, LogWriter } from "../contract.ts";
+import type { Entry, EntryLocation, HardState, Identity, LogWriter } from "../contract.ts";
 import { isDiskErrorCode } from "../errors.ts";
 import type { BlockCache } from "../files/block-cache.ts";
 import type { EntryTable } from "../files/entry-table.ts";
@@ -62,7 +62,7 @@ export type AppenderOptions = {
   readonly onFatal: (error: Error) => void;
 };
 
-export type LogPlace = { readonly file: LogFile; readonly position: number };
+export type LogPosition = { readonly file: LogFile; readonly position: number };
 
 export class Appender implements LogWriter {
   readonly #options: AppenderOptions;
@@ -78,9 +78,9 @@ export class Appender implements LogWriter {
   #buffer: Uint8Array = EMPTY;
   /** Cache slots of the current file's pinned blocks, starting with the block that contains offset #issued. */
   #slots: number[] = [];
-  #safe: LogPlace;
+  #safe: LogPosition;
   /** How far `appendAndWrite` has written; undefined if it was never called. */
-  #written: LogPlace | undefined;
+  #written: LogPosition | undefined;
   /** Staged for the next flush: the last bytes of full segments, and parts for which the disk had no space. */
   #stagedParts: FlushPart[] = [];
   #flushing = false;
@@ -122,12 +122,12 @@ export class Appender implements LogWriter {
   }
 
   /** Everything before this position is durable. */
-  get safe(): LogPlace {
+  get safe(): LogPosition {
     return this.#safe;
   }
 
   /** The position after the last staged record. */
-  get end(): LogPlace {
+  get end(): LogPosition {
     return { file: this.#file, position: this.#position };
   }
 
@@ -231,7 +231,7 @@ export class Appender implements LogWriter {
     return this.#safe.file === this.#file ? this.#safe.position : HEADER_BYTES;
   }
 
-  placeOf(index: Index): EntryPlace {
+  locationOf(index: Index): EntryLocation {
     const table = this.#options.table;
     return { file: table.fileOf(index) as FileNumber, offset: table.offsetOf(index) };
   }
@@ -381,7 +381,7 @@ export class Appender implements LogWriter {
     this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
   }
 
-  #noteSafe(parts: readonly FlushPart[], end: LogPlace): void {
+  #noteSafe(parts: readonly FlushPart[], end: LogPosition): void {
     for (const { file, sealed, to } of parts) if (sealed) file.sealedBytes = to;
     // An asynchronous flush may complete after a later flushSync, which has already advanced the durable position.
     if (end.file.number < this.#safe.file.number) return;

@@ -28,7 +28,7 @@ const SYNC_DELAY_MILLIS = { min: 250, max: 2_000 };
 const SYNC_SHARE = 0.02;
 
 /** Everything in the log before this position was flushed. */
-export type FlushPlace = { readonly file: number; readonly offset: number };
+export type FlushPosition = { readonly file: number; readonly offset: number };
 
 /** Returns undefined if both marks are damaged. */
 export async function readFlushMark(
@@ -36,7 +36,7 @@ export async function readFlushMark(
   directory: string,
   digest: Digest,
   which: "lagging" | "newest",
-): Promise<FlushPlace | undefined> {
+): Promise<FlushPosition | undefined> {
   const file = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "read");
   try {
     const bytes = new Uint8Array(2 * MARK_BYTES);
@@ -53,13 +53,13 @@ export async function readFlushMark(
   }
 }
 
-function decode(bytes: Uint8Array, digest: Digest): FlushPlace | undefined {
+function decode(bytes: Uint8Array, digest: Digest): FlushPosition | undefined {
   if (getU32(bytes, 0) !== MAGIC || getU32(bytes, 4) !== FORMAT_VERSION) return undefined;
   if (digest.crc32(bytes.subarray(0, CRC_AT)) !== getU32(bytes, CRC_AT)) return undefined;
   return { file: getU64(bytes, 8), offset: getU64(bytes, 16) };
 }
 
-function isAfter(one: FlushPlace, other: FlushPlace): boolean {
+function isAfter(one: FlushPosition, other: FlushPosition): boolean {
   return one.file > other.file || (one.file === other.file && one.offset > other.offset);
 }
 
@@ -77,9 +77,9 @@ export class FlushMark {
   /** Flushes run one at a time, so they can share a buffer. */
   readonly #newest = new Uint8Array(MARK_BYTES);
   /** The newest durable position, the position at the last timer tick, and the position that is written to the file. */
-  #latest: FlushPlace;
-  #aged: FlushPlace;
-  #noted: FlushPlace;
+  #latest: FlushPosition;
+  #aged: FlushPosition;
+  #noted: FlushPosition;
   #timer: Timer | undefined;
   #hasFailed = false;
   #isDirty = false;
@@ -97,7 +97,7 @@ export class FlushMark {
    */
   static async open(
     options: FlushMarkOptions,
-    found: FlushPlace | undefined,
+    found: FlushPosition | undefined,
     file: FileNumber,
   ): Promise<FlushMark> {
     const { disk, directory } = options;
@@ -118,12 +118,12 @@ export class FlushMark {
     return mark;
   }
 
-  constructor(options: FlushMarkOptions, disk: DiskFile, place: FlushPlace) {
+  constructor(options: FlushMarkOptions, disk: DiskFile, end: FlushPosition) {
     this.#options = options;
     this.#disk = disk;
-    this.#latest = place;
-    this.#aged = place;
-    this.#noted = place;
+    this.#latest = end;
+    this.#aged = end;
+    this.#noted = end;
   }
 
   get disk(): DiskFile {
@@ -195,9 +195,9 @@ export class FlushMark {
 
   /** Records that everything before this position is durable. */
   flushed(file: FileNumber, offset: number): void {
-    const place = { file, offset };
-    if (!isAfter(place, this.#latest)) return;
-    this.#latest = place;
+    const end = { file, offset };
+    if (!isAfter(end, this.#latest)) return;
+    this.#latest = end;
     this.#timer ??= this.#options.clock.after(LAG_MILLIS, this.#onTimer);
   }
 
@@ -208,14 +208,14 @@ export class FlushMark {
     this.#timer = behind ? this.#options.clock.after(LAG_MILLIS, this.#onTimer) : undefined;
   };
 
-  async #note(place: FlushPlace): Promise<void> {
-    this.#noted = place;
-    await this.#write(place, 0);
+  async #note(end: FlushPosition): Promise<void> {
+    this.#noted = end;
+    await this.#write(end, 0);
     this.#noting = undefined;
   }
 
-  #write(place: FlushPlace, at: number): Promise<void> {
-    return this.#disk.write([this.#encode(place)], at).then(
+  #write(end: FlushPosition, at: number): Promise<void> {
+    return this.#disk.write([this.#encode(end)], at).then(
       () => this.written(),
       (error: unknown) => this.written(error),
     );
@@ -245,7 +245,7 @@ export class FlushMark {
     this.#scheduleSync();
   }
 
-  #encode({ file, offset }: FlushPlace, bytes: Uint8Array = new Uint8Array(MARK_BYTES)): Uint8Array {
+  #encode({ file, offset }: FlushPosition, bytes: Uint8Array = new Uint8Array(MARK_BYTES)): Uint8Array {
     putU32(bytes, 0, MAGIC);
     putU32(bytes, 4, FORMAT_VERSION);
     putU64(bytes, 8, file);

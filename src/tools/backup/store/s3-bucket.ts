@@ -21,7 +21,7 @@ export type Bucket = {
 };
 
 /** An object's location, with the field names of the AWS SDK. */
-export type Place = { readonly Bucket: string; readonly Key: string };
+export type ObjectLocation = { readonly Bucket: string; readonly Key: string };
 
 const PACKAGE = "@aws-sdk/client-s3";
 /**
@@ -29,8 +29,8 @@ const PACKAGE = "@aws-sdk/client-s3";
  */
 const DEFAULT_REGION = "us-east-1";
 
-export function urlOf(place: Place): string {
-  return `s3://${place.Bucket}/${place.Key}`;
+export function urlOf(location: ObjectLocation): string {
+  return `s3://${location.Bucket}/${location.Key}`;
 }
 
 /** Sends no request to the server. Rejects with a StoreError. */

@@ -1,22 +1,22 @@
 // Reads one object of a bucket, and resumes at the same byte when a connection breaks or stalls. It must never end
 // early without an error, and never join the bytes of two versions.
 import type { Readable } from "node:stream";
-import { type Bucket, type Place, urlOf } from "./s3-bucket.ts";
+import { type Bucket, type ObjectLocation, urlOf } from "./s3-bucket.ts";
 import { StoreError } from "./store.ts";
 
 type Reply = { readonly stream: Readable; readonly chunks: AsyncIterator<Uint8Array> };
 
 export class Download {
   readonly #bucket: Bucket;
-  readonly #place: Place;
+  readonly #location: ObjectLocation;
   #offset = 0;
   /** Taken from the first response. */
   #object: { readonly size: number | undefined; readonly tag: string | undefined } | undefined;
   #reply: Reply | undefined;
 
-  constructor(bucket: Bucket, place: Place) {
+  constructor(bucket: Bucket, location: ObjectLocation) {
     this.#bucket = bucket;
-    this.#place = place;
+    this.#location = location;
   }
 
   /**
@@ -24,7 +24,7 @@ export class Download {
    * timeout.
    */
   async *chunks(): AsyncGenerator<Uint8Array> {
-    const request = { action: `read ${urlOf(this.#place)}` };
+    const request = { action: `read ${urlOf(this.#location)}` };
     try {
       for (;;) {
         const chunk = await this.#bucket.attempts.run(request, (signal) => this.#next(signal));
@@ -56,7 +56,7 @@ export class Download {
   async #open(abortSignal: AbortSignal): Promise<Reply> {
     const offset = this.#offset;
     const range = offset === 0 ? {} : { Range: `bytes=${offset}-` };
-    const found = await this.#bucket.client.getObject({ ...this.#place, ...range }, { abortSignal });
+    const found = await this.#bucket.client.getObject({ ...this.#location, ...range }, { abortSignal });
     const stream = found.Body as Readable;
     this.#object ??= { size: found.ContentLength, tag: found.ETag };
     const isSame = found.ETag === this.#object.tag;
@@ -66,6 +66,6 @@ export class Download {
     const why = isSame
       ? "the connection was lost, and the server does not support resuming. Try again"
       : "the object was replaced during the read. Check whether another process writes to this store";
-    throw new StoreError("failed", `cannot read ${urlOf(this.#place)}: ${why}.`);
+    throw new StoreError("failed", `cannot read ${urlOf(this.#location)}: ${why}.`);
   }
 }

@@ -5,7 +5,7 @@ import type { Readable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { CompletedPart } from "@aws-sdk/client-s3";
 import type { Request } from "./s3-attempts.ts";
-import { type Bucket, type Place, urlOf } from "./s3-bucket.ts";
+import { type Bucket, type ObjectLocation, urlOf } from "./s3-bucket.ts";
 import { codeOf, ignoreGone, isNotImplemented, statusOf } from "./s3-errors.ts";
 import { type Body, StoreError } from "./store.ts";
 
@@ -28,7 +28,7 @@ const IF_ABSENT = { IfNoneMatch: "*" } as const;
 const NO_BODY: Body = { size: 0, read: () => new Uint8Array(0) };
 
 type Write = {
-  readonly place: Place;
+  readonly location: ObjectLocation;
   readonly body: Body;
   readonly request: Request;
   /** Stored with the object, so that a retry recognizes the result of an attempt whose response was lost. */
@@ -46,9 +46,9 @@ export class S3Writer {
     this.#bucket = bucket;
   }
 
-  async create(place: Place, body: Body, signal?: AbortSignal): Promise<void> {
-    const request = { action: `write ${urlOf(place)}`, signal };
-    const write = { place, body, request, metadata: { writer: randomBytes(16).toString("hex") } };
+  async create(location: ObjectLocation, body: Body, signal?: AbortSignal): Promise<void> {
+    const request = { action: `write ${urlOf(location)}`, signal };
+    const write = { location, body, request, metadata: { writer: randomBytes(16).toString("hex") } };
     this.#enforcesCondition ??= await this.#probe(request);
     if (this.#enforcesCondition && body.size <= PART_BYTES) return await this.#put(write);
     for (let uploads = 1; !(await this.#isWritten(write)); uploads++) {
@@ -77,20 +77,20 @@ export class S3Writer {
   }
 
   async #put(write: Write): Promise<void> {
-    const { place, body, request, metadata } = write;
-    const input = { ...place, ...contentOf(body, 0, body.size), Metadata: metadata, ...IF_ABSENT };
+    const { location, body, request, metadata } = write;
+    const input = { ...location, ...contentOf(body, 0, body.size), Metadata: metadata, ...IF_ABSENT };
     await this.#publish(write, { ...request, extraMillis: body.size / BYTES_PER_MILLI }, (abortSignal) =>
       this.#bucket.client.putObject(input, { abortSignal }),
     );
   }
 
   async #upload(write: Write): Promise<void> {
-    const { place, body, request, metadata } = write;
+    const { location, body, request, metadata } = write;
     const { client, attempts } = this.#bucket;
     const { UploadId } = await attempts.run(request, (abortSignal) =>
-      client.createMultipartUpload({ ...place, Metadata: metadata }, { abortSignal }),
+      client.createMultipartUpload({ ...location, Metadata: metadata }, { abortSignal }),
     );
-    const upload = { ...place, UploadId };
+    const upload = { ...location, UploadId };
     const gone = (error: unknown): never => {
       if (!/^(NoSuchUpload|InvalidPart)$/.test(codeOf(error))) throw error;
       throw new UploadGone("failed", `cannot ${request.action}: the upload was aborted. ${ONE_WRITER}`);
@@ -134,15 +134,15 @@ export class S3Writer {
    * Excludes other writers without a condition. Of two writers, the one whose upload began later sees the other upload.
    * It either aborts it, or finds the completed object afterwards.
    */
-  async #abortOthers({ place, request }: Write, own: string | undefined): Promise<void> {
+  async #abortOthers({ location, request }: Write, own: string | undefined): Promise<void> {
     const { client, attempts } = this.#bucket;
     await attempts.run(request, async (abortSignal) => {
       try {
-        const input = { Bucket: place.Bucket, Prefix: place.Key };
+        const input = { Bucket: location.Bucket, Prefix: location.Key };
         const { Uploads = [] } = await client.listMultipartUploads(input, { abortSignal }).catch(noUploads);
         for (const { Key, UploadId } of Uploads)
-          if (Key === place.Key && UploadId !== own)
-            await client.abortMultipartUpload({ ...place, UploadId }, { abortSignal }).catch(ignoreGone);
+          if (Key === location.Key && UploadId !== own)
+            await client.abortMultipartUpload({ ...location, UploadId }, { abortSignal }).catch(ignoreGone);
       } catch (error) {
         // With the condition, this step only guards against a server that ignores it for uploads in parts.
         const isOptional = this.#enforcesCondition === true && statusOf(error) === 403;
@@ -166,28 +166,28 @@ export class S3Writer {
         return false;
       }
     });
-    if (!isAccepted && !(await this.#isWritten(write))) throw taken(write.place);
+    if (!isAccepted && !(await this.#isWritten(write))) throw taken(write.location);
   }
 
   /**
    * Whether this write has created the object. Rejects if another one has. Uses GET, because the response to HEAD does
    * not include the reason for a failure.
    */
-  #isWritten({ place, request, metadata }: Write): Promise<boolean> {
+  #isWritten({ location, request, metadata }: Write): Promise<boolean> {
     const { client, attempts } = this.#bucket;
     return attempts.run(request, async (abortSignal) => {
       let stored: Record<string, string> | undefined;
       try {
-        const found = await client.getObject({ ...place, Range: "bytes=0-0" }, { abortSignal });
+        const found = await client.getObject({ ...location, Range: "bytes=0-0" }, { abortSignal });
         (found.Body as Readable).destroy();
         stored = found.Metadata;
       } catch (error) {
         if (statusOf(error) === 404) return false;
         // Status 416 means that the object exists but is empty.
         if (statusOf(error) !== 416) throw error;
-        stored = (await client.headObject(place, { abortSignal })).Metadata;
+        stored = (await client.headObject(location, { abortSignal })).Metadata;
       }
-      if (stored?.["writer"] !== metadata.writer) throw taken(place);
+      if (stored?.["writer"] !== metadata.writer) throw taken(location);
       return true;
     });
   }
@@ -210,6 +210,6 @@ function refusesCondition(error: unknown): boolean {
   );
 }
 
-function taken(place: Place): StoreError {
-  return new StoreError("exists", `${urlOf(place)} already exists. ${ONE_WRITER}`);
+function taken(location: ObjectLocation): StoreError {
+  return new StoreError("exists", `${urlOf(location)} already exists. ${ONE_WRITER}`);
 }

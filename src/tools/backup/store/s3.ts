@@ -1,6 +1,6 @@
 // A store in a bucket of S3 or of a compatible server (docs/decisions/128). It must never touch a key outside its
 // prefix, and never return an incomplete listing.
-import { type Bucket, openBucket, type Place, type S3Options, urlOf } from "./s3-bucket.ts";
+import { type Bucket, type ObjectLocation, openBucket, type S3Options, urlOf } from "./s3-bucket.ts";
 import { Download } from "./s3-download.ts";
 import { ignoreGone, isNotImplemented } from "./s3-errors.ts";
 import { PROBE_NAME, S3Writer } from "./s3-writer.ts";
@@ -22,15 +22,15 @@ class S3Store implements Store {
   constructor(bucket: Bucket) {
     this.#bucket = bucket;
     this.#writer = new S3Writer(bucket);
-    this.url = urlOf(this.#place("")).slice(0, -1);
+    this.url = urlOf(this.#location("")).slice(0, -1);
   }
 
   create(name: string, body: Body, signal?: AbortSignal): Promise<void> {
-    return this.#writer.create(this.#place(name), body, signal);
+    return this.#writer.create(this.#location(name), body, signal);
   }
 
   read(name: string): AsyncIterable<Uint8Array> {
-    return new Download(this.#bucket, this.#place(name)).chunks();
+    return new Download(this.#bucket, this.#location(name)).chunks();
   }
 
   async list(): Promise<StoredObject[]> {
@@ -59,9 +59,9 @@ class S3Store implements Store {
 
   async delete(name: string): Promise<void> {
     const { client, attempts } = this.#bucket;
-    const place = this.#place(name);
-    await attempts.run({ action: `delete ${urlOf(place)}` }, (abortSignal) =>
-      client.deleteObject(place, { abortSignal }).catch(ignoreGone),
+    const location = this.#location(name);
+    await attempts.run({ action: `delete ${urlOf(location)}` }, (abortSignal) =>
+      client.deleteObject(location, { abortSignal }).catch(ignoreGone),
     );
   }
 
@@ -89,7 +89,7 @@ class S3Store implements Store {
     this.#bucket.client.destroy();
   }
 
-  #place(name: string): Place {
+  #location(name: string): ObjectLocation {
     return { Bucket: this.#bucket.name, Key: this.#bucket.prefix + name };
   }
 }

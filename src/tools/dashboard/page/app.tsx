@@ -7,7 +7,7 @@ import { onKey, SHORTCUTS } from "./keyboard.ts";
 import { KeysView } from "./keys.tsx";
 import { OverviewView } from "./overview.tsx";
 import { Button, Dialog, Form, Icon, Notice, Pending } from "./parts.tsx";
-import { go, here, link, type Place } from "./place.ts";
+import { go, here, link, type Route } from "./route.ts";
 import { UsageView } from "./usage.tsx";
 
 const VIEWS = [
@@ -18,7 +18,7 @@ const VIEWS = [
   { view: "access", title: "Access", View: AccessView },
 ] as const;
 
-function App({ place }: { place: Place }) {
+function App({ route }: { route: Route }) {
   const setup = useResponse("setup", {});
   const [loginFor, setLoginFor] = useState<string>();
   if (setup.response === undefined)
@@ -28,8 +28,8 @@ function App({ place }: { place: Place }) {
       </main>
     );
   const { clusters, writable, forbidsSecrets } = setup.response;
-  const cluster = place.cluster ?? clusters[0]!;
-  const { view, title, View } = VIEWS.find((each) => each.view === place.view) ?? VIEWS[0];
+  const cluster = route.cluster ?? clusters[0]!;
+  const { view, title, View } = VIEWS.find((each) => each.view === route.view) ?? VIEWS[0];
   const needsLogin = (): void => {
     sessionStorage.removeItem(sessionKey(cluster));
     setLoginFor(cluster);
@@ -39,7 +39,7 @@ function App({ place }: { place: Place }) {
     <Scope.Provider value={{ cluster, writable, forbidsSecrets, needsLogin }}>
       <Header clusters={clusters} current={view} />
       <main key={cluster}>
-        {loginFor === cluster ? <Login done={() => setLoginFor(undefined)} /> : <View place={place} />}
+        {loginFor === cluster ? <Login done={() => setLoginFor(undefined)} /> : <View route={route} />}
       </main>
     </Scope.Provider>
   );
@@ -157,14 +157,14 @@ function switchTheme(): void {
 }
 
 function show(): void {
-  const { token, ...place } = here();
+  const { token, ...route } = here();
   if (token !== undefined) {
     // The token is removed from the URL, so that a copied link does not leak it.
     sessionStorage.setItem("token", token);
-    history.replaceState(null, "", link(place));
+    history.replaceState(null, "", link(route));
   }
   document.documentElement.dataset["theme"] = theme();
-  render(<App key={sessionStorage.getItem("token")} place={place} />, document.getElementById("app")!);
+  render(<App key={sessionStorage.getItem("token")} route={route} />, document.getElementById("app")!);
 }
 
 document.getElementById("app")!.replaceChildren();

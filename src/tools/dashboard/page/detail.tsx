@@ -6,11 +6,11 @@ import { type Change, ChangeDialog } from "./change.tsx";
 import { count, size } from "./format.ts";
 import { History } from "./history.tsx";
 import { Button, Icon, Pending } from "./parts.tsx";
-import { go, type Place } from "./place.ts";
+import { go, type Route } from "./route.ts";
 import { Code } from "./text.tsx";
 
 /** Keeps the last version after a deletion, so that it can be restored. */
-function useKey({ key, at }: Place, reveal: boolean) {
+function useKey({ key, at }: Route, reveal: boolean) {
   const head = useResponse("head", { key }, true);
   const last = useRef<{ revision: number; seenAt: number; value?: Value }>({
     revision: 0,
@@ -31,13 +31,13 @@ function useKey({ key, at }: Place, reveal: boolean) {
   };
 }
 
-export function Detail({ place, changed }: { place: Place; changed(): void }) {
+export function Detail({ route, changed }: { route: Route; changed(): void }) {
   const [tab, setTab] = useState("Value");
   const [reveal, setReveal] = useState(false);
   const [change, setChange] = useState<Change>();
-  const state = useKey(place, reveal);
+  const state = useKey(route, reveal);
   const { head, fetched, version, revision, value, historyFrom } = state;
-  const key = place.key!;
+  const key = route.key!;
   const begin = (fetched: Omit<Change, "key" | "expected">): void =>
     setChange({ ...fetched, key, reveal, expected: version?.revision ?? 0 });
   const done = (): void => {
@@ -46,7 +46,7 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
   };
   return (
     <section class="card detail">
-      <Summary place={place} {...state} />
+      <Summary route={route} {...state} />
       <div class="line tabs">
         {["Value", "History"].map((name) => (
           <Button
@@ -63,7 +63,7 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
           <Actions
             name={key}
             value={value}
-            isCurrent={!!version && !place.at}
+            isCurrent={!!version && !route.at}
             reveal={() => setReveal(true)}
             begin={begin}
           />
@@ -85,11 +85,11 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
   );
 }
 
-function Summary({ place, version, revision, value }: { place: Place } & ReturnType<typeof useKey>) {
+function Summary({ route, version, revision, value }: { route: Route } & ReturnType<typeof useKey>) {
   const facts = {
     ...(value && { Size: size(value.bytes), Format: value.format }),
     ...(version &&
-      !place.at && {
+      !route.at && {
         Version: count(version.version),
         Changed: `rev ${count(version.revision)}`,
         Created: `rev ${count(version.created)}`,
@@ -100,13 +100,13 @@ function Summary({ place, version, revision, value }: { place: Place } & ReturnT
     <>
       <header>
         <h2>
-          <code>{place.key}</code>
+          <code>{route.key}</code>
         </h2>
-        <Button kind="plain" shortcut="Escape" label="Close" press={() => go({ ...place, key: "" })}>
+        <Button kind="plain" shortcut="Escape" label="Close" press={() => go({ ...route, key: "" })}>
           <Icon name="critical" />
         </Button>
       </header>
-      {(version === null || place.at) && (
+      {(version === null || route.at) && (
         <p class="notice warning">
           {version === null && "This key does not currently exist. "}
           {revision > 0

@@ -4,7 +4,7 @@ import { type Access, PAGE_ROWS } from "./api.ts";
 import { Scope, useResponse } from "./calls.ts";
 import { count, counted, duration } from "./format.ts";
 import { Bar, Button, Card, Icon, Pager, Pending } from "./parts.tsx";
-import { keyLink, link } from "./place.ts";
+import { keyLink, link } from "./route.ts";
 
 function usePaged<N extends "leases" | "access">(name: N) {
   const [offset, setOffset] = useState(0);

@@ -7,31 +7,31 @@ import { Detail } from "./detail.tsx";
 import { count, counted } from "./format.ts";
 import { Permitted } from "./inventory.tsx";
 import { Button, Crumbs, Form, Icon, Pager, Pending, ScanStatus } from "./parts.tsx";
-import { go, link, type Place } from "./place.ts";
+import { go, link, type Route } from "./route.ts";
 
 const MATCHES_PER_PAGE = 100;
 
-export function KeysView({ place }: { place: Place }) {
-  const { key, ...listed } = place;
+export function KeysView({ route }: { route: Route }) {
+  const { key, ...listed } = route;
   const [changes, setChanges] = useState(0);
   const changed = (): void => setChanges(changes + 1);
   return (
     <div class={key ? "stack browser with-key" : "stack browser"}>
-      <Toolbar key={link(listed)} place={listed} changed={changed} />
+      <Toolbar key={link(listed)} route={listed} changed={changed} />
       <div class="split">
         <section class="card listing" key={link(listed)}>
           <header>
-            <Crumbs place={place} />
-            {!place.text && (
-              <Button kind="plain" shortcut="f" press={() => go({ ...place, flat: place.flat ? "" : "on" })}>
-                {place.flat ? "Folders" : "Flat list"}
+            <Crumbs route={route} />
+            {!route.text && (
+              <Button kind="plain" shortcut="f" press={() => go({ ...route, flat: route.flat ? "" : "on" })}>
+                {route.flat ? "Folders" : "Flat list"}
               </Button>
             )}
           </header>
-          {place.text ? <Matches place={place} /> : <Folder place={place} changes={changes} />}
+          {route.text ? <Matches route={route} /> : <Folder route={route} changes={changes} />}
         </section>
         {key ? (
-          <Detail key={`${key} ${place.at}`} place={place} changed={changed} />
+          <Detail key={`${key} ${route.at}`} route={route} changed={changed} />
         ) : (
           <p class="card empty wide-only">
             Choose a key to see its value and history.
@@ -46,19 +46,19 @@ export function KeysView({ place }: { place: Place }) {
   );
 }
 
-function Toolbar({ place, changed }: { place: Place; changed(): void }) {
+function Toolbar({ route, changed }: { route: Route; changed(): void }) {
   const { writable, forbidsSecrets } = useContext(Scope);
   const [isCreating, setCreating] = useState(false);
   const created = (key: string): void => {
     changed();
-    go({ ...place, key, at: "" });
+    go({ ...route, key, at: "" });
   };
   return (
     <>
       <Form
         kind="line toolbar"
         submit={(fields) =>
-          go({ ...place, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
+          go({ ...route, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
         }
       >
         <input
@@ -67,10 +67,10 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
           aria-label="Search"
           placeholder="Search keys"
           aria-keyshortcuts="/"
-          defaultValue={place.text}
+          defaultValue={route.text}
         />
         <label class="line">
-          <input name="values" type="checkbox" defaultChecked={!!place.values} />
+          <input name="values" type="checkbox" defaultChecked={!!route.values} />
           and values{forbidsSecrets && ", except Secrets"}
         </label>
         <input
@@ -78,7 +78,7 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
           aria-label="Prefix"
           placeholder="Prefix"
           aria-keyshortcuts="p"
-          defaultValue={place.prefix}
+          defaultValue={route.prefix}
         />
         <input
           name="at"
@@ -86,7 +86,7 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
           placeholder="At revision"
           inputMode="numeric"
           pattern="[0-9][0-9,]{0,18}"
-          defaultValue={place.at}
+          defaultValue={route.at}
         />
         <button type="submit" class="primary">
           Find
@@ -99,7 +99,7 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
       </Form>
       {isCreating && (
         <ChangeDialog
-          change={{ action: "create", key: place.prefix ?? "", expected: 0 }}
+          change={{ action: "create", key: route.prefix ?? "", expected: 0 }}
           done={created}
           close={() => setCreating(false)}
         />
@@ -108,9 +108,9 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
   );
 }
 
-function Folder({ place, changes }: { place: Place; changes: number }) {
+function Folder({ route, changes }: { route: Route; changes: number }) {
   const [starts, setStarts] = useState<string[]>([]);
-  const { prefix, flat, at } = place;
+  const { prefix, flat, at } = route;
   const fetched = useResponse(
     "list",
     { prefix, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes },
@@ -122,7 +122,7 @@ function Folder({ place, changes }: { place: Place; changes: number }) {
     <>
       <Pending of={fetched} />
       {rows?.length === 0 && <p class="empty">There are no keys here.</p>}
-      <Rows rows={rows ?? []} place={place} />
+      <Rows rows={rows ?? []} route={route} />
       <Pager
         note={counted(remaining, "more key")}
         back={starts.length > 0 && (() => setStarts(starts.slice(0, -1)))}
@@ -133,8 +133,8 @@ function Folder({ place, changes }: { place: Place; changes: number }) {
 }
 
 /** The search pauses once it has enough matches for the next page, and resumes when the user opens that page. */
-function Matches({ place }: { place: Place }) {
-  const { prefix, text, values, at } = place;
+function Matches({ route }: { route: Route }) {
+  const { prefix, text, values, at } = route;
   const [start, setStart] = useState(0);
   const end = start + MATCHES_PER_PAGE;
   const scan = useScan(
@@ -158,7 +158,7 @@ function Matches({ place }: { place: Place }) {
       {state === "done" && result.length === 0 && (
         <p class="empty">No key {values && "or value "}contains this text.</p>
       )}
-      <Rows rows={result.slice(start, end)} place={place} />
+      <Rows rows={result.slice(start, end)} route={route} />
       <Pager
         note={`${count(result.length)} found${state === "done" ? "" : " so far"}`}
         back={start > 0 && (() => setStart(start - MATCHES_PER_PAGE))}
@@ -168,8 +168,8 @@ function Matches({ place }: { place: Place }) {
   );
 }
 
-function Rows({ rows, place }: { rows: readonly Row[]; place: Place }) {
-  const folder = (place.prefix ?? "").replace(/(?<![^/])[^/]*$/, "");
+function Rows({ rows, route }: { rows: readonly Row[]; route: Route }) {
+  const folder = (route.prefix ?? "").replace(/(?<![^/])[^/]*$/, "");
   return (
     <div class="rows">
       {rows.map(({ key, keys, revision }) => (
@@ -177,8 +177,8 @@ function Rows({ rows, place }: { rows: readonly Row[]; place: Place }) {
           key={key}
           class="row"
           title={key}
-          aria-current={!keys && key === place.key}
-          href={link({ ...place, ...(keys ? { prefix: key, key: "" } : { key }) })}
+          aria-current={!keys && key === route.key}
+          href={link({ ...route, ...(keys ? { prefix: key, key: "" } : { key }) })}
         >
           <Icon name={keys ? "folder" : "file"} />
           <code class="name">{(key.startsWith(folder) && key.slice(folder.length)) || key}</code>

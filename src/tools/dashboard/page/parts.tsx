@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Problem, Scan } from "./calls.ts";
 import { count, counted } from "./format.ts";
-import { link, type Place } from "./place.ts";
+import { link, type Route } from "./route.ts";
 
 type Children = { children?: ComponentChildren };
 
@@ -120,8 +120,8 @@ export function Dialog({ title, close, children }: Children & { title: string; c
   );
 }
 
-export function Crumbs({ place }: { place: Place }) {
-  const parts = ["", ...(place.prefix?.match(/^\/[^/]*\/?|[^/]*\/|[^/]+/g) ?? [])];
+export function Crumbs({ route }: { route: Route }) {
+  const parts = ["", ...(route.prefix?.match(/^\/[^/]*\/?|[^/]*\/|[^/]+/g) ?? [])];
   return (
     <nav class="crumbs" aria-label="Prefix">
       {parts.map((part, at) => {
@@ -129,7 +129,7 @@ export function Crumbs({ place }: { place: Place }) {
         return (
           <a
             key={prefix}
-            href={link({ ...place, prefix, key: "" })}
+            href={link({ ...route, prefix, key: "" })}
             aria-keyshortcuts={at === parts.length - 2 ? "u" : undefined}
           >
             {part || "All keys"}

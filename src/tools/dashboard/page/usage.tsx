@@ -4,13 +4,13 @@ import { useScan } from "./calls.ts";
 import { counted, size } from "./format.ts";
 import { Permitted } from "./inventory.tsx";
 import { Bar, Card, Crumbs, ScanStatus } from "./parts.tsx";
-import { keyLink, link, type Place } from "./place.ts";
+import { keyLink, link, type Route } from "./route.ts";
 import { addUsage, GROUPS_SHOWN, type Tally } from "./shares.ts";
 
 const EMPTY: Tally = { groups: [], largest: [], bytes: 0 };
 
-export function UsageView({ place }: { place: Place }) {
-  const { prefix = "" } = place;
+export function UsageView({ route }: { route: Route }) {
+  const { prefix = "" } = route;
   const scan = useScan(
     "usage",
     { prefix },
@@ -29,7 +29,7 @@ export function UsageView({ place }: { place: Place }) {
     <div class="split usage">
       <section class="card">
         <header>
-          <Crumbs place={place} />
+          <Crumbs route={route} />
           <b>{size(bytes)}</b>
         </header>
         <ScanStatus scan={scan} />

@@ -5,14 +5,14 @@ import { hexId } from "../../../core/cluster/ids.ts";
 import { REBUILDING_NAME, WAITING_NAME } from "../../../member/damage/rebuild/set-aside.ts";
 import { readRecord } from "../../../node/guarded/files.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
-import type { DataPlace } from "../../host/data-directory/facts.ts";
+import type { MemberDirectories } from "../../host/data-directory/facts.ts";
 import { inspectDirectory } from "../../host/data-directory/inspect.ts";
 import { withSalvaged } from "../../host/data-directory/salvage.ts";
 import type { DirectoryView } from "../observation.ts";
 
-/** `place` is as this process reaches it, `shown` as the machine's operator does. */
-export async function directoryView(place: DataPlace, shown: DataPlace): Promise<DirectoryView> {
-  const found = await inspectDirectory(place);
+/** `directories` is as this process reaches it, `shown` as the machine's operator does. */
+export async function directoryView(directories: MemberDirectories, shown: MemberDirectories): Promise<DirectoryView> {
+  const found = await inspectDirectory(directories);
   const attempt = async (keepsLaterWrites: boolean) =>
     found.isSalvageable
       ? await withSalvaged({ ...found, keepsLaterWrites }).catch(() => undefined)
@@ -34,13 +34,13 @@ export async function directoryView(place: DataPlace, shown: DataPlace): Promise
       mayLackKeys:
         needsLaterWrites || !(loss.isOnlyEndLost ?? loss.unreadableKeys.length + loss.notes.length === 0),
     },
-    waiting: waitingIn(place),
+    waiting: waitingIn(directories),
   };
   return JSON.parse(JSON.stringify(facts, (_, value) => (typeof value === "bigint" ? hexId(value) : value)));
 }
 
 /** Undefined until a member that has set its log aside has waited some seconds for a leader. */
-export function waitingIn({ dataDirectory, walDirectory }: DataPlace): DirectoryView["waiting"] {
+export function waitingIn({ dataDirectory, walDirectory }: MemberDirectories): DirectoryView["waiting"] {
   const directory = logDirectory(dataDirectory, walDirectory);
   if (!existsSync(`${directory}/${REBUILDING_NAME}`)) return undefined;
   try {

@@ -120,13 +120,13 @@ export class Nodes {
       const { flags, pid } = member;
       const isNamed = this.#options.dataDirectory || this.#options.configFile;
       if (!isNamed && !isAt(flags, [...endpoints, ...urls])) continue;
-      const { place, shown } = this.#paths(member);
+      const { directories, shown } = this.#paths(member);
       const isSpared =
         viewOf(flags, members)?.reachable === true ||
         pid === process.pid ||
-        (pid !== undefined && urls.length > 0 && (bytesBelow(place.dataDirectory) ?? 0) > RUNNING_BYTES_MAX);
-      const read = () => cutoff.run("details", shown.dataDirectory, () => directoryView(place, shown));
-      const directory = isSpared && waitingIn(place) === undefined ? undefined : await read();
+        (pid !== undefined && urls.length > 0 && (bytesBelow(directories.dataDirectory) ?? 0) > RUNNING_BYTES_MAX);
+      const read = () => cutoff.run("details", shown.dataDirectory, () => directoryView(directories, shown));
+      const directory = isSpared && waitingIn(directories) === undefined ? undefined : await read();
       const stored = directory?.members?.find(({ id }) => id === directory.memberId);
       const isNameKnown = flags["name"] !== undefined && !member.isAssumed;
       // A member that is known only by its directory would otherwise be looked for at the default address.
@@ -177,11 +177,11 @@ export class Nodes {
       pid === undefined || (isAbsolute(onHost(path)) && existsSync(root + onHost(path)))
         ? root + onHost(path)
         : pathInside(pid, path);
-    const placeBy = (convert: (path: string) => string) => ({
+    const directoriesBy = (convert: (path: string) => string) => ({
       dataDirectory: convert(flags["data-dir"] || `${flags["name"] ?? "default"}.etcd`),
       walDirectory: flags["wal-dir"] ? convert(flags["wal-dir"]) : "",
     });
-    return { inside, place: placeBy(inside), shown: placeBy(onHost) };
+    return { inside, directories: directoriesBy(inside), shown: directoriesBy(onHost) };
   }
 
   async #look(
@@ -196,8 +196,8 @@ export class Nodes {
     const hasOwnName = given === "default" && pid !== undefined && flags["journal-url"];
     const name = (hasOwnName && viewOf(flags, members)?.name) || given;
     const { root = "", logFile, backupDirectories } = this.#options;
-    const { inside, place, shown } = this.#paths(member);
-    const directory = place.dataDirectory;
+    const { inside, directories, shown } = this.#paths(member);
+    const directory = directories.dataDirectory;
     const files = new MachineFiles(root);
     const apiServer = await apiServerFlags(files);
     this.#problems.push(...files.problems);
@@ -220,7 +220,7 @@ export class Nodes {
       return kills.length === 0 ? await lines : [...(await lines.catch(() => [])), ...kills];
     };
     const supervisor = supervisorOf(member);
-    const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(place) : [];
+    const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(directories) : [];
     const needsData = root === "" && (member.directory?.condition ?? "whole") !== "whole";
     return known<NodeView>({
       hostname: hostname(),
@@ -242,7 +242,7 @@ export class Nodes {
       isRunning: pid !== undefined,
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory)),
-      files: attempt("data directory", () => filesView(directory, place.walDirectory)),
+      files: attempt("data directory", () => filesView(directory, directories.walDirectory)),
       memberBytes: bytesBelow(join(directory, "member")),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),

@@ -1,6 +1,6 @@
 // A data directory of Cairn or etcd as a copy. It may be in use, damaged or absent, and is never changed.
 
-import type { DataPlace } from "../data-directory/facts.ts";
+import type { MemberDirectories } from "../data-directory/facts.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
 import { keptText, withSalvaged } from "../data-directory/salvage.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
@@ -9,34 +9,37 @@ import type { CopySource, OpenCopy } from "./sources.ts";
 import { statesOf } from "./store-states.ts";
 
 export function directoryCopy(
-  place: DataPlace & { readonly settings?: MemberSettings | undefined },
+  directories: MemberDirectories & { readonly settings?: MemberSettings | undefined },
   name?: string,
 ): CopySource {
   return async () => {
     let open: ((copy: OpenCopy["copy"]) => OpenCopy) | undefined;
-    const facts = await inspectDirectory(place, ({ store, values, isComplete, leases, last, committed }) => {
-      const stateFrom = statesOf(store, values);
-      open = (copy) => {
-        const { revision: committedRevision, ...auth } = copy.commitIndex === copy.index ? last : committed;
-        // If every entry was applied, damage elsewhere hides no write.
-        const condition = isComplete && copy.condition === "partial" ? "whole" : copy.condition;
-        return {
-          copy: {
-            ...copy,
-            condition,
-            revision: last.revision,
-            committedRevision,
-            ...auth,
-            leases: leases?.map(({ id }) => id),
-          },
-          stateFrom,
+    const facts = await inspectDirectory(
+      directories,
+      ({ store, values, isComplete, leases, last, committed }) => {
+        const stateFrom = statesOf(store, values);
+        open = (copy) => {
+          const { revision: committedRevision, ...auth } = copy.commitIndex === copy.index ? last : committed;
+          // If every entry was applied, damage elsewhere hides no write.
+          const condition = isComplete && copy.condition === "partial" ? "whole" : copy.condition;
+          return {
+            copy: {
+              ...copy,
+              condition,
+              revision: last.revision,
+              committedRevision,
+              ...auth,
+              leases: leases?.map(({ id }) => id),
+            },
+            stateFrom,
+          };
         };
-      };
-    });
+      },
+    );
     // The operator who gives up a damaged copy must learn how much it still has.
     const left =
       facts.isSalvageable &&
-      (await withSalvaged({ ...place, ...facts }, async ({ store, reader }, { contents, loss }) => {
+      (await withSalvaged({ ...directories, ...facts }, async ({ store, reader }, { contents, loss }) => {
         // The salvage's own deletions and guesses are not part of the history, and would look like a fork.
         if (open !== undefined || loss.gap?.isCrossed) return;
         const { revision } = loss;

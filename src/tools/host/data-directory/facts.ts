@@ -4,7 +4,7 @@ import type { ClusterId, MemberId } from "../../../base/brand.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 
 /** A member's --data-dir and --wal-dir; `walDirectory` is "" if it has none. */
-export type DataPlace = { readonly dataDirectory: string; readonly walDirectory: string };
+export type MemberDirectories = { readonly dataDirectory: string; readonly walDirectory: string };
 
 /**
  * - absent: there is no such directory.
@@ -55,7 +55,7 @@ export type Contents = {
   readonly uncarried?: string | undefined;
 };
 
-export type DirectoryFacts = DataPlace &
+export type DirectoryFacts = MemberDirectories &
   Contents & {
     readonly condition: Condition;
     /** The reason why the directory is incomplete, damaged, unreadable or busy. */

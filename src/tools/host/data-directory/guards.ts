@@ -6,7 +6,7 @@ import { isSamePath } from "../../../node/host/same-path.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { settingsOf } from "../settings/discovery.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
-import type { DataPlace, DirectoryFacts, Owner } from "./facts.ts";
+import type { DirectoryFacts, MemberDirectories, Owner } from "./facts.ts";
 import { inspectDirectory, isReplica } from "./inspect.ts";
 
 /** Thrown if a directory must not be changed. The message names the next step. */
@@ -14,10 +14,10 @@ export class DirectoryRefusal extends Error {
   override readonly name = "DirectoryRefusal";
 }
 
-export type Located = DataPlace & { readonly settings: MemberSettings | undefined };
+export type Located = MemberDirectories & { readonly settings: MemberSettings | undefined };
 
 /** Completes the user's flags with the member's own settings. Rejects a --wal-dir that contradicts the settings. */
-export async function locate(typed: DataPlace, root = ""): Promise<Located> {
+export async function locate(typed: MemberDirectories, root = ""): Promise<Located> {
   const { dataDirectory } = typed;
   const settings = await settingsOf(dataDirectory, root);
   const configured = settings?.walDirectory ?? "";
@@ -31,7 +31,7 @@ export async function locate(typed: DataPlace, root = ""): Promise<Located> {
 }
 
 /** Locates and reads a directory, and makes all checks below. Continue with the result's `walDirectory`. */
-export async function inspectBeforeChange(typed: DataPlace): Promise<DirectoryFacts & Located> {
+export async function inspectBeforeChange(typed: MemberDirectories): Promise<DirectoryFacts & Located> {
   const located = await locate(typed);
   // Check the process too: a running member whose files were moved away holds no lock in this directory.
   const pid = located.settings?.pid;
@@ -41,8 +41,8 @@ export async function inspectBeforeChange(typed: DataPlace): Promise<DirectoryFa
   requireKnownFormat(facts);
   requireOwner(facts);
   if (facts.isRestoring) refuse(`${facts.dataDirectory}: ${facts.problem}`);
-  requireRightPlace(facts);
-  requireLogPlace(facts);
+  requireRightDirectory(facts);
+  requireLogDirectory(facts);
   return { ...located, ...facts };
 }
 
@@ -78,14 +78,14 @@ export function refuseReplica(located: Located, instead: string): void {
     refuse(`${located.dataDirectory} belongs to a replica, whose data is in PostgreSQL. ${instead}`);
 }
 
-export function requireRightPlace({ isMisplaced, problem }: DirectoryFacts): void {
+export function requireRightDirectory({ isMisplaced, problem }: DirectoryFacts): void {
   if (isMisplaced) refuse(`${problem}`);
 }
 
 /**
  * Requires the log's location to be known. An overlooked log would later be replayed on top of the command's result.
  */
-export function requireLogPlace({ dataDirectory, logDirectory, isLogMissing }: DirectoryFacts): void {
+export function requireLogDirectory({ dataDirectory, logDirectory, isLogMissing }: DirectoryFacts): void {
   if (!isLogMissing) return;
   refuse(
     `${dataDirectory} was used by a member, but its log is not in ${logDirectory}: specify the member's --wal-dir. ` +

@@ -19,7 +19,7 @@ import type { MemberSettings } from "../settings/member-settings.ts";
 import { isValueDamage, readCairn } from "./cairn-contents.ts";
 import { readEtcd } from "./etcd-contents.ts";
 import { readSoundEtcd } from "./etcd-salvage/hidden-damage.ts";
-import type { Condition, DataPlace, DirectoryFacts, Owner } from "./facts.ts";
+import type { Condition, DirectoryFacts, MemberDirectories, Owner } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 import type { Reading } from "./replay.ts";
 import { useOf } from "./use.ts";
@@ -34,30 +34,33 @@ const RAFT_REPAIR = /\. (Keep the directory as it is|In a cluster,|If it is lost
 
 type Found = Omit<DirectoryFacts, "owner" | "use">;
 type Note = (facts: Partial<Found>) => void;
-type Place = DataPlace & { readonly settings?: MemberSettings | undefined };
+type DirectoriesWithSettings = MemberDirectories & { readonly settings?: MemberSettings | undefined };
 
 /**
  * Takes about as long as reading the files once, and needs the memory of the key index. A running member changes its
  * files during a read, so its directory has a problem only if two consecutive reads agree. etcd reuses the pages of its
  * database, which can make every read fail in the same way, so that file must also have stayed the same.
  */
-export async function inspectDirectory(place: Place, onKeys?: Reading["onKeys"]): Promise<DirectoryFacts> {
-  const outside = { owner: ownerOf(place), use: await useOf(place) };
-  let before = databaseStats(place);
-  let found = await read(place, onKeys);
-  const wasWritten = (): boolean => databaseStats(place)?.mtimeNs !== before?.mtimeNs;
+export async function inspectDirectory(
+  directories: DirectoriesWithSettings,
+  onKeys?: Reading["onKeys"],
+): Promise<DirectoryFacts> {
+  const outside = { owner: ownerOf(directories), use: await useOf(directories) };
+  let before = databaseStats(directories);
+  let found = await read(directories, onKeys);
+  const wasWritten = (): boolean => databaseStats(directories)?.mtimeNs !== before?.mtimeNs;
   for (let readings = 1; found.problem !== undefined && outside.use.state === "in-use"; readings++) {
     if (readings === READINGS_MAX || (wasWritten() && (before?.size ?? 0) > REREAD_BYTES_MAX))
       return { ...found, ...outside, condition: "busy", problem: KEEPS_CHANGING };
     const { problem } = found;
-    before = databaseStats(place);
-    found = await read(place, onKeys);
+    before = databaseStats(directories);
+    found = await read(directories, onKeys);
     if (found.problem === problem && !wasWritten()) break;
   }
   return { ...found, ...outside };
 }
 
-function databaseStats({ dataDirectory }: DataPlace): BigIntStats | undefined {
+function databaseStats({ dataDirectory }: MemberDirectories): BigIntStats | undefined {
   try {
     return statSync(`${dataDirectory}/${DATABASE}`, { bigint: true });
   } catch {
@@ -69,7 +72,7 @@ function databaseStats({ dataDirectory }: DataPlace): BigIntStats | undefined {
  * Returns the first owner other than root, from the innermost path outward. Root is skipped because it owns mount
  * points and files from earlier sudo runs.
  */
-export function ownerOf({ dataDirectory, walDirectory }: DataPlace): Owner | undefined {
+export function ownerOf({ dataDirectory, walDirectory }: MemberDirectories): Owner | undefined {
   const owners = [`${dataDirectory}/member`, dataDirectory, walDirectory].flatMap((path, at) => {
     try {
       // A user's link to the directory of a third user must not make root act as that third user.
@@ -83,7 +86,10 @@ export function ownerOf({ dataDirectory, walDirectory }: DataPlace): Owner | und
   return owners.find(({ uid }) => uid !== 0) ?? owners[0];
 }
 
-export function isReplica({ dataDirectory, settings }: Omit<Place, "walDirectory">): boolean {
+export function isReplica({
+  dataDirectory,
+  settings,
+}: Omit<DirectoriesWithSettings, "walDirectory">): boolean {
   return existsSync(`${dataDirectory}/${JOURNAL_FILE}`) || Boolean(settings?.flags["journal-url"]);
 }
 
@@ -92,7 +98,7 @@ export function learnersMaxOf(settings: MemberSettings | undefined): number {
 }
 
 async function read(
-  { dataDirectory, walDirectory, settings }: Place,
+  { dataDirectory, walDirectory, settings }: DirectoriesWithSettings,
   onKeys: Reading["onKeys"],
 ): Promise<Found> {
   const found: Found = { dataDirectory, walDirectory, condition: "unreadable", isLogMissing: false };

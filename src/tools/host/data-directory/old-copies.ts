@@ -7,7 +7,7 @@ import { lstatSync, readdirSync, realpathSync } from "../../../node/guarded/file
 import { codeOf } from "../../../node/guarded/walk.ts";
 import { logDirectory, parseName } from "../../../storage/log/files/paths.ts";
 import { DAMAGED_SUFFIX } from "../../../storage/log/files/set-aside.ts";
-import type { DataPlace } from "./facts.ts";
+import type { MemberDirectories } from "./facts.ts";
 
 export type OldCopies = {
   /** The member's data continues these files. */
@@ -24,7 +24,7 @@ const ETCD_WAL_FILE = /\.wal(\.broken)?$|^\d\.tmp$/;
 const USED_WAL_BYTES_MIN = 256;
 
 /** Throws if a directory exists, but cannot be read. */
-export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: DataPlace): OldCopies {
+export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDirectories): OldCopies {
   const log = logDirectory(data, wal);
   const snap = dirname(join(data, DATABASE));
   const has = (path: string): boolean => pathsIn(snap, (name) => name === basename(path)).length > 0;
@@ -56,13 +56,13 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: DataPlac
 }
 
 /** A sentence for the reports of other commands; undefined if no old copy can be seen. */
-export function oldCopiesNotice(place: DataPlace): string | undefined {
+export function oldCopiesNotice(directories: MemberDirectories): string | undefined {
   try {
-    const { superseded, setAside } = oldCopiesOf(place);
+    const { superseded, setAside } = oldCopiesOf(directories);
     const example = setAside[0] ?? superseded.at(-1);
     return (
       example &&
-      `Old files such as ${example} still have values that were deleted since. To remove them, run "${sh`cairn member clean --data-dir=${place.dataDirectory}`}", and likewise on the other nodes.`
+      `Old files such as ${example} still have values that were deleted since. To remove them, run "${sh`cairn member clean --data-dir=${directories.dataDirectory}`}", and likewise on the other nodes.`
     );
   } catch (error) {
     if (codeOf(error) === "") throw error;

@@ -8,10 +8,10 @@ import type { Store } from "../../../core/mvcc/store.ts";
 import type { Tables } from "../../../member/checkpoint/tables.ts";
 import type { SmallTablesOptions } from "../../../member/snapshot/small-tables.ts";
 import { nodeClock } from "../../../node/clock.ts";
-import type { Contents, DataPlace } from "./facts.ts";
+import type { Contents, MemberDirectories } from "./facts.ts";
 
 /** One read of a data directory. Facts are recorded as they are found, so that they survive a later error. */
-export type Reading = DataPlace & {
+export type Reading = MemberDirectories & {
   /** The name of the directory `member`, if it was renamed. */
   readonly memberFolder?: string;
   readonly learnersMax: number;

@@ -86,8 +86,8 @@ export async function withSalvaged(
 /** The `cairn` command that salvages this directory. A restore would refuse one whose log may be on another disk. */
 export function salvageWords({ dataDirectory, walDirectory, isLogMissing }: DirectoryFacts): Shell {
   const wal = walDirectory ? sh` --wal-dir=${walDirectory}` : sh``;
-  const place = sh`--data-dir=${dataDirectory}${[wal]}`;
-  return isLogMissing ? sh`export ${[place]} salvaged.db` : sh`restore --from-member ${[place]}`;
+  const flags = sh`--data-dir=${dataDirectory}${[wal]}`;
+  return isLogMissing ? sh`export ${[flags]} salvaged.db` : sh`restore --from-member ${[flags]}`;
 }
 
 /** What is lost, in whole sentences and without the names of keys. */

@@ -8,10 +8,10 @@ import { hasSocketLock } from "../../../node/socket-lock.ts";
 import { whyEtcdMayRun } from "../../../storage/etcdfile/import.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
-import type { DataPlace, Use } from "./facts.ts";
+import type { MemberDirectories, Use } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 
-export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise<Use> {
+export async function useOf({ dataDirectory, walDirectory }: MemberDirectories): Promise<Use> {
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);
   const locks = [`${dataDirectory}/member/snap/db`, ...[...logs].map((log) => join(log, LOCK_NAME))];
   const wal = walDirectory || `${dataDirectory}/member/wal`;

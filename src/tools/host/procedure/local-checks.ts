@@ -84,8 +84,8 @@ export async function requireSameDirectory(local: LocalMember): Promise<void> {
     );
   const open = filesOpenForWriting(pid).find(({ path }) => MAIN_FILES.includes(basename(path)));
   // Ignore the --wal-dir here: etcd may have the right WAL open, and still use a database in another --data-dir.
-  const place = open?.path.endsWith("/db") ? { ...local, walDirectory: "" } : local;
-  if (open !== undefined && !(await useOf(place)).pids.includes(pid))
+  const directories = open?.path.endsWith("/db") ? { ...local, walDirectory: "" } : local;
+  if (open !== undefined && !(await useOf(directories)).pids.includes(pid))
     throw refusal(`${open.path} open`, local.dataDirectory);
   // With a --wal-dir, Cairn has no file of its --data-dir open.
   const data = flags["data-dir"] ?? "";

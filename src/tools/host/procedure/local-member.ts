@@ -11,7 +11,7 @@ import type { FlagSet } from "../../../cli/flag-set.ts";
 import { string } from "../../../cli/specs.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { readText } from "../../../node/read-text.ts";
-import type { DataPlace } from "../data-directory/facts.ts";
+import type { MemberDirectories } from "../data-directory/facts.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
 import { dialable, urlsOf } from "../settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../settings/discovery.ts";
@@ -21,7 +21,7 @@ import { variablesIn } from "../settings/units.ts";
 import { Refusal } from "./plan.ts";
 import { commandService, type Service, serviceOf } from "./service.ts";
 
-export type LocalMember = DataPlace & {
+export type LocalMember = MemberDirectories & {
   readonly name: string;
   /** Empty only for a bare configuration whose flags and data do not name them. */
   readonly peerUrls: readonly string[];
@@ -93,13 +93,13 @@ export async function findLocalMember(
         command: sh`cairn doctor`,
       },
     );
-  const place = {
+  const directories = {
     dataDirectory: resolve(lastingPath(settings, settings.dataDirectory, described.dataDirectory)),
     walDirectory:
       lastingPath(settings, settings.walDirectory, described.walDirectory) || described.walDirectory,
   };
-  const identity = await identityOf(settings, place, settings === described);
-  return { ...place, ...identity, settings, service: chooseService(settings, place, flags) };
+  const identity = await identityOf(settings, directories, settings === described);
+  return { ...directories, ...identity, settings, service: chooseService(settings, directories, flags) };
 }
 
 /** A path that leads through a process's working or root directory disappears when a command stops that process. */
@@ -115,7 +115,7 @@ function lastingPath({ kind }: MemberSettings, path: string, typed: string): str
 }
 
 /** True if the flags or variables say where the data is. */
-function hasPlace({ flags }: MemberSettings): boolean {
+function namesDirectory({ flags }: MemberSettings): boolean {
   return Boolean(flags["data-dir"] || flags["config-file"]);
 }
 
@@ -125,10 +125,10 @@ async function select(
   isOptional: boolean,
   root: string,
 ): Promise<MemberSettings> {
-  const { members, problems, ignored } = await findMembers(root, hasPlace(described) ? [described] : []);
+  const { members, problems, ignored } = await findMembers(root, namesDirectory(described) ? [described] : []);
   const name = flags.string("name");
   const matching = merged(members).filter((member) =>
-    hasPlace(described)
+    namesDirectory(described)
       ? isSamePath(member.dataDirectory, described.dataDirectory) ||
         (member.file !== undefined &&
           described.file !== undefined &&
@@ -147,7 +147,7 @@ async function select(
     );
   }
   if (found !== undefined) return refuseContradiction(found, described, flags);
-  if (hasPlace(described) || isOptional) return refuseUnknownPlace(described);
+  if (namesDirectory(described) || isOptional) return refuseUnknownDirectory(described);
   const foreign =
     ignored.length === 0
       ? "Run"
@@ -160,7 +160,7 @@ async function select(
 }
 
 /** A relative data-dir depends on the member's working directory, which is not known while the member is stopped. */
-function refuseUnknownPlace(settings: MemberSettings): MemberSettings {
+function refuseUnknownDirectory(settings: MemberSettings): MemberSettings {
   const { file, flags, dataDirectory, isAssumed } = settings;
   if (file === undefined || isAssumed || isAbsolute(flags["data-dir"] ?? "")) return settings;
   if (existsSync(dataDirectory) || isSamePath(dirname(file.path), process.cwd())) return settings;
@@ -189,7 +189,7 @@ function refuseContradiction(
 
 async function identityOf(
   settings: MemberSettings,
-  place: DataPlace,
+  directories: MemberDirectories,
   isBare: boolean,
 ): Promise<Pick<LocalMember, "name" | "peerUrls" | "clientUrls">> {
   const { flags } = settings;
@@ -206,7 +206,7 @@ async function identityOf(
   // The command line of a bare member may be incomplete. Otherwise a missing flag means etcd's default.
   const facts =
     isBare && !flags["config-file"] && !(flags["name"] && peerUrls.length > 0 && clientUrls.length > 0)
-      ? await inspectDirectory(place)
+      ? await inspectDirectory(directories)
       : undefined;
   const stored = facts?.members?.find(({ id }) => id === facts.memberId);
   const fallback =
@@ -214,19 +214,19 @@ async function identityOf(
       ? { peerUrls: ["http://localhost:2380"], clientUrls: ["http://localhost:2379"] }
       : stored;
   return {
-    name: flags["name"] || stored?.name || (hasPlace(settings) || !isBare ? "default" : hostname()),
+    name: flags["name"] || stored?.name || (namesDirectory(settings) || !isBare ? "default" : hostname()),
     peerUrls: peerUrls.length > 0 ? peerUrls : (fallback?.peerUrls ?? []),
     clientUrls: clientUrls.length > 0 ? clientUrls : (fallback?.clientUrls ?? []),
   };
 }
 
-function chooseService(settings: MemberSettings, place: DataPlace, flags: FlagSet): Service | undefined {
+function chooseService(settings: MemberSettings, directories: MemberDirectories, flags: FlagSet): Service | undefined {
   const [stop, start] = [flags.string("stop-command"), flags.string("start-command")];
   if ((stop === "") !== (start === ""))
     fail(Exit.BadArgs, "--stop-command and --start-command are needed together");
-  if (stop !== "") return commandService(stop, start, place);
+  if (stop !== "") return commandService(stop, start, directories);
   const { CAIRN_LAB_COMMAND: lab, CAIRN_LAB_MEMBER: name } = process.env;
   if (lab !== undefined)
-    return commandService(`${lab} member stop ${name}`, `${lab} member start ${name}`, place);
-  return serviceOf(settings, place);
+    return commandService(`${lab} member stop ${name}`, `${lab} member start ${name}`, directories);
+  return serviceOf(settings, directories);
 }

@@ -9,7 +9,7 @@ import { VoteFile } from "../../../member/damage/rebuild/vote-file.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
-import type { DataPlace } from "../data-directory/facts.ts";
+import type { MemberDirectories } from "../data-directory/facts.ts";
 import { readOnlyDisk } from "../data-directory/read-only-disk.ts";
 import { bare, isAt } from "../settings/client-access.ts";
 import { runningMembers } from "../settings/discovery.ts";
@@ -20,27 +20,27 @@ export type Neighbour = { readonly name: string; readonly dataDirectory: string 
 const SIBLINGS_MAX = 1000;
 
 /** The ids and members in Cairn's vote file, which survive damage to the log. Undefined if it cannot be read. */
-export function readVote({ dataDirectory, walDirectory }: DataPlace): ReturnType<VoteFile["read"]> {
+export function readVote({ dataDirectory, walDirectory }: MemberDirectories): ReturnType<VoteFile["read"]> {
   const directory = logDirectory(dataDirectory, walDirectory);
   return new VoteFile({ directory, disk: readOnlyDisk(), digest: nodeDigest() })
     .read()
     .catch(() => undefined);
 }
 
-/** A member that runs is found by its peer URL. A stopped one is found only in a directory beside `place`. */
-export async function neighboursOf(place: DataPlace): Promise<Neighbour[]> {
-  const { clusterId, memberId, members = [] } = (await readVote(place)) ?? {};
+/** A member that runs is found by its peer URL. A stopped one is found only in a directory beside `directories`. */
+export async function neighboursOf(directories: MemberDirectories): Promise<Neighbour[]> {
+  const { clusterId, memberId, members = [] } = (await readVote(directories)) ?? {};
   const host = hostOf(members.find(({ id }) => id === memberId)?.peerUrls);
   const near = members.filter(({ id, peerUrls }) => id !== memberId && hostOf(peerUrls) === host);
   if (near.length === 0) return [];
-  const parent = dirname(await lasting(place.dataDirectory));
+  const parent = dirname(await lasting(directories.dataDirectory));
   const siblings: { id: bigint; path: string }[] = [];
   for (const name of (await readdir(parent).catch(() => [])).slice(0, SIBLINGS_MAX)) {
     const path = join(parent, name);
     const vote = await readVote({ dataDirectory: path, walDirectory: "" });
     if (vote !== undefined && vote.clusterId === clusterId) siblings.push({ id: vote.memberId, path });
   }
-  const running = await runningMembers(place);
+  const running = await runningMembers(directories);
   const found: Neighbour[] = [];
   for (const { id, name, peerUrls } of near) {
     const used = running.filter(({ flags }) => isAt(flags, peerUrls)).map((one) => one.dataDirectory);

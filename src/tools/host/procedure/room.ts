@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { fileCall } from "../../../cli/exit.ts";
 import { DATABASE } from "../../../member/directory/layout.ts";
-import type { DataPlace, DirectoryFacts } from "../data-directory/facts.ts";
+import type { DirectoryFacts, MemberDirectories } from "../data-directory/facts.ts";
 import { Refusal } from "./plan.ts";
 
 /** etcd allocates two WAL files of 64 MB, however small its data is. Cairn's first segment and its reserve need less. */
@@ -19,7 +19,10 @@ export function roomForMember(databaseBytes: number, server: DirectoryFacts["for
 }
 
 /** Returns the start of a sentence that names the volume with too little free space, if there is one. */
-export function lackOfRoom({ dataDirectory, walDirectory }: DataPlace, room: Room): string | undefined {
+export function lackOfRoom(
+  { dataDirectory, walDirectory }: MemberDirectories,
+  room: Room,
+): string | undefined {
   const [data, log] = [existing(dataDirectory), existing(walDirectory || dataDirectory)];
   const needs: [string, number][] =
     statSync(data).dev === statSync(log).dev
@@ -36,8 +39,8 @@ export function lackOfRoom({ dataDirectory, walDirectory }: DataPlace, room: Roo
   return undefined;
 }
 
-export function requireRoom(place: DataPlace, room: Room): void {
-  const lack = lackOfRoom(place, room);
+export function requireRoom(directories: MemberDirectories, room: Room): void {
+  const lack = lackOfRoom(directories, room);
   if (lack !== undefined)
     throw new Refusal(
       `${lack} for the new data, because the old data is kept. Free some space or enlarge the volume`,
@@ -49,7 +52,7 @@ function existing(path: string): string {
 }
 
 /** The size of etcd's database file, or 0 if the directory has none. */
-export function etcdDatabaseBytes({ dataDirectory }: Pick<DataPlace, "dataDirectory">): number {
+export function etcdDatabaseBytes({ dataDirectory }: Pick<MemberDirectories, "dataDirectory">): number {
   const path = `${dataDirectory}/${DATABASE}`;
   return existsSync(path) ? statSync(path).size : 0;
 }

@@ -8,7 +8,7 @@ import { bool } from "../../../cli/specs.ts";
 import * as guarded from "../../../node/guarded/files.ts";
 import { isWithin } from "../../../node/host/same-path.ts";
 import { isLockSocket } from "../../../node/socket-lock.ts";
-import type { DataPlace } from "../data-directory/facts.ts";
+import type { MemberDirectories } from "../data-directory/facts.ts";
 import { ownerOf } from "../data-directory/inspect.ts";
 import { type Next, Refusal, type Step } from "./plan.ts";
 import { LOG_BYTES, lackOfRoom } from "./room.ts";
@@ -22,24 +22,24 @@ const LOG_FILE = /^cairn(\/|$)|^[^/]+\.wal$/;
 type Part = { readonly from: string; readonly prefix: string; readonly files: readonly string[] };
 
 /** Returns no step if an earlier copy is still current. Throws a Refusal that names `without` if there is no room. */
-export function safetyCopySteps(place: DataPlace, without: Next): Step[] {
-  const parts = partsOf(place);
+export function safetyCopySteps(directories: MemberDirectories, without: Next): Step[] {
+  const parts = partsOf(directories);
   if (parts.every(hasCurrentCopy)) return [];
   const [data = 0, log = 0] = parts.map(({ from, files }) =>
     files.reduce((sum, name) => sum + fs.statSync(join(from, name)).size, 0),
   );
   // The member must still be able to allocate its next log file.
-  const lack = lackOfRoom(place, { data, log: log + LOG_BYTES / 2 });
+  const lack = lackOfRoom(directories, { data, log: log + LOG_BYTES / 2 });
   if (lack !== undefined)
     throw new Refusal(
-      `no other member was seen to have this data, and a leader could overwrite it. There is no room for a copy: ${lack}. Free some space, or copy ${place.dataDirectory} to another disk and add --no-copy`,
+      `no other member was seen to have this data, and a leader could overwrite it. There is no room for a copy: ${lack}. Free some space, or copy ${directories.dataDirectory} to another disk and add --no-copy`,
       without,
     );
   const run: Step["run"] = async (report) => {
     const stamp = new Date().toISOString().replaceAll(":", "");
-    for (const part of partsOf(place)) {
+    for (const part of partsOf(directories)) {
       const to = part.prefix + stamp;
-      fileCall("copy", part.from, () => guarded.asOwner(ownerOf(place), () => copy(part, to)));
+      fileCall("copy", part.from, () => guarded.asOwner(ownerOf(directories), () => copy(part, to)));
       report(
         `Kept ${to}. To go back to it, stop the member, and put its files in place of those in ${part.from}.`,
       );
@@ -48,7 +48,7 @@ export function safetyCopySteps(place: DataPlace, without: Next): Step[] {
   return [{ text: "Keep a copy of the data, because no other member was seen to have it.", run }];
 }
 
-function partsOf({ dataDirectory, walDirectory }: DataPlace): Part[] {
+function partsOf({ dataDirectory, walDirectory }: MemberDirectories): Part[] {
   const member = join(dataDirectory, "member");
   const data = { from: member, prefix: `${member}.${LABEL}`, files: filesIn(member) };
   if (walDirectory === "" || isWithin(member, walDirectory)) return [data];

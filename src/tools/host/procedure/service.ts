@@ -2,7 +2,7 @@
 // the member has stopped is never taken from the supervisor's word, but from its processes and file locks.
 import { existsSync } from "node:fs";
 import { isSamePath } from "../../../node/host/same-path.ts";
-import type { DataPlace } from "../data-directory/facts.ts";
+import type { MemberDirectories } from "../data-directory/facts.ts";
 import { useOf } from "../data-directory/use.ts";
 import { runningMembers } from "../settings/discovery.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
@@ -47,35 +47,35 @@ export function restartMillisOf({
 const STOP_SECONDS = 120;
 
 /** Returns undefined for a bare configuration, whose member the operator starts. */
-export function serviceOf(settings: MemberSettings, place: DataPlace): Service | undefined {
+export function serviceOf(settings: MemberSettings, directories: MemberDirectories): Service | undefined {
   const { pod, unit } = settings;
-  if (pod !== undefined) return staticPod(pod, settings, place);
-  if (unit !== undefined && existsSync("/run/systemd/system")) return systemdUnit(unit, place);
+  if (pod !== undefined) return staticPod(pod, settings, directories);
+  if (unit !== undefined && existsSync("/run/systemd/system")) return systemdUnit(unit, directories);
   return undefined;
 }
 
 /** A member that two shell commands stop and start, such as `docker stop etcd` and `docker start etcd`. */
-export function commandService(stop: string, start: string, place: DataPlace): Service {
+export function commandService(stop: string, start: string, directories: MemberDirectories): Service {
   return {
     description: `the commands "${stop}" and "${start}"`,
     async stop(report) {
       const outcome = await tryProgram(["/bin/sh", "-c", stop], STOP_SECONDS);
       // Many commands fail if the member is stopped already.
-      if (!outcome.ok && (await isRunning(place))) throw new Refusal(outcome.problem);
-      await waitForExit(place, report);
+      if (!outcome.ok && (await isRunning(directories))) throw new Refusal(outcome.problem);
+      await waitForExit(directories, report);
     },
     async start() {
-      if (!(await isRunning(place))) await runProgram(["/bin/sh", "-c", start], STOP_SECONDS);
+      if (!(await isRunning(directories))) await runProgram(["/bin/sh", "-c", start], STOP_SECONDS);
     },
   };
 }
 
-function systemdUnit(unit: string, place: DataPlace): Service {
+function systemdUnit(unit: string, directories: MemberDirectories): Service {
   return {
     description: `the unit ${unit}`,
     async stop(report) {
       await runProgram(["systemctl", "stop", unit], STOP_SECONDS);
-      await waitForExit(place, report);
+      await waitForExit(directories, report);
     },
     async start() {
       await runProgram(["systemctl", "daemon-reload"]);
@@ -87,46 +87,48 @@ function systemdUnit(unit: string, place: DataPlace): Service {
   };
 }
 
-function staticPod(pod: Pod, { flags }: MemberSettings, place: DataPlace): Service {
+function staticPod(pod: Pod, { flags }: MemberSettings, directories: MemberDirectories): Service {
   return {
     description: `the static pod ${pod.manifest}`,
     async stop(report) {
-      await stopPod(pod, () => isRunning(place), report);
-      await waitForExit(place, report);
+      await stopPod(pod, () => isRunning(directories), report);
+      await waitForExit(directories, report);
     },
-    start: (report) => startPod(pod, flags, () => isRunning(place), report),
+    start: (report) => startPod(pod, flags, () => isRunning(directories), report),
   };
 }
 
 /** The processes of the member. A starting member holds no lock yet, and one in another container may be invisible. */
-export async function processesOf(place: DataPlace): Promise<{ isRunning: boolean; pids: number[] }> {
-  const { state, pids, doubt } = await useOf(place);
-  const starting = (await runningMembers(place))
-    .filter(({ dataDirectory }) => isSamePath(dataDirectory, place.dataDirectory))
+export async function processesOf(
+  directories: MemberDirectories,
+): Promise<{ isRunning: boolean; pids: number[] }> {
+  const { state, pids, doubt } = await useOf(directories);
+  const starting = (await runningMembers(directories))
+    .filter(({ dataDirectory }) => isSamePath(dataDirectory, directories.dataDirectory))
     .map(({ pid }) => pid!);
   const all = [...new Set([...pids, ...starting])];
   if (all.length === 0 && doubt !== undefined) throw new Refusal(doubt);
   return { isRunning: state === "in-use" || all.length > 0, pids: all };
 }
 
-export async function isRunning(place: DataPlace): Promise<boolean> {
-  return (await processesOf(place)).isRunning;
+export async function isRunning(directories: MemberDirectories): Promise<boolean> {
+  return (await processesOf(directories)).isRunning;
 }
 
 /** A graceful stop waits for a transfer and for the last checkpoint. */
 const USUAL_STOP_MILLIS = 15_000;
 
-export function waitForExit(place: DataPlace, report: Print): Promise<void> {
+export function waitForExit(directories: MemberDirectories, report: Print): Promise<void> {
   const began = performance.now();
   return waitUntil(
     async () => {
-      const { isRunning: isInUse, pids } = await processesOf(place);
+      const { isRunning: isInUse, pids } = await processesOf(directories);
       const who = pids.length === 0 ? "another process" : `process ${pids.join(", ")}`;
       const isOverdue = pids.length > 0 && performance.now() - began > USUAL_STOP_MILLIS;
       const advice = isOverdue
         ? `. If its disk hangs, end it with "kill -9 ${pids.join(" ")}", or else reboot its machine`
         : "";
-      return isInUse ? `${who} still uses ${place.dataDirectory}${advice}` : undefined;
+      return isInUse ? `${who} still uses ${directories.dataDirectory}${advice}` : undefined;
     },
     STOP_SECONDS,
     report,

@@ -55,11 +55,11 @@ export async function findMembers(root = "", named: readonly Known[] = []): Prom
   return { members, ignored, problems: [...here.problems, ...files.problems] };
 }
 
-/** The members of this host that are running now, for a command that works on the member at `place`. */
-export function runningMembers(place: Known): Promise<MemberSettings[]> {
+/** The members of this host that are running now, for a command that works on the member at `known`. */
+export function runningMembers(known: Known): Promise<MemberSettings[]> {
   const here = new MachineFiles("");
   return Promise.all(
-    memberProcesses([place], here).believed.map((one) => settingsFrom(launchOf(one, ""), here)),
+    memberProcesses([known], here).believed.map((one) => settingsFrom(launchOf(one, ""), here)),
   );
 }
 

@@ -5,7 +5,7 @@ import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { FRAME_BYTES, frameLength, placeSeed } from "../../../storage/log/files/format.ts";
 
-type Place = {
+type FoundText = {
   readonly path: string;
   readonly file: FileNumber;
   readonly bytes: Buffer;
@@ -14,7 +14,7 @@ type Place = {
 
 /** Flips a bit in the first value that contains `text`, as a failing disk does. Returns the path of the file. */
 export function flipValue(dataDirectory: string, text: string): string {
-  const { path, bytes, at } = placeOf(dataDirectory, text);
+  const { path, bytes, at } = findText(dataDirectory, text);
   overwrite(path, at, Uint8Array.of(bytes[at]! ^ 1));
   return path;
 }
@@ -24,7 +24,7 @@ export function flipValue(dataDirectory: string, text: string): string {
  * member must have been killed before its next checkpoint, which stores further checksums.
  */
 export function forgeValue(dataDirectory: string, text: string): void {
-  const { path, file, bytes, at } = placeOf(dataDirectory, text);
+  const { path, file, bytes, at } = findText(dataDirectory, text);
   bytes[at]! ^= 1;
   for (let start = at - FRAME_BYTES; start >= 0; start--) {
     const seed = placeSeed(file, start);
@@ -40,11 +40,11 @@ export function forgeValue(dataDirectory: string, text: string): void {
 
 /** Cuts a file off inside the first record that contains `text`, as a disk that ignores flushes can. */
 export function truncateAtValue(dataDirectory: string, text: string): void {
-  const { path, at } = placeOf(dataDirectory, text);
+  const { path, at } = findText(dataDirectory, text);
   truncateSync(path, at);
 }
 
-function placeOf(dataDirectory: string, text: string): Place {
+function findText(dataDirectory: string, text: string): FoundText {
   const directory = join(dataDirectory, "member", "cairn");
   for (const name of readdirSync(directory).filter((each) => /\.(segment|run)$/.test(each))) {
     const path = join(directory, name);

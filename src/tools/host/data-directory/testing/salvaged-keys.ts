@@ -11,13 +11,13 @@ import { inspectDirectory } from "../inspect.ts";
 export type Found = { readonly keys: ReadonlyMap<string, string>; readonly loss?: Loss };
 
 export async function salvagedKeys(dataDirectory: string): Promise<Found> {
-  const place = { dataDirectory, walDirectory: "" };
+  const directories = { dataDirectory, walDirectory: "" };
   let keys: Found["keys"] = new Map();
-  const { condition } = await inspectDirectory(place, ({ store, values }) => {
+  const { condition } = await inspectDirectory(directories, ({ store, values }) => {
     keys = keysOf(store, values!);
   });
   if (condition === "whole") return { keys };
-  const reading = { ...place, learnersMax: 1, note: () => {} };
+  const reading = { ...directories, learnersMax: 1, note: () => {} };
   return await salvageEtcd(`${dataDirectory}/member/wal`, reading, async ({ store, reader }, loss) => ({
     keys: keysOf(store, reader),
     loss,

@@ -1,23 +1,23 @@
-// The current location. It is stored entirely in the URL, so every view has a link and browser history works.
+// The current route. It is stored entirely in the URL, so every view has a link and browser history works.
 
-export type Place = Readonly<
+export type Route = Readonly<
   Partial<Record<"cluster" | "view" | "prefix" | "key" | "text" | "values" | "flat" | "at" | "token", string>>
 >;
 
-export function here(): Place {
+export function here(): Route {
   return Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 }
 
-/** Returns the link to a place in the current cluster, unless the place names another cluster. */
-export function link(place: Place): string {
-  const parts = Object.entries({ cluster: here().cluster ?? "", ...place }).filter(
+/** Returns the link to a route in the current cluster, unless the route names another cluster. */
+export function link(route: Route): string {
+  const parts = Object.entries({ cluster: here().cluster ?? "", ...route }).filter(
     ([, value]) => value !== "",
   );
   return `#${new URLSearchParams(parts)}`.replaceAll("%2F", "/");
 }
 
-export function go(place: Place): void {
-  location.hash = link(place);
+export function go(route: Route): void {
+  location.hash = link(route);
 }
 
 export function parentOf(key: string): string {

@@ -17,10 +17,10 @@ import { NO_FILE } from "./file-table.ts";
 const HEAD_WORDS = BLOCK_HEAD_BYTES / 4;
 const TWO_32 = 2 ** 32;
 
-export type PlaceVisitor = (file: FileNumber, offset: number, length: number) => void;
+export type LocationVisitor = (file: FileNumber, offset: number, length: number) => void;
 
 /** Collects the checkpoint's files, by index, from the blocks passed to `visit`. */
-export class CheckpointPlaces {
+export class CheckpointLocations {
   readonly #files: FileNumber[] = [];
   #complete = false;
 
@@ -38,7 +38,7 @@ export class CheckpointPlaces {
   }
 
   /** Calls `visit` for every value that a valid block refers to. */
-  visit(block: Uint8Array, visit: PlaceVisitor): void {
+  visit(block: Uint8Array, visit: LocationVisitor): void {
     const kind = blockKindOf(block);
     if (kind === BlockKind.Files) for (const file of filesOf(block)) this.#files.push(file as FileNumber);
     this.#complete = kind === BlockKind.Keys || kind === BlockKind.End;

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import type { LeaseId, Revision } from "../../base/brand.ts";
 import { latin1ToBytes } from "../../base/bytes.ts";
 import { BlockKind, blockKindOf } from "./checkpoint-format.ts";
-import { CheckpointPlaces } from "./checkpoint-places.ts";
+import { CheckpointLocations } from "./checkpoint-locations.ts";
 import type { FileNumber, Slot } from "./contract.ts";
 import { Restorer } from "./restorer.ts";
 import { newSlotList } from "./slot-list.ts";
@@ -41,30 +41,30 @@ function placesOf(store: Store, rename: (file: number) => number): string[] {
   store.revisionsSince((store.compactedRevision + 1) as Revision, 1e9, out);
   for (const at of [store.compactedRevision, store.currentRevision])
     store.range(latin1ToBytes("\0"), latin1ToBytes("\0"), at, 1e9, out);
-  const places = new Set<string>();
+  const locations = new Set<string>();
   for (let i = 0; i < out.length; i++) {
     const slot = out.slots[i]! as Slot;
     const length = store.valueLengthOf(slot);
-    if (length > 0) places.add(`${rename(store.fileOf(slot))} ${store.offsetOf(slot)} ${length}`);
+    if (length > 0) locations.add(`${rename(store.fileOf(slot))} ${store.offsetOf(slot)} ${length}`);
   }
-  return [...places].sort();
+  return [...locations].sort();
 }
 
 test("the location of every value is visited, with the new file numbers", () => {
   const store = filled();
-  const places = new CheckpointPlaces();
+  const locations = new CheckpointLocations();
   const restorer = new Restorer({ seed: 5 });
   const checkpoint = store.checkpoint();
   const told = new Set<string>();
   const renamed = new Set<number>();
   for (let block = checkpoint.next(); block !== undefined; block = checkpoint.next()) {
     const mine = Uint8Array.from(block);
-    places.rename(mine, (file) => {
+    locations.rename(mine, (file) => {
       renamed.add(file);
       return (file + RENAMED_BY) as FileNumber;
     });
     assert.ok(restorer.push(mine));
-    places.visit(mine, (file, offset, length) => told.add(`${file} ${offset} ${length}`));
+    locations.visit(mine, (file, offset, length) => told.add(`${file} ${offset} ${length}`));
     assert.equal(restorer.ended, blockKindOf(mine) === BlockKind.End);
   }
   const restored = restorer.finish();
@@ -80,12 +80,12 @@ test("the location of every value is visited, with the new file numbers", () => 
 });
 
 test("a block that is shorter than it claims is not read beyond its end", () => {
-  const places = new CheckpointPlaces();
+  const locations = new CheckpointLocations();
   const block = new Uint8Array(24);
   block[0] = BlockKind.Files;
   new DataView(block.buffer).setUint32(12, 1 << 30, true);
   new DataView(block.buffer).setFloat64(16, 5, true);
-  places.rename(block, () => 6 as FileNumber);
+  locations.rename(block, () => 6 as FileNumber);
   assert.equal(new DataView(block.buffer).getFloat64(16, true), 6);
-  places.rename(new Uint8Array(3), () => assert.fail("nothing is named"));
+  locations.rename(new Uint8Array(3), () => assert.fail("nothing is named"));
 });
