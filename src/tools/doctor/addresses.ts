@@ -11,7 +11,7 @@ export function hostOf(endpoint: string): string {
   return URL.canParse(url) ? hostOfAddress(new URL(url).hostname) : endpoint;
 }
 
-/** An endpoint without a port has that of etcd. */
+/** An endpoint without a port has etcd's default client port. */
 export function portOf(endpoint: string): string {
   return /:(\d+)\/?$/.exec(endpoint)?.[1] ?? CLIENT_PORT;
 }
@@ -25,7 +25,7 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || host.startsWith("127.");
 }
 
-/** The hosts at which clients reach the member: that of its endpoint, and those that it advertises. */
+/** The hosts at which clients reach the member: the host of its endpoint, and the hosts that it advertises. */
 export function hostsOf({ endpoint, id, memberList = [] }: MemberView): string[] {
   const advertised = memberList.find((one) => one.id === id)?.clientUrls ?? [];
   return [...new Set([endpoint, ...advertised].map(hostOf))];

@@ -29,7 +29,7 @@ export function writeArchive(path: string, observation: Observation): number {
 /** Throws if the text is not an observation that this version reads. */
 export function parseArchive(text: string): Observation {
   const observation = JSON.parse(text) as Partial<Observation>;
-  // First, because a newer archive may have other fields.
+  // The format is checked first, because a newer archive may have other fields.
   if (Number(observation?.format) > OBSERVATION_FORMAT)
     throw new Error(otherFormatText("it", Number(observation.format), OBSERVATION_FORMAT));
   const isObservation =

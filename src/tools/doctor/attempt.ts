@@ -16,10 +16,16 @@ export type Attempt = {
   readonly isDryRun?: boolean;
   /** What the deletion waits for, and since when the object has been waiting (ISO 8601) if it was deleted before. */
   readonly deletion?: { readonly finalizers: readonly string[]; readonly since?: string };
-  /** A lower bound of its duration: the part that the doctor's own delay cannot explain. Absent if that is none. */
+  /**
+   * A lower bound of the duration: the part that the doctor's own stalls cannot explain. Absent if they explain all of
+   * it.
+   */
   readonly millis?: number;
   /** What the command printed as its error, or why it was not run. */
   readonly error?: string;
-  /** In a file, where `error` has only known words: its row of the table of errors, and that row's named fields. */
+  /**
+   * Only in an archive, where `error` is reduced to known words: the matching row of the error table, and its named
+   * fields.
+   */
   readonly row?: { readonly meaning: string; readonly fields: Readonly<Record<string, string | undefined>> };
 };

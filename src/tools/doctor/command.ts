@@ -38,11 +38,11 @@ import { changesText } from "./watch.ts";
 type Flags = Invocation["flags"];
 type Collector = (cutoff: Cutoff) => Promise<Observation>;
 type Format = (typeof FORMATS)[number];
-/** The time for one look with --logs, because a search takes a while. */
+/** The timeout of one observation with --logs, because a search of CloudWatch is slow. */
 const LOGS_MILLIS = 60_000;
 /** The timeout for a cluster that responds late. */
 const SLOW_MILLIS = 40_000;
-/** A diagnosis ends after a minute, or this long after a timeout that would not fit into one. */
+/** A diagnosis is cut off after a minute or, if the timeout is too long for that, `afterTimeout` after the timeout. */
 const CUTOFF_MILLIS = { usual: 60_000, afterTimeout: 20_000 };
 const LOGS_PRICE =
   "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
@@ -84,7 +84,7 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
 }
 
-/** The looks for this machine: none without a fault. */
+/** The inspections (collect/looks.ts) to run on this machine. There are none unless a fault was found. */
 function looksOf(observation: Observation): Look[] {
   const { problems, status } = diagnose(observation, allFindings());
   const here = nodesOf(observation).map(({ memberName }) => memberName);
@@ -164,7 +164,8 @@ async function inTime(collect: Collector, flags: Flags): Promise<Observation> {
   });
   const ownDelay = { seconds, ofSeconds: (performance.now() - began) / 1000 };
   const [isCutShort, gaps] = [cutoff.gaps.length > 0, [...observation.gaps, ...cutoff.gaps]];
-  // The looks have a limit of a few seconds, and say most when the machine is so busy that the time is up.
+  // The looks run even after the cutoff: they take a few seconds at most, and are most useful on a machine that is that
+  // busy.
   const seen = await takeLooks(flags.string("root") === "" ? looksOf(observation) : []);
   return { ...observation, ownDelay, isCutShort, gaps, seen };
 }
@@ -216,7 +217,7 @@ function attemptOf(
   // etcdctl has no terminal on which it could ask for the password again.
   const user = line.flags.get("user") ?? env["ETCDCTL_USER"];
   const wouldAsk = line.program === "etcdctl" && user?.includes(":") === false && !line.flags.has("password");
-  // A connection or a webhook fails only after up to 30 s, and its error says more than a timeout.
+  // A connection or a webhook can take 30 s to fail, and its error is worth the wait, because it says more than a timeout.
   return () =>
     tryCommand(
       line,
@@ -285,7 +286,7 @@ function reportText(diagnosis: Diagnosis, observation: Observation, format: Form
   if (format === "json") return printableLines(jsonReport(diagnosis, observation));
   if (format === "markdown") return markdownReport(diagnosis, observation);
   const colours = process.stdout.isTTY === true && (process.env["NO_COLOR"] ?? "") === "";
-  // A saved observation may be read on another machine, and among several members the name tells them apart.
+  // No member counts as local if a saved observation is read on another machine, or if this machine runs several members.
   const { node, otherNodes = [] } = observation;
   const here = node?.hostname === hostname() && otherNodes.length === 0 ? node.memberName : undefined;
   return terminalReport(diagnosis, { width: width(), colours, all, here, target: observation.target });

@@ -14,7 +14,10 @@ export type Complaint = {
 
 /** kubectl may need a second or two for its credential plugin and for discovery. */
 const SLOW_MILLIS = { kubectl: 3000, etcdctl: 1000 };
-/** The administrators of kubeadm and k3s, and a client whose credentials have not arrived. */
+/**
+ * Matches the users that are not tenants: the administrators of kubeadm and k3s, and a client whose credentials were
+ * not received.
+ */
 const NO_TENANT = /User \\?"(kubernetes-admin|kubernetes-super-admin|system:admin|system:anonymous)\\?"/;
 
 /** False for the request that the doctor tries if the user names none. */
@@ -27,7 +30,10 @@ export function requestText({ source, command }: Attempt): string {
   return `${source === "sent" ? "the request of " : ""}\`${command}\``;
 }
 
-/** Undefined if the request works in time or was not run, and for a tenant who may not list nodes. */
+/**
+ * Undefined if the request works in time or was not run, and if a tenant is denied the default request, which lists
+ * nodes.
+ */
 export function complaintOf(observation: Observation): Complaint | undefined {
   const { attempt } = observation;
   if (attempt === undefined || attempt.outcome === "not run") return undefined;

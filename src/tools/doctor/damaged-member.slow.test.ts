@@ -1,5 +1,5 @@
-// Goal: the doctor names the damage of a member's directory and the way back, and no I/O error ends it. Method: the files
-// of a real member are damaged, and each file system call fails in turn.
+// Goal: the doctor names the damage of a member's directory and the recovery, and no I/O error makes it exit. Method:
+// the files of a real member are damaged, and each file system call fails in turn.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync, truncateSync } from "node:fs";
@@ -40,7 +40,7 @@ async function damagedMachine(): Promise<string> {
   return root;
 }
 
-test("a short log is named, with the salvage", async () => {
+test("a truncated log is reported, with the command that salvages it", async () => {
   const { summary, fix } = (await problemsOf(await damagedMachine()))[0]!.occurrence;
   assert.match(summary, /damaged/);
   assert.doesNotMatch(summary, /Keep the directory|of a cluster/);

@@ -1,5 +1,5 @@
 // Goal: the first sentence claims no more than was seen, and names the present fault. Method: all findings judge
-// observations that tempt them to say otherwise.
+// observations that are designed to mislead them.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "./diagnose.ts";
@@ -17,7 +17,7 @@ const printed = (observation: Observation): string =>
   terminalReport(judged(observation), { width: 200, colours: false, all: false });
 const UNSEEN = { ...WELL, members: [{ endpoint: "10.0.0.1:2379", id: "", name: "", reachable: false }] };
 
-test("no problem is found only where members were seen", () => {
+test("a cluster is reported as healthy only if its members were seen", () => {
   assert.equal(judged(WELL).verdict, "No problem was found.");
   const gaps = [{ what: "a process", why: "it runs as user 7", advice: "name it", isSkipped: true }];
   assert.equal(judged({ ...WELL, gaps }).verdict, "The cluster responds, but a process was not examined.");
@@ -27,7 +27,7 @@ test("no problem is found only where members were seen", () => {
   assert.doesNotMatch(printed(UNSEEN), /are fine/);
 });
 
-test("an advisory is listed once, and decides only on request", () => {
+test("an advisory is listed once, and affects the status only with --strict", () => {
   const open = withMember(WELL, "all", { certificate: undefined, wantsUser: false });
   const { status, advisories } = judged(open);
   assert.equal(status, "healthy");

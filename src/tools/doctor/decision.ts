@@ -1,5 +1,5 @@
-// The first sentences of a report, and the status behind the exit code. A cluster with a symptom must never count as
-// healthy, nor one whose members were not seen, nor one on which the user's request fails or was not tried.
+// The first sentences of a report, and the status behind the exit code. A cluster must never count as healthy if it has
+// a symptom, if its members were not seen, or if the user's request fails or was not tried.
 import type { Attempt } from "./attempt.ts";
 import { isChosen, requestText } from "./complaint.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
@@ -42,7 +42,7 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
   if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
   const { finding, occurrence, isCause, isSign, delay } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
-  // A step that needs a warning must not be read without it.
+  // A step that needs a warning is not quoted in the verdict, where it would be read without the warning.
   const now = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
   const next = isSign && /^(load|read)\./.test(finding.id) ? ` The doctor cannot tell why.${now}` : now;
   const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
@@ -61,7 +61,7 @@ function withAttempt({ status, verdict }: Conclusion, attempt: Attempt): Conclus
   if (attempt.outcome === "not run") {
     const refusal = sentence(`${request} was not run: ${attempt.error}`);
     if (!isWell) return { status, verdict: `${verdict} ${refusal}` };
-    // The doctor's requests can stand in for the default, but not for a command that the user has asked about.
+    // The doctor's requests can replace the default request, but not for a command that the user has asked about.
     return {
       status: isChosen(attempt) ? "unknown" : status,
       verdict: `${refusal} The doctor's own requests work.`,
@@ -101,7 +101,7 @@ function withoutFault(observation: Observation): Conclusion {
   const verdict = skipped
     ? `The cluster responds, but ${skipped.what} was not examined.`
     : "No problem was found.";
-  // One member is enough: member.down reports every other one of its list that does not answer.
+  // One member's list is enough, because member.down reports each listed member that does not respond.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict };
   if (members.some(({ reachable }) => reachable))

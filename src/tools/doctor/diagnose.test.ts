@@ -124,7 +124,7 @@ test("changes of the membership are sent to the leader, and not to a learner", a
   assert.match(command, /member join .*--endpoints=https:\/\/10\.0\.0\.2:2379/);
 });
 
-test("a report names the release of each member, and a member without metrics is no difference", () => {
+test("a report names the release of each member, and a member without metrics does not count as different", () => {
   const info = (release: string) => ({ [`cairn_build_info{release="${release}"}`]: 1 });
   const reportOf = (observation: Observation, all = false): string =>
     terminalReport(diagnose(observation, allFindings()), { width: 1000, colours: false, all });

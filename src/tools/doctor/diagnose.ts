@@ -22,7 +22,7 @@ import type { Symptom } from "./symptoms/symptom.ts";
 import { symptomsOf } from "./symptoms/symptoms.ts";
 
 export type Diagnosis = Conclusion & {
-  /** Those of the doctor's own requests, the gravest first. */
+  /** The symptoms of the doctor's own requests, the most severe first. */
   readonly symptoms: readonly Symptom[];
   /** What has to be repaired first comes first, and notes come last. */
   readonly problems: readonly Problem[];
@@ -32,9 +32,9 @@ export type Diagnosis = Conclusion & {
   readonly changes: readonly string[];
   /** What the doctor has seen on its machine, beyond the evidence of the first problem, as clauses. */
   readonly standsOut: readonly string[];
-  /** A sentence that says what the members run. It is absent if that is known of none. */
+  /** A sentence that says what the members run. It is absent if no member's release is known. */
   readonly releases?: string;
-  /** Risks that are no fault of the running cluster; one entry for each finding. */
+  /** Risks that are not faults of the running cluster; one entry for each finding. */
   readonly advisories: readonly Problem[];
   readonly gaps: readonly Gap[];
   /** Says why the doctor has taken longer than usual. */
@@ -115,7 +115,7 @@ function changesIn(observation: Observation): string[] {
   });
 }
 
-/** The member's own words often have the address or the file that no finding names. */
+/** Quotes the member's most frequent error, because it often names an address or a file that no finding does. */
 function withCommonError(observation: Observation, problem: Problem): Problem {
   const { occurrence } = problem;
   const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
@@ -125,7 +125,10 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
   return { ...problem, occurrence: { ...occurrence, evidence: [...occurrence.evidence, quote] } };
 }
 
-/** An old log line or an unfinished observation is no reason to give up data. A plan is withheld as a whole. */
+/**
+ * An old log line or an unfinished observation does not justify a step that discards data. The whole plan is then
+ * withheld.
+ */
 function withProvenSteps({ isCutShort }: Observation, occurrence: Occurrence): Occurrence {
   if (!(isCutShort || occurrence.isPast) || !occurrence.fix.some((step) => step.losesData)) return occurrence;
   const text = `leave the data alone, and run the doctor again${isCutShort ? " with --timeout 5m, and any `collect` too" : ""}.`;
@@ -136,7 +139,7 @@ function seenHere({ hostname = "this machine" }: Observation, what: string): str
   return `on ${hostname}, ${what}`;
 }
 
-/** Replaces each step that the doctor has taken itself with what it has seen. */
+/** Replaces each step that the doctor has already run itself with its result. */
 function withLooks(observation: Observation, occurrence: Occurrence): Occurrence {
   const { seen = [], node } = observation;
   const seenBy = ({ look, on = node?.memberName }: Step) =>
@@ -154,7 +157,7 @@ function withLooks(observation: Observation, occurrence: Occurrence): Occurrence
   };
 }
 
-/** A doctor with a CPU to itself is stalled too, by its own work, but for less than this. */
+/** Even with a whole CPU, the doctor's own work stalls it, but for less than this. */
 const SHORT_OF_CPU = { seconds: 3, share: 0.3 };
 
 function waitedFor({ extendedFor, ownDelay }: Observation): Pick<Diagnosis, "waited"> {
@@ -167,7 +170,10 @@ function waitedFor({ extendedFor, ownDelay }: Observation): Pick<Diagnosis, "wai
   return sentences.length === 0 ? {} : { waited: sentences.join(" ") };
 }
 
-/** Members that have compared their damaged logs wait for a leader, so advice about load or the network would mislead. */
+/**
+ * Members that have compared their damaged logs are unresponsive because they wait for a leader. Their timeouts are
+ * dropped, because advice about load or the network would mislead.
+ */
 function unexplainedGaps(observation: Observation): Gap[] {
   const waiting = nodesOf(observation).flatMap(({ isRunning, directory: { waiting, members = [] } = {} }) =>
     isRunning && waiting ? members.filter(({ name }) => !waiting.notCompared.includes(name)) : [],
@@ -178,10 +184,7 @@ function unexplainedGaps(observation: Observation): Gap[] {
   );
 }
 
-/**
- * Findings check the member of one machine. If several run there, each is checked, and equal results are
- * merged.
- */
+/** A finding checks only one local member. If several run there, each is checked, and equal results are merged. */
 function judge(finding: Finding, observation: Observation): Verdict {
   const nodes = nodesOf(observation);
   const views =
@@ -215,7 +218,7 @@ function checked(finding: Finding, observation: Observation): Verdict {
       occurrences: [],
       missing: ["members of k0s serve only their own machine: run the doctor on each"],
     };
-  // A member that the doctor had no time for is not down.
+  // A member that the doctor had no time to contact does not count as down.
   if (observation.isCutShort && observation.survey?.length === 0 && NEED_A_SURVEY.test(finding.id))
     return { occurrences: [], missing: ["not all members were asked"] };
   try {

@@ -15,7 +15,10 @@ import { callsOf, usageError } from "./testing/command-lines.ts";
 import { recordExamples } from "./testing/examples.ts";
 import { healthy } from "./testing/observe.ts";
 
-/** What the tool's user has anyway, and what a minimal installation of Linux has. A step names any other program. */
+/**
+ * The programs that the doctor's user has anyway, and those of a minimal Linux installation. A step must say if it
+ * needs another.
+ */
 const USUAL_PROGRAMS = [
   "aws cairn crictl etcdctl etcdutl kubeadm kubectl",
   "awk bash cat chmod chown cp curl cut date df dirname dmesg du find findmnt getent grep head ip journalctl ls mkdir mv openssl",

@@ -37,16 +37,19 @@ export type Occurrence = {
   readonly severity: Severity;
   /** Name of the member, node or API server. Absent if the whole cluster is affected. */
   readonly subject?: string;
-  /** The fault lies ahead, so it is not the cause of a present one. */
+  /** The fault is only predicted, so it cannot be the cause of a present one. */
   readonly isForecast?: boolean;
-  /** The only evidence is an old log line, or a counter. It comes after everything that was measured now. */
+  /**
+   * The only evidence is an old log line, or a counter. The occurrence is ranked after everything that was measured
+   * now.
+   */
   readonly isPast?: boolean;
-  /** It slows requests down, but by too little to explain one that times out. */
+  /** The fault slows requests down, but not enough to explain a timeout. */
   readonly isOnlyDelay?: boolean;
   /** One sentence with the measured value: "the volume of /var/lib/etcd has 3 % left". */
   readonly summary: string;
   readonly evidence: readonly Evidence[];
-  /** Up to two doubts, which the reader must know before a step that cannot be undone. */
+  /** Up to two caveats, which the reader must know before a step that cannot be undone. */
   readonly against?: readonly string[];
   readonly fix: readonly Step[];
   /** The command that shows whether the fix worked. */
@@ -75,11 +78,14 @@ export type Step = {
   readonly onControlPlane?: boolean;
   /** The command interrupts service or, with `losesData`, deletes data. */
   readonly destructive?: boolean;
-  /** Only with `destructive`: keys, objects or a member's copy of them are given up. */
+  /** Only with `destructive`: keys, objects or a member's copy of them are discarded. */
   readonly losesData?: boolean;
-  /** What the command would show. The doctor finds that out itself if it runs on that machine, and drops the step. */
+  /**
+   * The inspection that the command performs. If the doctor runs on that machine, it inspects this itself and drops the
+   * step.
+   */
   readonly look?: Look;
-  /** The step acts on what `look` shows, so it is dropped only if that is nothing. */
+  /** The step acts on what `look` finds, so it is dropped only if `look` finds nothing. */
   readonly actsOnLook?: boolean;
   /** Marks a bypass, which switches a protection off instead of repairing the fault. A sentence that says what is lost. */
   readonly caution?: string;

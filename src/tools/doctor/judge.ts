@@ -1,4 +1,4 @@
-// The shapes that the checks of many findings share: a judgement of each member that responds, a search in a
+// The building blocks that the checks of many findings share: a judgement of each member that responds, a search in a
 // member's log, and a severity by thresholds.
 import { releaseIn } from "../host/cluster/versions.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
@@ -76,7 +76,7 @@ export function loggedBy(observation: Observation, member: MemberView, pattern: 
   return hit?.count && hit.name === nameOf(member) ? hit : undefined;
 }
 
-/** Limits rise, or fall as for free space: `{ warning: 0.2, critical: 0.05 }`. */
+/** Limits may rise with the severity, or fall as for free space: `{ warning: 0.2, critical: 0.05 }`. */
 export type Limits = Readonly<Partial<Record<Severity, number>>>;
 
 export function isFalling(limits: Limits): boolean {

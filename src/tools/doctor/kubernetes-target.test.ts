@@ -44,7 +44,7 @@ function found(by: Found["by"], endpoint = CLOSED): Found {
 
 const isEks = (scope: Scope): boolean => scope.eks !== undefined;
 
-test("a named etcd is looked at alone, unless a kubeconfig is named, too", async () => {
+test("only etcd is examined if it is named, unless a kubeconfig is named too", async () => {
   assert.deepEqual(await scopeOf(found("named"), NOT_NAMED, environment()), { etcd: true });
   const both = await scopeOf(found("named"), { ...NOT_NAMED, context: "other3" }, environment());
   assert.deepEqual([both.etcd, both.kubernetes?.context], [true, "other3"]);
@@ -65,7 +65,7 @@ test("without a kubeconfig, only etcd is left to look at", async () => {
   assert.deepEqual(await scopeOf(found("guess"), NOT_NAMED, { HOME: "/nowhere" }), { etcd: true });
 });
 
-test("a kubeconfig that leads to EKS names cluster and region, and a broken one does not hurt", async () => {
+test("a kubeconfig that leads to EKS names cluster and region, and a broken one causes no error", async () => {
   const eks = await scopeOf(found("guess"), NOT_NAMED, environment({ "current-context": "us-east-1" }));
   assert.deepEqual(eks.eks, { name: "shop", region: "us-east-1", profile: "" });
   const broken = await scopeOf(found("guess"), NOT_NAMED, environment({ "current-context": "gone" }));

@@ -62,7 +62,7 @@ test("nothing is written, and no secret is kept", async () => {
   assert.throws(() => writeArchive(path, observation), /exists already/);
 });
 
-/** Ports that are open but no healthy member: what they do with a connection. */
+/** Ports that are open but are not a healthy member, and what each does with a connection. */
 const STRANGE: Readonly<Record<string, (socket: Socket) => void>> = {
   "never answers": () => undefined,
   "speaks another protocol": (socket) => void socket.write("SSH-2.0-OpenSSH_9.9\r\n"),

@@ -57,7 +57,7 @@ export async function look(found: Found, options: LookOptions): Promise<Observat
   return await withAttempt(trying, observe(found, scope, options, cutoff));
 }
 
-/** Waits for both, and removes their secrets. */
+/** Waits for the attempt and the observation, and removes the secrets from both. */
 export async function withAttempt(
   trying: Promise<Attempt | undefined> | Attempt | undefined,
   looking: Promise<Observation>,

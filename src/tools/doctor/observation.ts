@@ -18,7 +18,7 @@ export type { PathFailure };
 /** Incremented when a field is removed or changes its meaning, but not for new fields. */
 export const OBSERVATION_FORMAT = 1;
 
-/** Flags that should be equal on all members, and whose values are no secrets. */
+/** Flags that should be equal on all members, and whose values are not secret. */
 export const SHARED_FLAGS: readonly string[] = [
   "heartbeat-interval",
   "election-timeout",
@@ -31,7 +31,10 @@ export const SHARED_FLAGS: readonly string[] = [
   "feature-gates",
 ];
 
-/** Something that the doctor can find out on its own machine. `of` is a directory, or ports separated by "|". */
+/**
+ * An inspection that the doctor can run on its own machine, such as finding the largest directories. `of` is a
+ * directory, or ports separated by "|".
+ */
 export type Look = {
   // biome-ignore format: a list
   readonly at:
@@ -108,7 +111,7 @@ export type Gap = {
   readonly why: string;
   /** How the operator can make the data available next time. */
   readonly advice: string;
-  /** The doctor has declined to examine it, which a healthy verdict must say. */
+  /** The doctor has chosen not to examine this. A healthy verdict must say so. */
   readonly isSkipped?: boolean;
 };
 
@@ -151,7 +154,7 @@ export type MemberView = {
   /** The member list that this member returned. */
   readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
-  /** `lastRevision` is where the member was when it responded. */
+  /** `lastRevision` is the member's revision at the time of its response. */
   readonly hash?: Readonly<{
     revision: number;
     hash: number;
@@ -238,7 +241,7 @@ export type PeerConnections = {
   /** The peer's address. */
   readonly host: string;
   readonly segments: number;
-  /** Without those that the peer has reported as duplicates. */
+  /** The number of retransmitted segments, without those that the peer has reported as duplicates. */
   readonly retransmitted: number;
   /** The lowest smoothed round trip of these connections. */
   readonly roundTripMillis: number;
@@ -276,7 +279,7 @@ export type MetricsView = {
   readonly first: Readonly<Record<string, number>>;
   readonly last: Readonly<Record<string, number>>;
   readonly seconds: number;
-  /** From a saved page, so the totals since the start are all there is to judge. */
+  /** The metrics come from a saved page, so only the totals since the process started are known. */
   readonly isSaved?: boolean;
 };
 
@@ -358,9 +361,9 @@ export type NodeView = Usage & {
   };
   /** How this member is stopped and started. */
   readonly supervisor?: Supervisor;
-  /** Absent if the directory was not read, as for a member that answers: its status is newer. */
+  /** Absent if the directory was not read, as for a member that responds, whose status is more recent. */
   readonly directory?: DirectoryView;
-  /** What a start needs, and the machine lacks now. */
+  /** The preconditions of a start that the machine does not meet now. */
   readonly obstacles?: readonly StartFault[];
   readonly installation?: Installation;
   /** The flags of this machine's kube-apiserver, from its static pod's manifest, without secrets. */
@@ -409,7 +412,7 @@ export type NodeView = Usage & {
     readonly bytes: number;
     readonly sameDevice: boolean;
     readonly intact?: boolean;
-    /** Of the last write in it. */
+    /** The revision of the last write in the snapshot. */
     readonly revision?: number;
   }[];
   /**
@@ -496,9 +499,9 @@ export type StartFault = {
   readonly remedy?: string;
   /** The whole lines of the log. */
   readonly quote?: string;
-  /** The log says that the member's files are damaged, even if the reader finds them whole. */
+  /** The log says that the member's files are damaged, even if the doctor can read them without an error. */
   readonly isDamage?: boolean;
-  /** Removes the start blocker, and touches no data. */
+  /** The command that removes the obstacle. It changes no data. */
   readonly command?: string;
 };
 
@@ -524,7 +527,7 @@ export type KubernetesView = {
   readonly requests?: readonly ApiRequest[];
   /** The priority level of the doctor's requests: "exempt" for a member of system:masters. */
   readonly priorityLevel?: string;
-  /** The clients that were seen most often, first. */
+  /** The clients, most frequently seen first. */
   readonly clients?: readonly ApiClient[];
   readonly version?: string;
   readonly apiServices?: readonly {
@@ -574,7 +577,7 @@ export type RouteView = {
   readonly lookup?: LookupView;
   /** The proxy of the kubeconfig or of HTTPS_PROXY, through which requests are sent. */
   readonly proxy?: string;
-  /** API servers that were asked without the name, the proxy and the load balancer. */
+  /** API servers that were asked directly, bypassing DNS, the proxy and the load balancer. */
   readonly servers?: readonly DirectView[];
 };
 

@@ -164,7 +164,7 @@ test("the flags of etcdctl are printed once", () => {
   assert.match(text, /^ +ctl alarm disarm$/m);
 });
 
-test("what the doctor has seen replaces the advice to look", () => {
+test("the result of an inspection replaces the step that advises it", () => {
   const full = onVolume({ bytesFree: 0 })(WELL);
   const seen = [
     { at: "largest paths", of: full.node!.filesystem!.mountPoint, lines: ["/var/log 9 GiB"] },
@@ -228,7 +228,7 @@ test("any fault shows what stands out, and the member's most repeated error", ()
   assert.match(text, /What stands out\n {2}On .*, firewall.*tcp dport 2380 drop/);
 });
 
-test("no finding takes an error of the machine for damaged data", () => {
+test("no finding mistakes an operating system error for damaged data", () => {
   const errors = [
     "no space left on device",
     "permission denied",

@@ -1,6 +1,6 @@
 // The order of a report. What is certainly broken comes first, from the bottom up, because a higher layer cannot be
-// judged while a lower one is broken. Then come the user's error, slowness, and risks. A broken layer never moves because it
-// fits the user's error: that only decides whether the report may call it the cause.
+// judged while a lower one is broken. Then come the user's error, slowness, and risks. Whether a fault fits the user's
+// error never changes its rank. It only decides whether the report may call it the cause.
 import { recordedWords } from "../../base/shell.ts";
 import type { Complaint } from "./complaint.ts";
 import type { Hop } from "./errors/row.ts";
@@ -28,7 +28,7 @@ export type Found = { readonly finding: Finding; readonly occurrence: Occurrence
 /** An occurrence at its place in the order. */
 export type Problem = Found & {
   readonly stage: Stage;
-  /** The evidence links it to the user's request, or to a slow request if the user has named none that fails. */
+  /** The evidence links the problem to the user's failing request or, if the user has named none, to a slow request. */
   readonly isCause: boolean;
   /** It shows that something is wrong, but not why. */
   readonly isSign: boolean;
@@ -80,7 +80,7 @@ const timesOut: Test = ({ finding, occurrence }, scene) => makesTimeOut(PARTS[fi
 const unanswered = says(
   /no leader|leader changed|time.{0,2}out(?!=)|deadline|refused|unavailable|unable to handle|EOF|reset by|no route|unreachable|server stopped|not ready/i,
 );
-/** Only a fault that stops the members which the request needs can be its cause. */
+/** A fault can be the cause of a failed request only if it stops the members that the request needs. */
 const stopsEtcd = all(unanswered, ({ occurrence }, scene) => isEtcdDown(occurrence, scene));
 const stopsApi = all(
   unanswered,
@@ -172,7 +172,7 @@ const PARTS: Readonly<Record<string, readonly Part[]>> = {
   "api.slow": ["apiserver"], "api.storage-slow": ["etcd"],
 };
 
-/** From this share of a delay on, a measurement is a fault, even if it is below the limits of its finding. */
+/** A measurement that explains at least this share of a delay is a fault, even if it is below the limits of its finding. */
 const SHARE_OF_A_FAULT = 0.5;
 
 /** The problems in the order of the report: faults, then notes. Findings that the table does not list are risks. */
@@ -213,7 +213,10 @@ function rowOf(found: Found, scene: Scene): Row | undefined {
   return ORDER.find(({ ids, when }) => lists(ids, found.finding.id) && (when?.(found, scene) ?? true));
 }
 
-/** A member that is slow enough looks like an outage. That explains nothing if another member is unreachable. */
+/**
+ * True if an apparent outage is only the effect of a very slow member. Slowness does not explain why another member is
+ * unreachable.
+ */
 function followsFromSlowness({ finding: { id } }: Found, cause: Found, scene: Scene): boolean {
   if (!lists("member.down quorum.lost process.waits api.etcd-unready api.down", id)) return false;
   const [row, { subject, severity }] = [rowOf(cause, scene), cause.occurrence];

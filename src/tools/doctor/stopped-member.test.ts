@@ -45,7 +45,7 @@ for (const [expected, files] of Object.entries(MACHINES))
     assert.equal([member.distribution, directory, ...reasons].join(" "), expected);
   });
 
-test("the last ending counts until the member serves", () => {
+test("the last exit reason is reported until the member serves again", () => {
   const fatal = (msg: string, error = ""): string => JSON.stringify({ level: "fatal", msg, error });
   const start = '{"msg":"Running: "}';
   const logs = {
@@ -107,7 +107,7 @@ test("--config-file names a member that is not found otherwise", async () => {
   );
 });
 
-test("after a clean stop, a missing WAL counts as damage only if its place is known", () => {
+test("after a clean stop, a missing WAL counts as damage only if its directory is known", () => {
   const log = logView(['{"level":"info","msg":"received signal; shutting down"}'], 0, false);
   const directory = {
     dataDirectory: "/d",

@@ -30,7 +30,7 @@ export type Found = Omit<Asked, "endpoints" | "foundBy"> & {
   readonly isLocal?: boolean;
   /** This machine's API server keeps its objects in an SQL database, or its settings do not say where. */
   readonly hasNoEtcd?: boolean;
-  /** Says who can change the settings that were found, and should not. */
+  /** Names the less privileged user who can change the settings that were found. */
   readonly distrust?: string;
   /**
    * "named": by flags or variables. "machine": by files of a control-plane node. "service": by those of a
@@ -86,7 +86,7 @@ async function locateTarget(
     onMachine.find(({ kind, flags }) =>
       asked.endpoints.length > 0
         ? kind !== "process" && isAt(flags, asked.endpoints)
-        : // A process on another port that nothing supervises is somebody's experiment.
+        : // An unsupervised process on a port other than the default is probably an experiment.
           kind !== "process" || endpointOf(flags).endsWith(":2379"),
     );
   if (isByDirectory && named === undefined && (local?.kind ?? "process") === "process") {
@@ -181,7 +181,7 @@ export function findTarget(
   };
 }
 
-/** A stopped member that nothing supervises has left its address only in its data. */
+/** For a stopped member without a supervisor, only the data directory records its address. */
 async function storedEndpoints(dataDirectory: string): Promise<string[]> {
   const directories = { dataDirectory, walDirectory: "" };
   // The vote file is tried first, because the log takes long to read.

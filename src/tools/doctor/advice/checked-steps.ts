@@ -1,5 +1,5 @@
-// Checks the commands of every finding with the functions by which those commands refuse. It has no rule of its own, and
-// never judges a command whose state an earlier step may have changed.
+// Tests the commands of every finding against the same precondition checks that those commands run. It has no rule of
+// its own, and never tests a command after an earlier step may have changed the state.
 
 import { type Shell, sh } from "../../../base/shell.ts";
 import { clusterOf } from "../../host/cluster/rules.ts";
@@ -24,7 +24,7 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
     const unmet =
       unmetOnNode(observation, on, verb) ?? (at === 0 ? unmetInCluster(observation, on, verb) : undefined);
     if (unmet?.instead !== undefined) return switchSteps(observation, on, unmet.instead);
-    // A manual step, or another program, may be the remedy already.
+    // An earlier manual step, or another program, may already have met the precondition.
     if (unmet === undefined || earlier.includes("")) return [step];
     return [{ text: `resolve this first, or the next command refuses: ${unmet.message}.`, on }, step];
   });

@@ -1,5 +1,5 @@
-// Names the client behind a load on the API server or on etcd, and the steps that find and slow it. The metrics never name a
-// client, so when no other source did, the texts say so.
+// Names the client behind a load on the API server or on etcd, and the steps that find and throttle it. The metrics
+// never name a client, so when no other source did, the texts say so.
 import { type Shell, sh } from "../../../base/shell.ts";
 import { portOf } from "../addresses.ts";
 import { evidence } from "../evidence.ts";
@@ -71,7 +71,8 @@ export function stopClientSteps(observation: Observation, readFrom?: MemberView)
   const stop = `slow down or stop the client that ${action}s ${prefix?.name || "so much"}`;
   const behind = "If that is an API server, leave it running and stop its client.";
   if (client !== undefined) return [{ text: `${stop}: ${client.name}. ${behind}` }];
-  // Only the machine that receives the requests sees their connection. Large writes are few, so their total time counts.
+  // Only the machine that receives the requests sees their connection. Members are compared by the total time of their
+  // writes, because large writes are few.
   const seconds = (one: MemberView): number => clientWrites(one).count * clientWrites(one).seconds;
   const member = readFrom ?? observation.members.toSorted((a, b) => seconds(b) - seconds(a))[0]!;
   const on = nameOf(member);

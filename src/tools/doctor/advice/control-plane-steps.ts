@@ -67,7 +67,10 @@ export function restartComponentStep(observation: Observation, text: string, nam
   return { ...onControlPlane(text, restartCommand(processOf(observation, name))), destructive: true };
 }
 
-/** Ends a repair. The kubelet starts a pod at once if its manifest has changed, but not if another file has. */
+/**
+ * The last step of a repair. The kubelet restarts a pod at once if its manifest has changed, but not if another file
+ * has.
+ */
 export function startProcessStep(
   { processes }: Observation,
   process: Pick<ProcessView, "name" | "unit">,

@@ -18,8 +18,8 @@ export function waitStep(what: string): Step {
 }
 
 /**
- * On EKS, only AWS reaches the control plane's machines. Replaces steps that need one by waiting and a support
- * case.
+ * On EKS, only AWS can reach the control plane's machines. Replaces the steps that need such a machine with a wait and
+ * a support case.
  */
 export function withoutControlPlane(observation: Observation, occurrence: Occurrence): Occurrence {
   const own = occurrence.fix.filter(({ onControlPlane }) => onControlPlane !== true);

@@ -19,7 +19,7 @@ export const RECOVER_STEPS: readonly Step[] = [
   { text: "start all replicas." },
 ];
 
-/** For replicas whose local copy is wrong. Without names it is not known which. */
+/** For replicas whose local copy is wrong. `names` is empty if it is not known which replicas those are. */
 export function rebuildSteps(observation: Observation, names: readonly string[]): Step[] {
   if (troublesOf(observation, "stopped").length > 0) return [...RECOVER_STEPS];
   const check = { text: "go on only if `cairn journal status --journal-url URL` shows no alarm." };

@@ -21,7 +21,7 @@ export function supervise(
 ): Shell {
   const seen = nodeOf(observation, name)?.supervisor;
   const { kind, logs, own } = seen ?? observation.target.supervisor;
-  // Members that are started by hand each have their log in another place.
+  // A member that is started by hand has no standard location for its log.
   if (verb === "logs" && seen === undefined && kind === "unknown") return sh``;
   if (verb === "logs")
     return logs === POD_LOG ? POD_LOG : recordedWords(logs.replaceAll("{name}", () => sh`${name}`));
@@ -67,7 +67,10 @@ export function isBareNode(node: NodeView | undefined): boolean {
   return node?.supervisor?.kind === "unknown" && node.distribution === undefined;
 }
 
-/** These describe the member even when its process has exited. Their values come from another machine. */
+/**
+ * The flags that identify the member to a command, even when its process has exited. Their values may come from another
+ * machine.
+ */
 function describingFlags({ flags, dataDirectory, directory }: NodeView): Shell[] {
   // The commands cannot read the member's URLs from a damaged directory before they salvage it.
   const stored = directory?.salvage && directory.members?.find(({ id }) => id === directory.memberId);
@@ -98,7 +101,10 @@ export function doctorStep(on: string): Step {
   return { text: `run the doctor on ${on}, and follow its steps there.`, command: sh`cairn doctor`, on };
 }
 
-/** For a sign whose cause is on the member's machine. The doctor never sends the reader to where it has just run. */
+/**
+ * For a symptom whose cause is on the member's machine. If the doctor has just run there, the step shows the log
+ * instead.
+ */
 export function examineStep(observation: Observation, name: string): Step {
   return nodeOf(observation, name) === undefined ? doctorStep(name) : logStep(observation, name);
 }
@@ -142,12 +148,12 @@ export function disarmSteps(observation: Observation): Step[] {
   return isAlarmed ? [{ text: "disarm the alarm.", command: etcdctl(observation, sh`alarm disarm`) }] : [];
 }
 
-/** For a member that does not serve. */
+/** Restarts a member that does not serve requests. */
 export function stopAndStartSteps(observation: Observation, name: string, text = `stop ${name}.`): Step[] {
   return [stopStep(observation, name, text), startStep(observation, name, `start ${name} again.`)];
 }
 
-/** For a member that serves. The command refuses unless the other members are healthy. */
+/** Restarts a member that serves requests. The command refuses unless the other members are healthy. */
 export function restartStep(observation: Observation, name: string, text = `restart ${name}.`): Step {
   return { text, command: supervise(observation, "restart", name), on: name, destructive: true };
 }

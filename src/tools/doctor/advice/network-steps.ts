@@ -25,7 +25,10 @@ export function reachStep(observation: Observation, from: MemberView, to: Member
 
 const NFT_DELETIONS = sh`awk '$1 == "table" {t = $2 " " $3} $1 == "chain" {c = $2} /policy drop/ {print "#", t, c, $0} /(drop|reject).* handle/ {print "nft delete rule", t, c, "handle", $NF, "#" $0}'`;
 
-/** `on` is the doctor's machine unless it is given. The command only prints, because most such rules must stay. */
+/**
+ * `on` is the doctor's machine unless it is given. The command only lists the firewall rules, because most of them must
+ * stay.
+ */
 export function firewallStep(traffic: string, on?: string): Step {
   return {
     text: `delete any firewall rule on ${on ?? "this machine"} that blocks ${traffic}, or allow that traffic. This prints the nft or iptables command for each rule that drops packets.`,

@@ -58,7 +58,7 @@ test("a report shows placeholders for credentials and values", () => {
   assert.equal(parse("kubectl exec -it web -- sh").shown, `kubectl exec -i -t web -- \${ARGUMENTS:?}`);
 });
 
-test("a mistake is not corrected on the way, and a write whose dry run is ignored does not run", () => {
+test("a mistake in the command is not corrected, and a write that would ignore --dry-run does not run", () => {
   const run = (text: string) => {
     const line = parse(text);
     return "argv" in line ? line.argv.slice(2) : line.refusal;

@@ -59,16 +59,16 @@ export const ALLOWED: Readonly<Record<"kubectl" | "etcdctl", Grammar>> = {
       consistency limit rev order sort-by`),
   },
 };
-/** These would log requests, or keep the command from ending. */
+/** These flags are removed, because they would log requests or keep the command from exiting. */
 const DROPPED = list("v vmodule debug watch watch-only follow");
 const SECRET = list(
   "token auth-jwt-token password docker-password from-literal p patch overrides e env annotation",
 );
-/** They are parsed only so that a report can show the operands of kubectl exec -it. */
+/** These flags are parsed only so that a report can show the operands of kubectl exec -it. */
 const INTERACTIVE = list("i t");
-/** After these, an operand would select another subcommand or a plugin. */
+/** After these subcommands, an operand would select another subcommand or a plugin. */
 const WITHOUT_OPERANDS = list("create apply cluster-info");
-/** These are not run, but their operands are known to be only names. */
+/** These subcommands are not run, but their operands are known to be only names. */
 const NAMES_ONLY = list(
   "exec attach cp edit debug port-forward drain cordon uncordon rollout wait member snapshot",
 );
@@ -127,7 +127,7 @@ export function parseCommand([path = "", ...words]: readonly string[]): CommandL
   const argv = [
     path,
     ...command.split("/"),
-    // It comes first, where no flag can take it as its value.
+    // --dry-run comes first, so that no other flag can take it as its value.
     ...(isWrite ? [`--dry-run=${dryRun}`] : []),
     ...(command === "rollout/status" ? ["--watch=false"] : []),
     ...options
@@ -192,7 +192,7 @@ function dashed(name: string): string {
   return name.length === 1 ? `-${name}` : `--${name}`;
 }
 
-/** The position tells several values apart. */
+/** `position` gives each of several values its own variable. */
 function placeholder(name = "", position?: number): string {
   const variable = name.length > 1 ? name.toUpperCase().replace(/\W/g, "_") : "VALUE";
   return `"\${${variable}${position ?? ""}:?}"`;

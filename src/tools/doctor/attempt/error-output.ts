@@ -23,7 +23,7 @@ const DUMPS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
 ];
 /** client-go quotes the body of a response that is not a Status. The API server's own error message is kept. */
 const QUOTED_BODY = /(?<=an error on the server \(\\?")(?!Internal Server Error: ).*/g;
-/** The phrases of such a body that tell who has responded. */
+/** The phrases in such a body that identify the program that has responded. */
 const KNOWN_PHRASES =
   /50[0234] [A-Z][a-z]{2,8} [A-Z][a-z]{2,10}|Bad Gateway|no healthy upstream|upstream connect error|\[-\][\w/-]{1,80} failed/g;
 const LOG_FIELDS = ["level", "msg", "target", "environment-variable", "err", "error"];
@@ -69,7 +69,7 @@ function errorFields(line: string): string | undefined {
     const names = LOG_FIELDS.filter((name) => typeof entry[name] === "string");
     return JSON.stringify(Object.fromEntries(names.map((name) => [name, withoutValues(entry[name])])));
   } catch {
-    return undefined; // It may be the beginning of a response body.
+    return undefined; // A line that is not valid JSON may be the beginning of a response body.
   }
 }
 

@@ -12,7 +12,7 @@ export type Request = {
   /** The doctor's own arguments, before "--". */
   readonly args: readonly string[];
   readonly line: CommandLine | undefined;
-  /** If it is set, no command is run. */
+  /** The error that was given with --error. If it is set, no command is run. */
   readonly pasted: Attempt | undefined;
 };
 
@@ -22,7 +22,10 @@ const SHARED = {
   etcdctl: ["endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password"],
 };
 
-/** Also adds the command's connection flags to `flags`. Rejects with an ExitError if --error has no error. */
+/**
+ * Also adds the command's connection flags to `flags`. Rejects with an ExitError if the text of --error contains no
+ * error.
+ */
 export async function readRequest(flags: FlagSet): Promise<Request> {
   const args = flags.args.slice(0, flags.argsLengthAtDash < 0 ? undefined : flags.argsLengthAtDash);
   const words = flags.args.slice(args.length);

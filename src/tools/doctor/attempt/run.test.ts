@@ -43,7 +43,7 @@ test("the outcome follows the exit code, and stdout is discarded", async () => {
   assert.equal(missing.outcome, "not run");
 });
 
-test("a program that only needs a CPU does not wait for a server", async () => {
+test("the time that a program spends on a CPU does not count as waiting for a server", async () => {
   const { exceeded } = await runChild(["sh", "-c", "while :; do :; done"], {
     waitMillis: 50,
     totalMillis: 300,

@@ -1,5 +1,5 @@
-// Runs the user's command, or kubectl get nodes. A failure that only the doctor's way of running it has caused must
-// never be reported as a failure of the request.
+// Runs the user's command, or kubectl get nodes. A failure that is caused only by the way in which the doctor runs the
+// command must never be reported as a failure of the request.
 import { existsSync, statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
@@ -68,7 +68,7 @@ export async function tryCommand(
   });
 }
 
-/** Reads the objects that a `kubectl delete` names. */
+/** Reads the finalizers and the deletion time of the objects that a `kubectl delete` names. */
 async function deletionOf(
   [kubectl, , ...words]: readonly string[],
   user: ReturnType<typeof kubectlUser>,
@@ -122,7 +122,7 @@ export async function tryDefault(
   environment: Environment = process.env,
 ): Promise<Attempt | undefined> {
   if (kubernetes === undefined) return undefined;
-  // The user of a container is not the machine's.
+  // With --root the doctor runs in a container, whose user's kubeconfig is not that of a user of the machine.
   const own = isAdmin && root === "" ? ownKubeconfig(kubernetes.paths[0]!, environment) : {};
   const source = own.source && !leadsElsewhere(own.source, kubernetes) ? own.source : kubernetes;
   const flags = Object.entries({ kubeconfig: source.kubectlFlag, context: source.context }).flatMap(

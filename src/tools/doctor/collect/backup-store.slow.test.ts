@@ -6,7 +6,7 @@ import { projectFile } from "../../../node/testing/project-files.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { unitStore } from "./backup-store.ts";
 
-test("the store is that of the unit, unless its settings name another", () => {
+test("the backup store is the systemd unit's default, unless its settings name another", () => {
   const unit = readFileSync(projectFile("deploy/cairn-backup.service"), "utf8");
   const root = temporaryDirectory();
   assert.equal(unitStore(root), /BACKUP_STORE=(\S+)/.exec(unit)![1]);

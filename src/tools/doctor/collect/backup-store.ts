@@ -15,7 +15,7 @@ import type { BackupStoreView, Observation } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
 import { USUAL_PLACES } from "./snapshots.ts";
 
-/** That of --store, or the first one among --backup-dir and, if `isHere`, the usual places. */
+/** Reads the store of --store, or else the first store in --backup-dir or, if `isHere`, in the usual directories. */
 export async function readBackupStore(
   flags: FlagSet,
   isHere: boolean,

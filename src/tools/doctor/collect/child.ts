@@ -1,5 +1,5 @@
-// Runs a program without a shell or a terminal. A time limit also ends its child processes. The time in which they
-// compute or wait for a CPU must never count as waiting for a server.
+// Runs a program without a shell or a terminal. A time limit also ends its child processes. The time that they spend
+// running or in the run queue must never count as waiting for a server.
 import { type SpawnOptions, spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { readText } from "../../../node/read-text.ts";
@@ -19,7 +19,7 @@ export type Ended = {
   readonly exceeded?: "wait" | "total" | "stdout" | undefined;
   readonly out: string;
   readonly err: string;
-  /** How long it was seen to sleep. Without /proc, that is its whole duration. */
+  /** How long the program was seen asleep. Without /proc, this is its whole duration. */
   readonly waitedMillis: number;
 };
 
@@ -54,7 +54,7 @@ export function runChild([command, ...args]: readonly string[], options: ChildOp
       const at = performance.now();
       const threads = threadsOf(String(child.pid));
       const busyMillis = threads.reduce((sum, thread) => sum + thread.busyMillis, 0);
-      // The kernel counts a wait for a CPU only when it is over, and forgets the times of a process that has ended.
+      // The kernel records run-queue time only after the wait has ended, and drops the times of a process that has exited.
       if (threads.every(({ isAsleep }) => isAsleep) && busyMillis >= last.busyMillis)
         seen.waitedMillis += Math.max(0, Math.round(at - last.at - (busyMillis - last.busyMillis)));
       last = { at, busyMillis };
@@ -80,6 +80,6 @@ function threadsOf(pid: string): { isAsleep: boolean; busyMillis: number }[] {
       return [thread, ...(read("children").match(/\d+/g) ?? []).flatMap(threadsOf)];
     });
   } catch {
-    return []; // It has ended, or this is not Linux.
+    return []; // The process has exited, or this is not Linux.
   }
 }

@@ -19,7 +19,7 @@ for (const offset of [0, 130, -4250, 3_600_000])
     assert.ok(Math.abs(clock.aheadMillis - offset) <= clock.withinMillis + 1, JSON.stringify(clock));
   });
 
-test("an answer without a date tells nothing", () => {
+test("a response without a Date header does not narrow the clock's bounds", () => {
   const bounds = new ClockBounds();
   bounds.add({ date: undefined, sentAt: 0, receivedAt: 1 });
   assert.deepEqual(bounds.view(), {});

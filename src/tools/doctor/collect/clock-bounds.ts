@@ -19,7 +19,10 @@ export class ClockBounds {
     [this.#low, this.#high] = low <= high ? [low, high] : [high, low];
   }
 
-  /** The delay in milliseconds after which the next response halves the range. */
+  /**
+   * The milliseconds until the other clock is expected to begin a new second. A response at that moment halves the
+   * range.
+   */
   pauseUntilTurn(now: number): number {
     if (!Number.isFinite(this.#high - this.#low)) return 0;
     const there = now + (this.#low + this.#high) / 2;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Cutoff } from "./deadline.ts";
 
-test("a step that hangs keeps its part and becomes a gap, and later phases still run", async (t) => {
+test("a step that hangs keeps its partial result and becomes a gap, and later phases still run", async (t) => {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   let now = 0;
   t.mock.method(performance, "now", () => now);

@@ -1,5 +1,5 @@
-// The doctor's time limits. A Deadline is the time that servers have to respond, without the doctor's own delay. The
-// Cutoff ends the whole diagnosis in real time, and must never make a server look silent.
+// The doctor's time limits. A Deadline is the time that servers have to respond, not counting the doctor's own stalls.
+// The Cutoff ends the whole diagnosis in real time, and must never make a server look silent.
 import type { Gap } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
 
@@ -37,7 +37,7 @@ export class Deadline {
     return Math.max(1, Math.ceil(Math.min(most * stretch, left)));
   }
 
-  /** Grants the longer timeout because a server is alive but late. False if there is none to grant. */
+  /** Grants the longer timeout because a server is alive but late. Returns false if no extension is left. */
   extend(why: string): boolean {
     if (this.#extension === undefined) return false;
     if (this.#extendedFor === undefined) {
@@ -69,7 +69,7 @@ export class Cutoff {
     this.#end = performance.now() + millis;
   }
 
-  /** If the phase ends before `work` does, resolves to what that has last passed to `keep`, if anything. */
+  /** If the phase's time runs out before `work` ends, resolves to the last partial result that `work` passed to `keep`. */
   async run<T>(
     phase: keyof typeof RESERVES,
     what: string,

@@ -10,15 +10,18 @@ import { inspectDirectory } from "../../host/data-directory/inspect.ts";
 import { withSalvaged } from "../../host/data-directory/salvage.ts";
 import type { DirectoryView } from "../observation.ts";
 
-/** `directories` is as this process reaches it, `shown` as the machine's operator does. */
-export async function directoryView(directories: MemberDirectories, shown: MemberDirectories): Promise<DirectoryView> {
+/** `directories` has the paths as this process reaches them, and `shown` the paths as the machine's operator sees them. */
+export async function directoryView(
+  directories: MemberDirectories,
+  shown: MemberDirectories,
+): Promise<DirectoryView> {
   const found = await inspectDirectory(directories);
   const attempt = async (keepsLaterWrites: boolean) =>
     found.isSalvageable
       ? await withSalvaged({ ...found, keepsLaterWrites }).catch(() => undefined)
       : undefined;
   const exact = await attempt(false);
-  // If the log's beginning is lost, only the writes behind the gap are left.
+  // If the log's beginning is lost, only the writes after the gap are left.
   const needsLaterWrites = !exact?.contents.keys;
   const salvaged = needsLaterWrites ? await attempt(true) : exact;
   const loss = salvaged?.loss;
@@ -39,7 +42,7 @@ export async function directoryView(directories: MemberDirectories, shown: Membe
   return JSON.parse(JSON.stringify(facts, (_, value) => (typeof value === "bigint" ? hexId(value) : value)));
 }
 
-/** Undefined until a member that has set its log aside has waited some seconds for a leader. */
+/** Undefined unless the member has set its damaged log aside, and has then waited some seconds for a leader. */
 export function waitingIn({ dataDirectory, walDirectory }: MemberDirectories): DirectoryView["waiting"] {
   const directory = logDirectory(dataDirectory, walDirectory);
   if (!existsSync(`${directory}/${REBUILDING_NAME}`)) return undefined;

@@ -1,5 +1,6 @@
 // Says where a survey should look for the peers of a local member that cannot name them itself. The stored membership
-// decides. Flags, callers and pods are only hints, for a member that has lost it or has founded a cluster of its own.
+// decides. Flags, incoming peer connections and pods are only hints, for a member that has lost it or has created a
+// cluster of its own.
 import { callersOf } from "../../../node/host/connections.ts";
 import { type Listed, memberAt, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { dialable, endpointOf, isAt, urlsOf } from "../../host/settings/client-access.ts";
@@ -12,7 +13,7 @@ export type Stored = {
   readonly directory?: DirectoryView | undefined;
 };
 
-/** More than any cluster has members. */
+/** This is more than the size of any cluster. */
 const HINTS_MAX = 16;
 
 /** Describes a local member from its settings. If some of the `endpoints` belong to it, they become its client URLs. */

@@ -59,7 +59,7 @@ test("findings use the history of the cluster's own members", async () => {
   assert.equal(leaderFlapping.check(observation).occurrences[0]!.severity, "critical");
 });
 
-test("the history of other clusters only is a gap", () => {
+test("a Prometheus that has only other clusters' series is a gap", () => {
   const url = "http://prometheus";
   const series = { 'etcd_mvcc_db_total_size_in_bytes{instance="10.9.9.9:2379"}': [[1, 1] as const] };
   const { history, gaps } = historyOf({ url, series }, healthy().members);

@@ -20,7 +20,7 @@ import { gapOf } from "./why.ts";
 const PREFIXES_MAX = 300;
 const PAGE_KEYS = 500;
 const PAGES_MAX = 10;
-/** For each prefix. */
+/** The number of values that are sampled for each prefix. */
 const VALUES_MAX = 64;
 const VALUE_BYTES_MAX = 8 * 1024 ** 2;
 const BUSIEST = 10;
@@ -28,10 +28,13 @@ const BUSIEST = 10;
 const BUSY_WRITES = 100;
 const LARGE_BYTES = 100 * 1024;
 const CALL_MILLIS = 2000;
-/** For the keys, and again for the values. */
+/** The time limit for reading the keys, and again for reading the values. */
 const PHASE_MILLIS = 3000;
 
-/** Counts the keys if the database has a problem, or if `always` is true. Only `always` prefers a scan on Cairn. */
+/**
+ * Counts the keys if the database has a problem, or if `always` is true. On Cairn, the member's own figures replace the
+ * scan unless `always` is true.
+ */
 export async function withKeys(
   observation: Observation,
   findings: readonly Finding[],
@@ -60,7 +63,10 @@ export async function withKeys(
   }
 }
 
-/** Cairn's own figures. Undefined if they are refused, or if keys in no directory lead, which only a scan tells apart. */
+/**
+ * The sizes that Cairn reports itself. Undefined if the call is refused, or if the largest group is that of the keys in
+ * no directory, which only a scan can break down.
+ */
 async function reportedKeys(client: ServiceClient, deadline: Deadline): Promise<KeysView | undefined> {
   const timeoutMillis = deadline.left(CALL_MILLIS);
   const sizes = (await client.maintenance.load({ timeoutMillis }).catch(() => undefined))?.sizes;
@@ -81,7 +87,7 @@ function readerOf({ members }: Observation): MemberView | undefined {
 /** `copies` is the number of revisions of the key that the database stores. */
 type Key = { readonly key: Uint8Array; readonly writes: number; readonly copies: number };
 type Value = { readonly key: Key; readonly bytes: number; readonly manager: string | undefined };
-/** `keys` are the first of its `count` keys. */
+/** `count` is the number of keys in the group, and `keys` are the first of them. */
 type Group = {
   readonly prefix: Uint8Array;
   readonly count: number;
@@ -106,7 +112,7 @@ export async function countKeys(
     let count = 0;
     for (let from = first, page = 0; page < PAGES_MAX; page++) {
       const now = await get(from, range);
-      // If a compaction has removed the revision in the meantime, all writes of a key count.
+      // If a compaction has removed the revision in the meantime, all writes of a key are counted.
       const before =
         sinceRevision > 0
           ? await get(from, { ...range, revision: sinceRevision }).catch(() => undefined)
@@ -168,7 +174,7 @@ function keyOf(now: KeyValue, before: KeyValue | undefined, sinceRevision: numbe
   return { key: now.key.slice(), writes, copies: Math.max(1, writes + Math.min(1, earlier)) };
 }
 
-/** Picks keys in proportion to their copies. Steps of the golden ratio spread any number of turns evenly. */
+/** Picks keys in proportion to their copies. Stepping by the golden ratio spreads any number of samples evenly. */
 function keyAt(keys: readonly Key[], turn: number): Key | undefined {
   let position = ((0.5 + turn * 0.618034) % 1) * sum(keys, ({ copies }) => copies);
   return keys.find(({ copies }) => {

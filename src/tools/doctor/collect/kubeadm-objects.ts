@@ -1,6 +1,6 @@
-// Asks a member of a kubeadm cluster for the objects that `kubeadm init` created. An only member that starts on an empty
-// directory founds a new cluster, which the API server and the kubelet then fill with their own objects, so that every
-// other check finds it healthy. Of the values, only the image in kubeadm-config is kept.
+// Asks a member of a kubeadm cluster for the objects that `kubeadm init` created. A single member that starts on an
+// empty directory creates a new cluster, which the API server and the kubelet then fill with their own objects, so that
+// every other check finds it healthy. Of the values, only the image in kubeadm-config is kept.
 import { existsSync } from "node:fs";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { readKubeadmConfig } from "../../host/procedure/kubernetes.ts";
@@ -21,7 +21,10 @@ import { gapOf } from "./why.ts";
 
 /** Other installers use kubeadm's manifests too, but only `kubeadm init` and `kubeadm join` write this file. */
 const KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env";
-/** A second kind, because an installer may skip a phase of `kubeadm init`, or delete what it does not need. */
+/**
+ * A second kind of object is checked, because an installer may skip a phase of `kubeadm init`, or delete what it does
+ * not need.
+ */
 const BINDINGS = "clusterrolebindings/kubeadm:";
 
 /** Only the API server can read a ConfigMap that is encrypted. */

@@ -1,5 +1,5 @@
-// Finds out who causes a heavy load: the key prefixes from a short watch, and the clients from the kernel's counters
-// of the local member's connections or from Cairn's own report. Values are measured and dropped, never kept.
+// Finds the source of a heavy load: the key prefixes from a short watch, and the clients from the kernel's counters of
+// the local member's connections or from Cairn's own report. Values are measured and dropped, never kept.
 
 import { setTimeout as pause } from "node:timers/promises";
 import { hostOfAddress } from "../../../base/host-port.ts";

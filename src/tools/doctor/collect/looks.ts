@@ -1,5 +1,5 @@
-// Runs the harmless commands that a report would otherwise ask its reader to run. None goes through a shell, because
-// their arguments come from the flags of other processes.
+// Runs the harmless commands that a report would otherwise ask its reader to run. Each such inspection is called a
+// look. None goes through a shell, because their arguments come from the flags of other processes.
 import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -13,10 +13,10 @@ import { runChild } from "./child.ts";
 const LOOK_MILLIS = 4000;
 const SAMPLE_MILLIS = 1000;
 const LINES_MAX = 4;
-/** Less than this does not stand out: bytes per second, percent of a CPU, and bytes of a file. */
+/** Smaller values are not reported. The units are bytes per second, percent of a CPU, and bytes of a file. */
 const NOTABLE = { io: 100_000, stat: 10, file: 1_000_000 };
 
-/** Each returns lines, the most telling first, or undefined if it cannot look. */
+/** Each look returns lines, the most significant first, or undefined if it is not possible on this machine. */
 const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | undefined>>> = {
   "firewall rules that drop packets": async () => {
     const lists = [await output("iptables-save"), await output("nft", "list", "ruleset")];
@@ -51,7 +51,10 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     (await output("dmesg", "-T", "--level=err,crit,alert,emerg", "--since=1 hour ago"))?.reverse(),
 };
 
-/** The looks for any fault. The others wait for a finding that asks for them: du, for one, loads the disk. */
+/**
+ * The looks that are taken after any fault. The others run only if a finding asks for them: du, for example, loads the
+ * disk.
+ */
 export const USUAL_LOOKS: readonly Look[] = [
   { at: "firewall rules that drop packets" },
   { at: "top disk users" },
@@ -63,7 +66,7 @@ export const USUAL_LOOKS: readonly Look[] = [
 /** Never rejects. A look that is not possible here is left out, so its step stays in the report. */
 export async function takeLooks(looks: readonly Look[]): Promise<Seen[]> {
   const distinct = [...new Map(looks.map((look) => [`${look.at} ${look.of}`, look])).values()];
-  // Only root sees the processes and the firewall of others, and a partial list would mislead.
+  // Only root sees the processes and the firewall of other users, and a partial list would mislead.
   if (process.platform !== "linux" || process.getuid?.() !== 0) return [];
   const seen = await Promise.all(
     distinct.map(async ({ at, of = "" }) => {
@@ -91,7 +94,7 @@ async function largest(path: string, unit: string, format: (size: number) => str
     .map(([size, directory]) => `${directory} ${format(size)}`);
 }
 
-/** They take space on the volume of `directory`, but du cannot see them. */
+/** Deleted files that are still open take space on the volume of `directory`, but du cannot see them. */
 async function deletedFiles(directory: string): Promise<string[] | undefined> {
   const volume = await stat(directory).catch(() => undefined);
   const sizes = new Map<string, number>();

@@ -102,7 +102,7 @@ export class MemberCalls {
     return { seen, answer: answer.then((one) => ({ members: memberList, ...one })) };
   }
 
-  /** The alarms again, because one may have been raised since the identity was read. */
+  /** Reads the alarms again, because one may have been raised since the identity was read. */
   async alarms(): Promise<Pick<MemberView, "alarms">> {
     const status = await this.#ask((client, options) => client.maintenance.status(options)).catch(
       () => undefined,
@@ -133,7 +133,7 @@ export class MemberCalls {
       if (this.#user === undefined || causeOf(error).kind !== "login") throw error;
       return await send(this.#user).catch((second: unknown) => {
         if (causeOf(second).kind === "login") throw second;
-        // The refusal has shown that the member is alive. A login needs a leader.
+        // The refusal has shown that the member is alive, so the login has probably failed for lack of a leader.
         throw clientError(
           `the login failed (${causeOf(second).text}), and without it: ${causeOf(error).text}`,
         );

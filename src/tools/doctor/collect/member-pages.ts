@@ -120,7 +120,10 @@ export class MemberPages {
     );
   }
 
-  /** Variables and a configuration file do not show in the command line, so one without the usual flags says nothing. */
+  /**
+   * Environment variables and a configuration file do not appear in the command line, so a command line without the
+   * usual flags is ignored.
+   */
   async #flags(base: string): Promise<MemberView["flags"]> {
     const answer = await this.#get(`${base}/debug/vars`);
     const line = answer.ok ? /^"cmdline": (.*)/m.exec(answer.body)?.[1] : undefined;

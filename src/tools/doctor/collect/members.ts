@@ -1,6 +1,6 @@
-// Collects data from etcd members. The survey of host/cluster finds them, and decides who has responded and who runs. At
-// each URL that it asks, the doctor also reads the metrics and times requests. It only reads, and a member that hangs or
-// refuses is a result, not a failure.
+// Collects data from etcd members. The survey of host/cluster finds them, and decides which of them respond and which
+// are running. At each URL that it asks, the doctor also reads the metrics and times requests. It only reads, and a
+// member that hangs or refuses is a result, not a failure.
 
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
@@ -53,7 +53,7 @@ export type Leads = {
   /** Members that may no longer exist, or never have. */
   readonly hints?: readonly Listed[];
   readonly peerTls?: TlsOptions | undefined;
-  /** Receives what is known so far. A member that has neither responded nor failed is left out. */
+  /** Receives partial results. A member that has neither responded nor failed is left out. */
   readonly keep?: ((part: CollectedMembers) => void) | undefined;
 };
 
@@ -87,7 +87,8 @@ export async function collectMembers(
   const client = async (url: string): Promise<ClientAnswer> => {
     const { seen, answer } = await visit(url).identity;
     responded.add(seen.id);
-    // The survey asks in rounds, but the metrics of all members should cover the same seconds.
+    // The survey proceeds in rounds. The other members are visited early, so that the metrics of all cover the same
+    // seconds.
     const visitOthers = (): void => {
       for (const { id, clientUrls } of seen.memberList ?? [])
         if (!responded.has(id)) clientUrls.forEach(visit);
@@ -122,7 +123,7 @@ async function askPeer(
   peerTls: TlsOptions | undefined,
   deadline: Deadline,
 ): Promise<PeerAnswer> {
-  // With less time, silence would prove nothing.
+  // With a shorter timeout, a missing response would prove nothing.
   const dialTimeoutMillis = Math.max(LATE_MILLIS, deadline.left(DIAL_MILLIS));
   if (peerTls === undefined && !url.startsWith("http:"))
     return await ownClock.retryIfStalled(dialTimeoutMillis, (millis) => dial(url, millis));
@@ -143,13 +144,13 @@ async function withPeerReport(view: MemberView, peers: readonly Peer[], access: 
   return conditions?.length ? { ...view, conditions } : view;
 }
 
-/** A silent node that no running member lists was a wrong hint, or has been removed since. */
+/** Drops the unresponsive nodes that no running member lists: each was a wrong hint, or has since been removed. */
 function withoutWrongHints(peers: readonly Peer[], given: readonly Listed[]): Peer[] {
   const live = peers.flatMap(({ members, peerPort }) => members ?? peerPort?.members ?? []);
   return peers.flatMap((peer) => {
     if (live.length === 0 || peer.status !== undefined || live.some(({ id }) => id === peer.id)) return peer;
     const isGiven = given.some(({ clientUrls }) => sharesUrl(clientUrls, peer.clientUrls));
-    // A local member whose settings have another peer URL than its entry.
+    // This is a local member whose configured peer URL differs from the one in the member list.
     const isListedElsewhere =
       peer.name !== "default" && peer.name !== "" && live.some(({ name }) => name === peer.name);
     return (isGiven || isUp(peer)) && !isListedElsewhere ? { ...peer, id: "" } : [];
@@ -222,7 +223,7 @@ function begin(
     // A malformed certificate is reported by the connection's error.
     const certificate = raw && unlessRefused(() => certificateView(raw, endpoint));
     const pageGaps: Gap[] = [];
-    // After a failed dial the pages are only a last resort, which gets no extension.
+    // After a failed connection attempt the HTTP pages are only a last resort, so the deadline is not extended for them.
     const limit =
       error === undefined ? deadline : new Deadline(Math.min(deadline.left(), LAST_RESORT_MILLIS));
     const pages: Promise<Pages> | undefined =

@@ -18,7 +18,10 @@ import { hostOf, isLoopback, portOf } from "../addresses.ts";
 import type { NetworkView } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
 
-/** 150 connections reveal a loss of 2 %. A member that logs each one only gets that many after a first loss. */
+/**
+ * 150 connections reveal a loss of 2 %. A member that logs each connection gets that many only after a first loss was
+ * seen.
+ */
 const QUICK = { connections: 30, apartMillis: 80 } as const;
 const THOROUGH = { connections: 150, apartMillis: 10 } as const;
 const SILENT_MAX = 12;
@@ -42,9 +45,9 @@ const POLL_MILLIS = 4;
 const SMALL_PROBES_MIN = 4;
 
 type Connect = {
-  /** Until the doctor noticed the answer, which is late if it had to wait for a CPU. */
+  /** The time until the doctor noticed the answer. It is too long if the doctor had to wait for a CPU. */
   readonly millis: number | undefined;
-  /** Until the doctor last saw that there was no answer yet. */
+  /** The time until the doctor last saw that the connection was still pending. */
   readonly pendingMillis: number;
 };
 
@@ -92,7 +95,7 @@ export class NetworkProbe {
 
   async #roundTrips(end: number): Promise<NetworkView> {
     const started: Promise<Connect>[] = [];
-    // Sockets are polled between a timer and its immediate.
+    // The event loop polls the sockets between a timer and the setImmediate callback that it schedules.
     const poller = setInterval(() => {
       const now = performance.now();
       setImmediate(() => {
@@ -111,7 +114,7 @@ export class NetworkProbe {
     return networkView(await Promise.all(started).finally(() => clearInterval(poller)));
   }
 
-  /** A refusal is an answer of the kernel, too. */
+  /** A refused connection also counts as an answer, because the member's kernel has sent it. */
   #connect(): Promise<Connect> {
     const began = performance.now();
     const socket = connect({ host: this.#host, port: Number(portOf(this.#url)) });
@@ -154,7 +157,10 @@ export class NetworkProbe {
     return result;
   }
 
-  /** HEAD makes the member do the same work as GET, with a small response. A TLS handshake is large in itself. */
+  /**
+   * HEAD makes the member do the same work as GET, with a small response. With TLS, the handshake already has large
+   * packets.
+   */
   async #losesLargeResponses(): Promise<boolean> {
     const url = `${this.#url}/metrics`;
     const hangs = async (millis: number): Promise<boolean> => {
@@ -180,7 +186,7 @@ export class NetworkProbe {
     return again && isNear && (isSmallFast || (isPrompt && failure?.stalledAt === "tls"));
   }
 
-  /** The member's process reacts at once to small probes, several times in a row. */
+  /** Whether the member's process reacts at once to several small probes in a row. */
   async #isPrompt(): Promise<boolean> {
     const times = await Promise.all(
       [0, 200, 400, 600].map((delay) => pause(delay).then(() => this.#smallProbe())),
@@ -223,12 +229,14 @@ export class NetworkProbe {
 
 /** `connects` are in the order in which they were started. */
 export function networkView(connects: readonly Connect[]): NetworkView {
-  // Silence from some moment on is not loss: the machine has stopped, or a frozen process has a full backlog.
+  // If all probes go unanswered from some moment on, that is not packet loss: the machine has stopped, or a frozen
+  // process has a full listen backlog.
   const counted = connects.slice(0, connects.findLastIndex(({ millis }) => millis !== undefined) + 1);
   if (counted.length === 0) return { connects: connects.length, lost: connects.length };
   const answered = counted.filter(({ millis }) => millis !== undefined);
   const pending = answered.map(({ pendingMillis }) => pendingMillis).sort((a, b) => a - b);
-  // A doctor that is short of CPU notices every answer late, but then it has not seen the connections pending either.
+  // A doctor that is short of CPU notices every answer late. The time for which it saw connections pending does not
+  // have that error, so it caps the result.
   const fastest = Math.min(
     ...answered.map(({ millis }) => millis!),
     pending[pending.length >> 1]! + POLL_MILLIS,

@@ -1,5 +1,6 @@
-// Goal: the measurements of the network count loss, and nothing else as loss; deadlines are whole and extend once;
-// the printed tests tell an open path from a closed one. Method: recorded figures, and ports on loopback.
+// Goal: the measurements of the network report packet loss, and only real loss; deadlines are whole milliseconds and
+// are extended once; the printed tests tell an open path from a closed one. Method: recorded figures, and ports on
+// loopback.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createServer } from "node:net";
@@ -14,7 +15,7 @@ import { networkView } from "./network-probe.ts";
 import { peerConnections } from "./peer-connections.ts";
 import { adviceFor } from "./why.ts";
 
-test("only a connection that the kernel had to retry is lost", () => {
+test("only a connection whose SYN was retransmitted counts as lost", () => {
   const answered = (millis: number, pendingMillis = 0) => ({ millis, pendingMillis });
   const silent = { millis: undefined, pendingMillis: 954 };
   const measured = [
@@ -28,7 +29,7 @@ test("only a connection that the kernel had to retry is lost", () => {
   ];
   assert.deepEqual(networkView(measured), { connects: 5, lost: 2, roundTripMillis: 0.4 });
   assert.deepEqual(networkView([answered(1200, 1198)]), { connects: 1, lost: 0, roundTripMillis: 1200 });
-  // On a machine with a load of 35, the doctor noticed no answer sooner than this.
+  // On a machine with a load average of 35, the doctor never noticed an answer sooner than this.
   assert.equal(networkView([answered(198), answered(420, 30), answered(250)]).roundTripMillis, 4);
   assert.deepEqual(networkView([silent, silent]), { connects: 2, lost: 2 });
 });

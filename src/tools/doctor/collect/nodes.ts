@@ -54,7 +54,7 @@ export type NodesSeen = { readonly nodes: readonly NodeView[]; readonly gaps: re
 
 type Candidate = LocalMember & Stored & { readonly meter: UsageMeter | undefined };
 
-/** Reading more would take memory and disk time from a member that may only be overloaded. */
+/** Reading a larger directory would take memory and disk time from a member that may only be overloaded. */
 const RUNNING_BYTES_MAX = 1 << 30;
 const LOG_MILLIS = 3000;
 /** The settings and certificates of the control plane's other programs. */
@@ -192,7 +192,7 @@ export class Nodes {
   ): Promise<NodeView> {
     const { flags, pid, log, file, user } = member;
     const given = flags["name"] ?? "default";
-    // A replica of a journal without --name has chosen its own.
+    // A replica on PostgreSQL that has no --name has generated its own name.
     const hasOwnName = given === "default" && pid !== undefined && flags["journal-url"];
     const name = (hasOwnName && viewOf(flags, members)?.name) || given;
     const { root = "", logFile, backupDirectories } = this.#options;
@@ -246,7 +246,7 @@ export class Nodes {
       memberBytes: bytesBelow(join(directory, "member")),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),
-      // The kernel counts the waits of a throttled doctor as pressure on the whole machine.
+      // If a CPU limit throttles the doctor, the kernel counts its waits as CPU pressure on the whole machine.
       pressure: this.#ownUsage.read().cgroup?.cpuThrottled ? undefined : pressure(),
       certificates: certificates(flags, inside, gaps),
       apiServerFlags: member.distribution && apiServer,

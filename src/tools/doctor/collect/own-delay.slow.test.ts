@@ -30,7 +30,7 @@ function simulated() {
   return { clock, stop: clock.watch(), timers, work, throttle, sleep };
 }
 
-test("own work and a late wake-up are excluded from a time, and waiting is not", () => {
+test("a measured time excludes the doctor's own work and late wake-ups, but includes waiting", () => {
   const { clock, stop, timers, work, throttle, sleep } = simulated();
   const elapsed = clock.stopwatch();
   work(300);
@@ -92,7 +92,7 @@ test("only a call whose timeout was used up by stalls is repeated, and only once
   }
 });
 
-test("the report mentions only a large delay", () => {
+test("the report mentions the doctor's own delay only if it is large", () => {
   const note = (seconds: number) =>
     diagnose({ ...healthy(), ownDelay: { seconds, ofSeconds: 20 } }, []).waited;
   assert.match(note(14)!, /short of CPU for 14 of 20 s/);

@@ -1,8 +1,8 @@
-// The clock by which the doctor times servers and gives up on them. It stands still while the doctor could not have
-// noticed a response, so a time that it gives is never the doctor's own. A frequent timer detects every such stall,
+// The clock that the doctor uses for latencies and timeouts. It does not advance while the doctor could not have
+// noticed a response, so a measured time never includes the doctor's own stalls. A frequent timer detects each stall,
 // whether its cause is the doctor's own work, the run queue, a CPU limit or CPU steal.
 
-/** However little CPU the doctor gets, a time limit expires after so many times its length. */
+/** However little CPU the doctor gets, a timeout expires after at most this multiple of its length in real time. */
 export const STRETCH_MAX = 5;
 /** Every process has shorter stalls. Subtracting them would only make slow servers look faster. */
 const STALL_MILLIS_MIN = 10;
@@ -18,7 +18,7 @@ export type TimeSource = {
   readonly after: (millis: number, action: () => void) => () => void;
 };
 
-/** Shows the real time unless `watch` is in effect. */
+/** Reports the real time unless `watch` is in effect. */
 export class WaitClock {
   readonly #source: TimeSource;
   #last = { real: 0, idle: 0, waited: 0, charged: 0 };
@@ -31,7 +31,10 @@ export class WaitClock {
     this.#source = source;
   }
 
-  /** Detects stalls until the returned function is called, once. That returns their total in milliseconds. */
+  /**
+   * Detects stalls until the returned function is called. That function may be called once, and returns their total in
+   * milliseconds.
+   */
   watch(): () => number {
     if (this.#watchers === 0) this.#tick();
     this.#watchers++;
@@ -53,15 +56,16 @@ export class WaitClock {
   }
 
   /**
-   * A stopwatch for a request that has just left. No stall explains the time until the event loop last polled its socket
-   * in vain, and it polls between any two ticks. `turns` is how many turns of the loop deliver a response.
+   * A stopwatch for a request that has just been sent. It gives the time until the event loop last polled the socket
+   * and found no response, which no stall can explain. The loop polls between any two ticks. `turns` is the number of
+   * turns of the loop that it takes to deliver a response.
    */
   pendingStopwatch(turns: 1 | 2): () => number {
     const sentAt = this.#source.real();
     return () => Math.max(0, (this.#ticks[turns] ?? 0) - sentAt);
   }
 
-  /** The time in milliseconds for limits and pauses. Stalls slow it down, but by no more than STRETCH_MAX. */
+  /** The time in milliseconds for timeouts and pauses. Stalls slow it down, but by no more than STRETCH_MAX. */
   now(): number {
     return this.#read().charged;
   }
@@ -83,8 +87,8 @@ export class WaitClock {
   }
 
   /**
-   * Runs a harmless call that enforces its own timeout in real time. If that expires, and stalls have taken more than
-   * half of it, the call is repeated once with a longer one.
+   * Runs a harmless call that enforces its own timeout in real time. If the timeout expires, and stalls have taken more
+   * than half of it, the call is retried once with a longer timeout.
    */
   async retryIfStalled<T>(millis: number, call: (timeoutMillis: number) => Promise<T>): Promise<T> {
     const [began, waited] = [this.#source.real(), this.stopwatch()];

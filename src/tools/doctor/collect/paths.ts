@@ -67,7 +67,7 @@ export async function withPaths(
       }),
     ),
   );
-  // With less time, silence proves nothing.
+  // With a shorter timeout, a missing response would prove nothing.
   const paths = tried.filter(({ failure }) => millis >= PROBE_MILLIS || failure?.isSilent !== true);
   return {
     ...observation,

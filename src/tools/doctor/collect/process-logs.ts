@@ -9,7 +9,7 @@ import type { LogSource } from "../../host/settings/member-settings.ts";
 import { podLogFiles } from "./static-pods.ts";
 
 const TAIL_BYTES = 2 << 20;
-/** kubelet writes one file for each attempt. The newest may be too young to say anything. */
+/** kubelet writes one file for each attempt. The newest may have only just been created. */
 const ATTEMPTS_MAX = 3;
 const JOURNAL_LINES = "5000";
 /** The kubelet waits up to five minutes before it starts a container again. */

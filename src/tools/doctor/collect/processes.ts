@@ -22,7 +22,7 @@ import { UsageMeter } from "./usage.ts";
 import { gapOf } from "./why.ts";
 
 const LOG_MILLIS = 3000;
-/** A busy machine needs seconds, and the repair depends on what the journal says. */
+/** journalctl takes seconds on a busy machine, and the repair depends on what the journal says. */
 const JOURNAL_MILLIS = 10_000;
 /** A process that has run for this long is not in a crash loop, so its previous exit is not searched for. */
 const YOUNG_SECONDS = 600;
@@ -30,7 +30,7 @@ const START_LINES = 50;
 /** The kubelet's reasons for not starting a pod. CrashLoopBackOff only says that it has exited. */
 const NOT_STARTED =
   /Could not process manifest|ErrImage|ImagePullBackOff|InvalidImageName|CreateContainer|RunContainerError|CreatePodSandbox|MountVolume|Failed to admit/;
-/** The kubelet repeats its complaints at least this often. */
+/** The kubelet repeats these errors at least this often. */
 const COMPLAINT_MILLIS = 150_000;
 
 export type ProcessesSeen = { readonly processes: readonly ProcessView[]; readonly gaps: readonly Gap[] };
@@ -58,7 +58,7 @@ export class Processes {
   async end(): Promise<ProcessesSeen> {
     const files = new MachineFiles(this.#root);
     const programs = this.programs.length === 0 ? [] : await findPrograms(files);
-    // In a container with processes of its own, every program of the machine would seem to be down.
+    // In a container with its own PID namespace, every program of the machine would seem to be down.
     if (this.#root !== "" && programs.length > 0 && programs.every(({ pid }) => pid === undefined)) {
       const advice = "run the doctor on the machine itself, or in a container with hostPID";
       return { processes: [], gaps: [{ what: "the machine's processes", why: "none is visible", advice }] };

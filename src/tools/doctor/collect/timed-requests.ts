@@ -20,7 +20,7 @@ const LARGE_KEY = ABSENT_KEY.padEnd(4096, "-");
 const LARGE_KEYS_MAX = 100;
 const ATTEMPTS = { min: 3, max: 40 };
 const FAILURES_MAX = 2;
-/** The pauses are random, so that they cannot keep step with a CPU limit's period of 100 ms. */
+/** The pauses are random, so that they cannot synchronize with a CPU limit's period of 100 ms. */
 const PAUSE_MILLIS_MAX = 300;
 /** With less time, a timeout would prove nothing. */
 const TIMEOUT_MILLIS_MIN = 1000;
@@ -75,9 +75,9 @@ export async function timedRequests(
 }
 
 class RequestTimer {
-  /** A request was refused for lack of a user. */
+  /** A request was refused because it had no authenticated user. */
   wantsUser = false;
-  /** The fastest attempt shows the distance, because a busy CPU delays only some. */
+  /** The fastest attempt of each request. It shows the network latency, because a busy CPU delays only some attempts. */
   readonly fastest = new Map<Timed, number>();
   readonly #deadline: Deadline;
   #isOver: boolean;
@@ -112,7 +112,8 @@ class RequestTimer {
           request({ timeoutMillis: limit }),
         )
         .catch((error: unknown) => {
-          // A member asks the leader before it refuses a read, so the time counts.
+          // A member contacts the leader before it refuses a linearizable read, so the duration of a refused read is
+          // valid too.
           const { kind, text } = causeOf(error);
           if (kind === "login") this.wantsUser = true;
           else
@@ -125,7 +126,7 @@ class RequestTimer {
       realMillis.push(performance.now() - began);
     }
     const timed = known<Timed>({ millis, failed: failures.length || undefined, failure: failures.at(-1) });
-    // The least of `millis` would be the attempt from which the longest stall was subtracted.
+    // The minimum of `millis` is not used, because it would be the attempt from which the longest stall was subtracted.
     const median = millis.toSorted((a, b) => a - b)[(millis.length - 1) >> 1]!;
     if (millis.length > failures.length) this.fastest.set(timed, Math.round(Math.min(median, ...realMillis)));
     return timed;

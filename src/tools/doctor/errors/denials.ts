@@ -46,7 +46,7 @@ export function lostBinding(
 
 export function missingPermission(captures: Captures, observation: Observation): Cause | undefined {
   const { user = "", verb = "", resource = "", group, namespace, reason } = captures;
-  // api.authorization reports this, and comes after a loss of etcd's data, which also removes the bindings.
+  // api.authorization reports this denial. It is ranked after a loss of etcd's data, which also removes the bindings.
   if (deniedUser(failingOnlyKubeconfig(observation)?.error) === user) return undefined;
   const request = `${verb} ${resource} ${namespace ? `in the namespace ${namespace}` : "at the cluster scope"}`;
   // RBAC gives no reason for a plain denial.

@@ -222,7 +222,7 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
     [/error trying to reach service|no endpoints available for service/,
       "the API server cannot reach the service to which it forwards this request", see("the service's endpoints", sh`get endpointslices -A`)],
   ),
-  // The client's rows would take this for the client's own connection.
+  // Without this row, the client's rows would mistake this for an error of the client's own connection.
   ...at(undefined, [/Error from server.{0,500}(?:dial tcp|x509:)/, "the API server cannot connect to the server that the error names", READINESS]),
   // The reasons of a Status that no row above explains: apimachinery/pkg/api/errors/errors.go.
   ...at("request",

@@ -75,7 +75,7 @@ test("a rejected --token is not blamed on the kubeconfig", () => {
   assert.equal(advise("kubectl get po", error).cause, undefined);
 });
 
-test("no advice has a gap, or switches off TLS verification first", () => {
+test("no advice has a missing value, or switches off TLS verification first", () => {
   for (const [, , text] of ERROR_SAMPLES) {
     const advice = advise("kubectl get po", text);
     assert.doesNotMatch(JSON.stringify(advice), /undefined/, text);

@@ -1,5 +1,5 @@
-// Finds the row of an error in all that a client has printed. It must never take a warning for the error, nor a network
-// error that the API server quotes for one of the client.
+// Finds the row of an error in all that a client has printed. It must never mistake a warning for the error, nor blame
+// the client for a network error that the API server only quotes.
 
 import { stripVTControlCharacters } from "node:util";
 import { recordedWords, replaceWords, sh } from "../../../base/shell.ts";
@@ -58,7 +58,7 @@ export function lookUpError(output: string): KnownError | undefined {
   const logged = lines.filter((line) => LOGGED.test(line));
   const known = firstRow([...printed, logged.findLast((line) => REASON.test(line)) ?? ""].join("\n").trim());
   if (known !== undefined || printed.some((line) => /^error|^unable/i.test(line))) return known;
-  // A controller has only its log.
+  // A controller prints its errors only as log lines.
   return firstRow(logged.reverse().join("\n"));
 }
 

@@ -7,9 +7,9 @@ export const WRITES = /^(POST|PUT|PATCH|APPLY|DELETE)$/;
 
 const MIB = 1024 ** 2;
 export const LIST_LIMITS = { perSecond: 100, bytesPerSecond: 10 * MIB, objectsPerSecond: 20_000 };
-/** Under a flood few lists may finish between the readings, but many large ones are in flight. */
+/** During a flood, few lists may finish between the readings, but many large ones are in flight. */
 const LARGE_LISTS = { inFlight: 4, bytes: MIB };
-/** One informer that starts sends a large list too. */
+/** A single informer that starts also sends a large list, so fewer lists are not a flood. */
 const LISTS_MIN = 4;
 export const WRITE_LIMITS = { perSecond: 50, bytesPerSecond: MIB };
 /** Every node renews its Lease every 10 s. */

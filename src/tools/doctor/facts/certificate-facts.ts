@@ -15,12 +15,12 @@ export function ownerOf({ name, endpoint, certificate }: MemberView): string {
   return /CN ?= ?([^,/]+)/.exec(certificate?.subject ?? "")?.[1] ?? endpoint;
 }
 
-/** A member that responds without a certificate has no TLS, so nothing is missing. */
+/** A member that responds without a certificate does not use TLS, so no data is missing. */
 export function noCertificates({ members }: Observation): string | undefined {
   return members.some(({ reachable }) => reachable) ? undefined : "no member showed a certificate";
 }
 
-/** Then `cairn cert renew` changes only the files that it is given. */
+/** True if kubeadm manages the members. `cairn cert renew` then changes only the files that it is given. */
 export function isKubeadm({ node, target }: Observation): boolean {
   return target.supervisor.kind === "static-pod" && (node?.distribution ?? "kubeadm") === "kubeadm";
 }

@@ -37,8 +37,8 @@ export function cluster({ members }: Observation): ClusterFacts {
 }
 
 /**
- * The list that most members have, and the longest of several. A removed member that still runs keeps the list of
- * its last day.
+ * The member list that most members have or, in a tie, the longest. A removed member that still runs keeps an outdated
+ * list.
  */
 function commonList(lists: readonly (readonly Listed[])[]): readonly Listed[] {
   const idsOf = (list: readonly Listed[]): string => list.map(({ id }) => id).join();
@@ -127,7 +127,7 @@ export function clientCommand(
   return sh`${[...assignments, program, ...flags, command].filter(Boolean)}`;
 }
 
-/** The conditions because of which a member does not count for the quorum. */
+/** The conditions that keep a member from counting towards the quorum. */
 export function impairmentsOf({ metrics, conditions = conditionsIn(metrics?.last) }: MemberView): string[] {
   return conditions.filter((name) => !allow([name], "countsForQuorum"));
 }

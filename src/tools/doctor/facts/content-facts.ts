@@ -101,7 +101,7 @@ export function fillerText(observation: Observation): string {
   return filler === undefined ? "" : `; ${filler.text}`;
 }
 
-/** The deletion is not ready to paste, because only the operator knows which keys may go. */
+/** The deletion is not ready to paste, because only the operator knows which keys can be deleted. */
 export function reduceStep(observation: Observation, prefix?: string): Step {
   const name = prefix ?? contentOf(observation)[0]?.name;
   if (name === undefined)

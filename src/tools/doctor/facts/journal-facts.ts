@@ -10,7 +10,7 @@ import { nodesOf } from "./node-facts.ts";
 import { answers } from "./path-facts.ts";
 
 const PREFIX = "journal: ";
-/** These count votes, change the membership, or take a local disk for the only copy. */
+/** The findings that count votes, change the membership, or assume that the local disk has the only copy. */
 const RAFT_ONLY =
   /^(quorum\.|learner\.|snapshot\.|net\.partition|disk\.kind|member\.(down|even|unstarted|change-refused|removed-runs|wiped|views-differ|peer-url))/;
 
@@ -34,13 +34,13 @@ export function isJournal(observation: Observation): boolean {
 /** Whether the finding with this id makes sense for the cluster's engine. */
 export function appliesTo(id: string, observation: Observation): boolean {
   if (!isJournal(observation)) return !id.startsWith("journal.");
-  // Stopped replicas show CORRUPT, but their data is the best that is left.
+  // Replicas that have stopped report a CORRUPT alarm, but their data is the best that is left.
   return (
     !RAFT_ONLY.test(id) && !(id === "data.corrupt-alarm" && troublesOf(observation, "stopped").length > 0)
   );
 }
 
-/** The leader commits, so the trouble of another replica is its own, and no reason to touch the database. */
+/** True if the leader can commit. Another replica's failure is then local to it, and no reason to change the database. */
 export function isDatabaseWell({ members }: Observation): boolean {
   return members.some(
     ({ metrics, readError }) =>
@@ -73,12 +73,12 @@ export function troubleOf(member: MemberView): Trouble | undefined {
   return reason ? { name: nameOf(member), reason, text: text ?? reason } : undefined;
 }
 
-/** Of running replicas, and of local ones that do not start. */
+/** The troubles of the running replicas, and of the local replicas that do not start. */
 export function troublesOf(observation: Observation, ...reasons: readonly string[]): Trouble[] {
   const unstarted = nodesOf(observation).flatMap(({ memberName: name, log, isRunning, isLogOnly }) => {
     const ending = log?.endings?.[0];
     if (!ending?.reason.startsWith("journal-") || answers(observation, name)) return [];
-    // A process that has ended waits for nothing.
+    // A process that has exited is no longer waiting for the database, so these reasons are out of date.
     if (isRunning === false && !isLogOnly && /unreachable|timeout|standby|full/.test(ending.reason))
       return [];
     return [{ name, reason: ending.reason.slice("journal-".length), text: ending.text }];

@@ -29,7 +29,8 @@ export function loadViewOf(prefixes: readonly LoadRow[], callers: readonly LoadR
     written: largest(prefixes.map((row) => [row.name, writtenBytes(row)])),
     listed: largest(prefixes.map(({ name, lists }) => [name, lists])),
     writers: largest(callers.map((row) => [row.name, writtenBytes(row)])),
-    // Members count lists and not their bytes, so a narrow majority may be an API server's many small ones.
+    // Members count lists but not their bytes. A client needs a large majority, because an API server sends many small
+    // lists.
     readers: largest(listers, { shareMin: 0.8 }),
   };
 }

@@ -67,7 +67,7 @@ export function gaugeBefore(metrics: MetricsView, name: SeriesName, labels: Labe
   return sum(metrics.first, name, labels);
 }
 
-/** The smaller value of the two readings, because a short burst shows in only one. */
+/** The smaller value of the two readings, because a short burst appears in only one reading. */
 export function lasting(metrics: MetricsView | undefined, name: SeriesName): number | undefined {
   const last = gauge(metrics, name);
   return last && Math.min(last, gaugeBefore(metrics!, name) ?? 0);

@@ -9,7 +9,7 @@ const LOSS = { connects: 3, segments: 8, share: 0.015 } as const;
 
 /** The member on the doctor's machine, if its peers are on other machines. */
 export function localMember(observation: Observation): MemberView | undefined {
-  // The doctor may also see the processes of members in other network namespaces.
+  // The doctor may also see the processes of members in other network namespaces, which do not count as local.
   const near = observation.members.filter(({ network }) => network === undefined);
   return nodesOf(observation).flatMap(({ memberName }) =>
     near.filter((one) => nameOf(one) === memberName),
@@ -91,11 +91,11 @@ export function lossSuspects(observation: Observation): Suspect[] {
 
 export function mtuSuspects(observation: Observation): Suspect[] {
   const isLost = ({ network }: MemberView): boolean => network?.largeLost !== undefined;
-  // The page of metrics is a large response too.
+  // The metrics page is a large response too, so a missing page is a weak sign of the same fault.
   return suspects(observation, isLost, (member) => isLost(member) || member.metrics === undefined);
 }
 
-/** The doctor runs beside a member, and none of several other machines has answered a probe. */
+/** True if the doctor's machine runs a member, and none of several other machines has answered a probe. */
 export function areOthersSilent(observation: Observation): boolean {
   const local = localMember(observation);
   const others = observation.members.filter((member) => member !== local);
@@ -104,14 +104,17 @@ export function areOthersSilent(observation: Observation): boolean {
   return local !== undefined && others.length > 1 && others.every(isSilent);
 }
 
-/** The other machines are silent, and yet the local member has a quorum, so they cannot all be off. */
+/**
+ * True if no other machine responds to the doctor although the local member has a quorum, so that they cannot all be
+ * down.
+ */
 export function isIsolated(observation: Observation): boolean {
   const { readMillis, readError } = localMember(observation) ?? {};
   const hasQuorum = readMillis !== undefined && readError === undefined && cluster(observation).quorum > 1;
   return hasQuorum && areOthersSilent(observation);
 }
 
-/** The member with this id is silent, but the path to it is bad, so that does not show that it is down or hangs. */
+/** True if the member with this id does not respond, but the network path to it is bad, so that it may still be healthy. */
 export function isBehindBadPath(observation: Observation, id: string): boolean {
   const member = observation.members.find((one) => one.id === id);
   if (member === undefined || member.reachable || failureAt(member)?.kind === "refused") return false;

@@ -16,7 +16,7 @@ export type NetworkTime = {
 
 /** Linux retransmits after a round trip and this long. */
 const RETRANSMIT_SECONDS = 0.2;
-/** The timeout doubles with each loss, so the expected wait has no limit from a loss of one half on. */
+/** The retransmission timeout doubles with each loss, so the expected wait is infinite at a loss of 50 % or more. */
 const LOSS_MAX = 0.45;
 const DEFAULT_TIMERS = { heartbeat: 100, election: 1000 };
 
@@ -40,8 +40,8 @@ export function networkTime(observation: Observation, member: MemberView): Netwo
   const toLeader = between(member, leader ?? member);
   const toQuorumSeconds = toLeader + toMajority;
 
-  // The slow paths from the doctor's machine show the machine at fault. Otherwise it is the leader, if even its
-  // nearest followers are far.
+  // The machine at fault is the one to which the doctor's path is slow. Without such a path it is the leader, if even
+  // its nearest followers are distant.
   const most = Math.max(toMemberSeconds, toLeader, toMajority);
   const slow = suspects(observation, (one) => toMember(one) > most / 3).map(({ name }) => name);
   const involved = [member, leader ?? member].map(nameOf);
@@ -61,7 +61,7 @@ export function timersOf({ node, members }: Observation): { heartbeat: number; e
   };
 }
 
-/** True if the timers were raised, and allow for this round trip. Such a distance is intended. */
+/** True if the timers were raised, and allow for this round trip. The operator then expects this latency. */
 export function isTunedFor(observation: Observation, roundTripSeconds: number): boolean {
   const { heartbeat, election } = timersOf(observation);
   // etcd's guide asks for a heartbeat interval of 0.5 to 1.5 round trips, and an election timeout of ten.

@@ -14,13 +14,13 @@ export function pathsOf({ paths = [] }: Observation, kind: PathView["kind"]): Pa
   return paths.filter((path) => path.kind === kind);
 }
 
-/** Silence on an open connection is not a fault of the path: the member is busy, or hangs. */
+/** A timeout on an open connection is not a fault of the path: the member is busy, or hangs. */
 export function isBlocked(path: PathView): path is FailedPath {
   const { failure } = path;
   return failure !== undefined && (failure.isSilent !== true || ["name", "route"].includes(failure.layer));
 }
 
-/** On a network that loses packets, one silent attempt does not show that a path is blocked. */
+/** On a network that loses packets, one unanswered attempt does not show that a path is blocked. */
 export function blockedPaths(observation: Observation, paths: readonly PathView[]): FailedPath[] {
   const isLossy = (name: string): boolean =>
     observation.members.some((member) => nameOf(member) === name && lossTo(observation, member) > 0);

@@ -35,21 +35,19 @@ export function links({ members }: Observation): Link[] {
   );
 }
 
-/**
- * From this number of interruptions between the readings, a connection counts as down, even if it is up at
- * times.
- */
+/** With this many interruptions between the readings, a connection counts as down, even if it is up at times. */
 const BREAKS_MIN = 3;
 
 const RECEIVED = "etcd_network_peer_received_bytes_total";
 /** An idle stream carries a heartbeat every 1.7 s. */
 const SILENCE_SECONDS_MIN = 3;
-/** To compare their numbers takes three of them. */
+/** Comparing the members' heartbeat counts needs an interval with three heartbeats. */
 const HEARTBEAT_SECONDS_MIN = 4.9;
 
 /**
- * If packets are dropped, etcd's gauge stays at 1, and without a first connection it does not exist. So count what
- * arrives: a member without a leader asks every voter for its vote, and the leader sends to every member.
+ * If packets are dropped, etcd's gauge stays at 1, and without a first connection it does not exist. So the received
+ * bytes are counted instead: a member without a leader asks every voter for its vote, and the leader sends to every
+ * member.
  */
 function isSilent(lost: MemberView, other: MemberView): boolean {
   const [own, theirs] = [lost.metrics, other.metrics];
@@ -66,13 +64,14 @@ function isSilent(lost: MemberView, other: MemberView): boolean {
   if (!isPeer || !stays(own, 0)) return false;
   if (increase(own, RECEIVED, { From: other.id }) || increase(theirs, RECEIVED, { From: lost.id }))
     return false;
-  // Elections can be further apart than the readings, so silence between two members without a leader proves less.
+  // Elections can be further apart than the two readings, so a lack of traffic between two members without a leader is
+  // weaker evidence.
   return stays(theirs, 1) || !increase(own, RECEIVED);
 }
 
 /**
- * Two followers exchange nothing but the heartbeats of their streams, which etcd counts under the id 0. Of three
- * members, both get half as many as the leader if their link drops packets.
+ * Two followers exchange nothing but the heartbeats of their streams, which etcd counts under the id 0. In a cluster of
+ * three, both followers receive half as many as the leader if their link drops packets.
  */
 function missEachOther(a: MemberView, b: MemberView, all: readonly MemberView[]): boolean {
   const third = all.find((one) => one !== a && one !== b);
@@ -154,10 +153,10 @@ export function carriesWrites(observation: Observation, { a, b }: Pair): boolean
   return leader === undefined || ((a === leader || b === leader) && hasVote(a) && hasVote(b));
 }
 
-/** From this round trip on, a link counts as slow. */
+/** A link with at least this round trip counts as slow. */
 export const SLOW_SECONDS = 0.025;
 
-/** The kernel's measurement counts if it shows a delay, or if it has seen the peer connections themselves. */
+/** The kernel's measurement is used if it shows a delay, or if it comes from the peer connections themselves. */
 export function roundTrip(observation: Observation, link: Pair): RoundTrip | undefined {
   const local = localMember(observation);
   const other = link.a === local ? link.b : link.b === local ? link.a : undefined;
@@ -174,7 +173,7 @@ export function roundTrip(observation: Observation, link: Pair): RoundTrip | und
   const isDirect = observation.members.some((one) => connectionsWith(observation, one) === busiest);
   if (isDirect && seen !== undefined && seen.roundTripMillis < SLOW_SECONDS * 1000)
     return ofKernel(bound ?? 0);
-  // The members' figures and the reads include the waits for retransmissions.
+  // With packet loss only the kernel's figure is used, because the members' figures and the reads include retransmissions.
   const isLossy = observation.members.some((one) => one.network?.largeLost || lossTo(observation, one) > 0);
   if (isLossy) return ofKernel(bound ?? 0);
   // A proxy between the members, or a delay that the doctor's own path does not have, only shows in their traffic.
@@ -187,8 +186,8 @@ function ofMembers(observation: Observation, link: Pair): RoundTrip | undefined 
   const trip = probed(link);
   // The members smooth their figure, so it shows a new delay only after minutes.
   if (trip === undefined || trip.fastestSeconds < SLOW_SECONDS) return estimated(observation, link) ?? trip;
-  // A read through a follower includes a round trip to the leader. If it was faster, the members measured how long
-  // they waited for a CPU.
+  // A read through a follower includes a round trip to the leader. If the read was faster than the members' figure,
+  // that figure only measures their wait for a CPU.
   const { leader } = cluster(observation);
   const follower = link.a === leader ? link.b : link.b === leader ? link.a : undefined;
   const most = (follower?.readMillis ?? Number.POSITIVE_INFINITY) / 1000;
@@ -205,7 +204,8 @@ function estimated(observation: Observation, { a, b }: Pair): RoundTrip | undefi
   const follower = a === leader ? b : b === leader ? a : undefined;
   const [near, far] = [leader, follower].map((member) => waitOf(member));
   if (near === undefined || far === undefined || isHeldUp(leader!, near / 1000)) return undefined;
-  // No follower is closer than the nearest, and a member of Cairn asks the leader and the others at the same time.
+  // No follower is closer to the leader than the nearest one. A Cairn member contacts the leader and the other members
+  // in parallel, so the difference alone may be too small.
   const seconds = Math.max(near, far - near) / 1000;
   return { meanSeconds: seconds, fastestSeconds: seconds, source: "the fastest reads" };
 }
@@ -216,7 +216,10 @@ function waitOf({ readMillis, localReadMillis }: Partial<MemberView> = {}): numb
   return Math.max(0, readMillis - localReadMillis);
 }
 
-/** Most of its local reads are late, so its responses to its peers are too, however fast the network is. */
+/**
+ * True if most of the member's local reads are slow. It then responds late to its peers too, however fast the network
+ * is.
+ */
 function respondsLate({ network, requests }: MemberView): boolean {
   const distance = network === undefined ? 0 : (network.roundTripMillis ?? Infinity);
   const local = requests?.serializable.millis ?? [];

@@ -22,7 +22,7 @@ const SETTINGS =
 /** The warning with which an API server begins to shut down. */
 const SHUTDOWN = /^Resetting endpoints for master service .* to \[/;
 const FULL_DISK = /no space left|disk is full|read-only file system/i;
-/** A process that is older has got past the error of its previous run. */
+/** A process that has run for longer than this has got past the error of its previous run. */
 const STARTING_SECONDS = 90;
 
 const EXITS: Readonly<Record<Exit["kind"], string>> = {
@@ -39,7 +39,7 @@ export function faultOf(observation: Observation, process: ProcessView): Process
   if (state === "frozen") return { kind: "frozen", says: "is suspended by a signal (SIGSTOP) or a debugger" };
   const direct = role === "apiserver" ? localResponse(observation) : undefined;
   const isServing = state === "running" && (direct === undefined || direct.state === "responds");
-  // The program's own error says more about a file that it cannot use, and a duplicate may be harmless.
+  // The program's own error describes an unusable file better than a defect does, and a duplicate may be harmless.
   const defect = defects.find(
     ({ reason }) => reason !== "manifest-twice" && !(exit && /volume|certificate/.test(reason)),
   );

@@ -8,7 +8,7 @@ export const SLOW_LOOKUP_MILLIS = 1000;
 const SLOW_CONNECTION_MILLIS = 1500;
 /** Credential plugins take a second or two. */
 const SLOW_KUBECONFIG_MILLIS = 3000;
-/** A path is to blame only if another is this many times faster. */
+/** A path is blamed only if another path is this many times faster. */
 const FASTER = 4;
 
 export function localApiServer({ processes }: Observation): ProcessView | undefined {
@@ -33,7 +33,7 @@ export function readyServers({ route }: Observation): DirectView[] {
   return route?.servers?.filter(({ state, unready }) => state === "responds" && unready === undefined) ?? [];
 }
 
-/** The error of a connection that has reached no API server. A proxy for HTTP, or k3s, responds in its place. */
+/** The error of a connection that has reached no API server. An HTTP proxy, or k3s, may have responded instead. */
 export function connectionError({ reached, error, http }: ApiServerView): string | undefined {
   if (!reached) return error ?? "no reason was given";
   const page = http["/readyz?verbose"];
@@ -95,7 +95,7 @@ export function slowOwnKubeconfig({ route }: Observation): KubeconfigView | unde
 export function failingOnlyKubeconfig({ route }: Observation): KubeconfigView | undefined {
   const { own, used } = route ?? {};
   const hasOther = own?.millis !== undefined && own.failedAt === undefined && !own.isOtherCluster;
-  // A kubeconfig that is denied the same request as the administrator's does not work any better.
+  // If both kubeconfigs are denied the same request, the user's does not count as one that works.
   const areBothDenied = own?.user !== undefined && used?.user !== undefined;
   return used?.failedAt === undefined || (hasOther && !areBothDenied) ? undefined : used;
 }

@@ -16,12 +16,10 @@ export type Slow = {
   readonly median: number;
   /** Exact, unlike the percentiles, which are estimates within a bucket. Only known between two readings. */
   readonly mean: number | undefined;
-  /** A tenth of the operations were faster. A busy CPU delays many operations, a slow disk all. */
+  /** The 10th percentile. A busy CPU delays many operations, whereas a slow disk delays all. */
   readonly fastest: number;
   readonly count: number;
-  /**
-   * False if the values include all since the process started, unless they are from a saved page.
-   */
+  /** False if the values are totals since the process started. The totals of a saved page still count as current. */
   readonly isNow: boolean;
   readonly span: string;
 };
@@ -49,13 +47,13 @@ export function slowTimes(
   };
 }
 
-/** From here on, even rare slow operations matter. */
+/** The limits from which even rare slow operations matter. */
 const TAIL_MILLIS = { warning: 500, critical: 1000 };
 
 /**
- * `limits` are in milliseconds. The last two only apply if even the fastest operations are slow, because on a
- * busy machine most are. Values from before the first reading lead to an info at most, because the fault may
- * be over.
+ * `limits` are in milliseconds. Those for warning and critical apply only if even the fastest operations are slow,
+ * because on a busy machine most operations are. Values from before the first reading get the severity info at most,
+ * because the fault may be over.
  */
 export function slowLimits({ fastest, isNow }: Slow, limits: Readonly<Record<Severity, number>>): Limits {
   if (!isNow) return { info: limits.info };

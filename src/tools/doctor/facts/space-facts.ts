@@ -28,7 +28,7 @@ export type Space = {
   readonly inUse: number;
   readonly quota: number;
   readonly share: number;
-  /** True if Cairn's memory quota comes first. `quota` is then the database size at which that is reached. */
+  /** True if Cairn reaches its memory quota before its database quota. `quota` is then the database size at that point. */
   readonly isMemoryBound?: boolean;
 };
 
@@ -42,7 +42,7 @@ export function quotaOf({ status, metrics }: MemberView): number | undefined {
   return quota === undefined || quota <= 0 ? undefined : quota;
 }
 
-/** Such a member serves no clients, and its data may be arbitrarily old. */
+/** A member that is out of memory serves no clients, and its data may be arbitrarily old. */
 export function isOutOfMemory({ metrics }: MemberView): boolean {
   return (gauge(metrics, MEMORY_NEEDED) ?? 0) > 0;
 }

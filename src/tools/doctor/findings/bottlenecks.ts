@@ -21,12 +21,15 @@ export const WRITTEN = "etcd_disk_wal_write_bytes_total";
 export const SENT = "etcd_network_client_grpc_sent_bytes_total";
 /** Per second. A large Kubernetes cluster writes less than 1 MB, in a few hundred writes, and reads a few MB. */
 const FLOOD = { writes: 1000, writtenBytes: 5 * MEGABYTE, sentBytes: 20 * MEGABYTE };
-/** Values of this mean size are a flood from a fifth of the usual rate on. Few Kubernetes objects have 20 kB. */
+/** With values of this mean size, a fifth of the rates in FLOOD counts as a flood. Few Kubernetes objects exceed 20 kB. */
 const LARGE_VALUE_BYTES = 100_000;
-/** Likewise if so many writes wait at the same time: a cluster that is saturated cannot reach the usual rate. */
+/**
+ * The same applies if this many writes wait at the same time, because a saturated cluster cannot reach the rates in
+ * FLOOD.
+ */
 const CONCURRENT_WRITES = 30;
 const SLOW_WRITE_SECONDS = 0.1;
-/** A wait for the CPU stands out if it is so many times that of the other members. */
+/** A wait for the CPU stands out if it is this many times that of the other members. */
 const CPU_WAIT_RATIO = 4;
 
 const cpuStarved: Finding = {
@@ -40,7 +43,7 @@ const cpuStarved: Finding = {
     const names = new Set([...measured.map(nameOf), ...(node === undefined ? [] : [node.memberName])]);
     const occurrences = [...names].flatMap((name) => {
       const member = members.find((one) => nameOf(one) === name);
-      // With several members on this machine, each is checked in a run of its own.
+      // With several members on this machine, the check runs once for each.
       if (observation.otherNodes?.some(({ memberName }) => memberName === name)) return [];
       const local = node?.memberName === name ? localShortages(node, isMissingHeartbeats(member)) : [];
       const late =
@@ -85,7 +88,7 @@ function starved(name: string, all: readonly Shortage[], isLocal: boolean): Judg
   };
 }
 
-/** A single delay counts once for each follower, and does no harm. */
+/** A single delay is counted once for each follower, and does no harm. */
 function isMissingHeartbeats(member: MemberView | undefined): boolean {
   const count = (metric: SeriesName): number => increase(member?.metrics, metric) ?? 0;
   return (
@@ -107,15 +110,15 @@ function localShortages(
       fix: "remove the member's CPU limit: `resources.limits.cpu` in its manifest, or with `systemctl set-property UNIT CPUQuota=`.",
     },
     {
-      // On any busy machine a thread waits some times as long as it runs, without harm to the clients.
+      // On any busy machine a thread waits a few times as long as it runs, without harm to the clients.
       severity: cpu.waiting < 0.5 ? undefined : grade(cpu.waiting / cpu.running, { info: 4, warning: 30 }),
       text: `its threads wait ${Math.round(cpu.waiting / Math.max(cpu.running, 0.001))} times as long as they run`,
       evidence: evidence("threads in the run queue", cpu.waiting.toFixed(1), "below 0.5"),
       fix: MOVE_AWAY,
     },
     {
-      // Members have responded promptly at 46 %, so no share is a fault by itself. If requests are slow, the order
-      // makes the note a fault.
+      // Members have responded promptly with 46 % CPU steal, so no share is a fault by itself. If requests are slow,
+      // order.ts raises the severity.
       severity: grade(cpuSteal, isHarmed ? { info: 0.05, warning: 0.1, critical: 0.3 } : { info: 0.05 }),
       text: `the host takes ${percentText(cpuSteal)} of this machine's time`,
       evidence: evidence("CPU steal", percentText(cpuSteal), "below 5 %"),
@@ -158,7 +161,10 @@ function lateResponses(observation: Observation, member: MemberView): Shortage[]
   ];
 }
 
-/** A process that is frozen or has exited sends nothing at all, and one behind a bad network loses packets. */
+/**
+ * A process that is frozen or has exited sends nothing to its peers, and one behind a bad network loses packets.
+ * Neither counts as starved.
+ */
 function stalledButAlive(observation: Observation, member: MemberView): Shortage[] {
   const { network, error = "", id } = member;
   const isPathGood =
@@ -198,7 +204,8 @@ function flood(observation: Observation, member: MemberView): Judgement {
   const { count, seconds } = clientWrites(member);
   const isLarge = bytes > LARGE_VALUE_BYTES * Math.max(1, writes);
   const isSaturated = count * seconds > CONCURRENT_WRITES * member.metrics!.seconds;
-  // A grant, a put and a revocation for each key are a lease storm, whose finding has the better advice.
+  // Writes that are mostly lease grants, puts and revocations are left to the finding about leases, which has better
+  // advice.
   const isOfLeases = (rate(member.metrics, "etcd_debugging_lease_granted_total") ?? 0) > 0.3 * writes;
   const load = Math.max(bytes / FLOOD.writtenBytes, isOfLeases ? 0 : writes / FLOOD.writes);
   if (load < (isLarge || isSaturated ? 0.2 : 1)) return undefined;
@@ -258,7 +265,8 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
   const [sent, all] = [increase(metrics, SENT), increase(metrics, "etcd_mvcc_range_total")];
   if (sent === undefined || all === undefined) return `no metrics of ${name}`;
-  // The doctor's own reads would lower the mean. Some lie outside the two readings, so at most half are deducted.
+  // The doctor's own reads would lower the mean, so they are deducted. Some lie outside the two readings, so at most
+  // half are deducted.
   const own = (requests?.serializable.millis.length ?? 0) + (requests?.linearizable.millis.length ?? 0);
   const reads = Math.max(all / 2, all - own);
   // Sent bytes include watch events, so the mean is an upper bound. That is why the limits are high.

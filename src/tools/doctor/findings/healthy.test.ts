@@ -29,7 +29,7 @@ const NEEDS_MORE =
 const NEEDS_NO_MEMBER =
   /^(api|request|net|journal)\.|etcd-returns|emptied|program-at-risk|quorum.lost|tls.untrusted/;
 
-test("findings pass healthy members, but not silent ones", () => {
+test("healthy members pass the checks, but members that do not respond do not", () => {
   for (const { id, check } of allFindings()) {
     for (const kind of NEEDS_MORE.test(id) ? [] : (["etcd", "cairn"] as const)) {
       const { occurrences, missing = [] } = check(withNode(healthy(kind)));

@@ -27,7 +27,7 @@ export const logFindings: readonly Finding[] = [
       if (error === undefined) return undefined;
       const isAlone = isLogOnly && reportsOf(log).length === 0 && log.endings === undefined;
       const isCurrent = error.count >= ERRORS_MIN && ageOf(observation, error) <= PRESENT_MILLIS;
-      // Port checks and the doctor's own probes are rejected connections.
+      // Errors about rejected connections are ignored, because port checks and the doctor's own probes cause them.
       if (!isAlone && (!isCurrent || error.caller !== "")) return undefined;
       return quoting(observation, error, {
         severity: isAlone ? "warning" : "info",

@@ -23,7 +23,7 @@ import { apiSymptoms } from "../symptoms/api-symptoms.ts";
 const LIMITS = { throttled: 0.25, memory: 0.95, descriptors: 0.95, diskFreeBytes: 16 << 20 };
 /** A server that works now, but was killed more recently than this, is probably still in a crash loop. */
 const JUST_KILLED_SECONDS = 30;
-/** The files that k3s also keeps in its datastore. The paths come from a log, so no others count. */
+/** The files that k3s also keeps in its datastore. The paths come from a log, so no other path is trusted. */
 const K3S_STORED_FILE =
   /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
 
@@ -107,7 +107,7 @@ function isOwnFault(observation: Observation, process: ProcessView): boolean {
     return (
       blames !== "unclear" && (kind === "settings" || !process.manifest || !failedSupervisor(observation))
     );
-  // Any shortage produces a timeout.
+  // A timeout does not identify the program at fault, because a shortage of any resource causes one.
   if (ABOUT_TIMEOUT.test(quote)) return false;
   const { up, quorum } = cluster(observation);
   const isWell =
@@ -237,7 +237,7 @@ function earlierKill({ takenAt }: Observation, process: ProcessView): Occurrence
 function atLimit(observation: Observation, process: ProcessView): Occurrence | undefined {
   const { name, role, cgroup, descriptors, filesystem, datastore } = process;
   if (role !== "apiserver" && role !== "balancer") return undefined;
-  // A limit that no request notices is only a note.
+  // A limit that slows down no request only has the severity info.
   const isFelt = apiSymptoms(observation).length > 0;
   const where = limitsFile(process);
   const found = (summary: string, proof: Evidence, text: string): Occurrence => ({

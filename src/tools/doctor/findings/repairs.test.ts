@@ -1,4 +1,4 @@
-// Goal: a repair is whole, names what to act on, and has no step that the evidence rules out. Method: a table of
+// Goal: a repair is complete, names what to act on, and has no step that the evidence rules out. Method: a table of
 // observations, with the steps of their reports.
 import assert from "node:assert/strict";
 import { test } from "node:test";

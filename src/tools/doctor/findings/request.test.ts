@@ -1,5 +1,5 @@
-// Goal: the user's error follows what is broken, and is linked only to what can produce it. Method: combine its outcomes with faults that can and cannot
-// explain them.
+// Goal: the user's error is ranked after the faults, and is linked only to what can produce it. Method: combine its
+// outcomes with faults that can and cannot explain them.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Attempt } from "../attempt.ts";
@@ -54,7 +54,7 @@ test("an unknown error is quoted", () => {
   assert.match(verdict, /does not know: the moon is in the way/);
 });
 
-test("a tenant who may not list nodes is no fault, but an administrator is", () => {
+test("a denied list of nodes is a fault for an administrator, but not for a tenant", () => {
   assert.match(judged(ATTEMPTS.tenant).verdict, /^No problem was found.*may not list nodes/);
   const error = ATTEMPTS.tenant.error.replace('"ann"', '"kubernetes-admin"');
   assert.equal(judged({ ...ATTEMPTS.tenant, error }).status, "critical");

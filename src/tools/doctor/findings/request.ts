@@ -1,4 +1,4 @@
-// Findings about the user's own request. They say only what its error proves, and must never guess a cause. The order
+// Findings about the user's own request. They say only what its error proves, and must never guess a cause. order.ts
 // leaves them out if a measured fault produces that error.
 import { recordedWords, sh } from "../../../base/shell.ts";
 import { type Complaint, complaintOf, requestText } from "../complaint.ts";

@@ -6,11 +6,11 @@ import { HARDWARE, SIGNATURES } from "./signatures.ts";
 export type Reason = {
   /** Follows "NAME does not start: ". */
   readonly says: string;
-  /** Absent if the planner advises, because the member cannot run on its directory. */
+  /** Absent if the member cannot run on its data directory, in which case the planner gives the advice. */
   readonly remedy?: string;
-  /** The row of signatures.ts that has this reason's texts, and through which a finding of its own reports it. */
+  /** The row of signatures.ts that has this reason's texts. A separate finding reports the reason through that row. */
   readonly signature?: string;
-  /** Texts that are so common that they mean this only in the line with which a process exits. */
+  /** Texts that are so common that they indicate this reason only in the line with which a process exits. */
   readonly texts?: RegExp;
   /**
    * "symptom": other findings know the cause. "journal": the findings journal.* report it. "setting": the fix is in the
@@ -35,13 +35,16 @@ export function reasonIn(text: string): ReasonId | undefined {
   });
 }
 
-/** etcd says "cannot be repaired" whatever has failed, so with an error of the machine the line proves no damage. */
+/**
+ * etcd logs "cannot be repaired" after any failure, so the line is no evidence of damage if it has an operating system
+ * error.
+ */
 export function isFalseDamage(signature: string, line: string): boolean {
   const isDamage = Object.values(REASONS).some((one) => one.kind === "damage" && one.signature === signature);
   return isDamage && /^(space|device|permission|locked|descriptors|memory)$/.test(reasonIn(line) ?? "");
 }
 
-/** The first match counts. Errors of the machine are first: "failed to open WAL: permission denied" is not damage. */
+/** The first match counts. Operating system errors come first: "failed to open WAL: permission denied" is not damage. */
 export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   // These quote PostgreSQL, whose disk and permissions are not this machine's.
   "journal-stopped": {

@@ -30,7 +30,7 @@ const UNIT_BEGINS = /(^|systemd\[1\]: )Start(ing|ed) .{1,300}\.$/;
 
 type Line = { readonly text: string; readonly own: string };
 
-/** Newest first, since the member last served. */
+/** The exits since the member last served, newest first. */
 export function exitsOf(raw: readonly string[]): StartFault[] {
   const lines = raw.map(unwrapped).map((text) => ({ text, own: ownText(text) }));
   const served = lines.findLastIndex(({ own }) => READY.test(own));
@@ -39,7 +39,7 @@ export function exitsOf(raw: readonly string[]): StartFault[] {
     if ([BEGINS, UNIT_BEGINS, STARTING].some((form) => form.test(line.own))) runs.push([]);
     runs.at(-1)!.push(line);
   }
-  // A stop that a new start has followed is no longer a reason.
+  // A clean stop that was followed by another start does not explain why the member is down.
   return runs
     .reverse()
     .flatMap((run, age) => exitOf(run).filter(({ reason }) => age === 0 || reason !== "stopped"))
@@ -55,7 +55,7 @@ function exitOf(lines: readonly Line[]): StartFault[] {
   const run = lines.map(({ text }) => redacted(text));
   const line = run[at]!;
   const isCrash = CRASH.test(line) && !line.includes('"msg"');
-  // An exit status says nothing: the program's error is before it.
+  // An exit status explains nothing, so the program's error is taken from the lines before it.
   const from = /code=(exited|dumped), status=\d\d?\b/.test(line) ? Math.max(0, at - 3) : at;
   const quote = run
     .slice(from, at + (isCrash ? STACK_LINES_MAX : 1))

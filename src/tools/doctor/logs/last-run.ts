@@ -12,7 +12,7 @@ const JOURNAL = /^\d{4}-\S+ \S+ ([^\s[:]+)(?:\[\d+\])?: /;
 /** The forms in which Go programs, HAProxy and nginx report the error with which they exit. */
 const FATAL =
   /^(Error|error|panic|fatal error|containerd|Incorrect Usage):? |"command failed"|^F\d{4} |level=(fatal|panic)|^FATA\[|"level":"(fatal|panic)"|^\[ALERT\]|\[emerg\]|provided but not defined/;
-/** HAProxy follows its reason with these. */
+/** HAProxy logs these summary lines after the real reason. */
 const SUMMARY =
   /Fatal errors found|Error\(s\) found in|Some protocols failed|exit-on-failure|worker \S+ exited/;
 const ERROR =
@@ -123,7 +123,7 @@ export function quote(line: string): string {
     .replace(/^"command failed" err="(.*)"$/, "$1");
 }
 
-/** The first test only saves time. */
+/** The first test is only an optimization, because `ownText` is slower. */
 function says(line: string, form: RegExp): boolean {
   return form.test(line) && form.test(ownText(line));
 }

@@ -1,5 +1,5 @@
-// Adds what logs show to the verdict of a finding. Signatures stand in for measurements where there are none, and a
-// line from the past never counts as much as the present.
+// Adds what logs show to the verdict of a finding. Signatures replace measurements where there are none, and an old
+// line never counts as much as a current measurement.
 import { sh } from "../../../base/shell.ts";
 import { evidence } from "../evidence.ts";
 import { cluster } from "../facts/cluster-facts.ts";
@@ -13,7 +13,7 @@ import { logEvidence } from "./lines.ts";
 import { PRESENT_MILLIS } from "./log-view.ts";
 import { type Report, SIGNATURES } from "./signatures.ts";
 
-/** Runs the finding's check on the recent lines. What it finds only in older ones is marked as past. */
+/** Runs the finding's check on the recent lines. An occurrence that is found only in older lines gets `isPast`. */
 export function checkWithLogs(finding: Finding, observation: Observation): Verdict {
   const { node, takenAt } = observation;
   const log = node?.log && !node.isLogOnly ? recentPart(node.log, takenAt) : undefined;
@@ -39,7 +39,10 @@ function isWorking(observation: Observation): boolean {
   return up.length >= quorum && !leaderless;
 }
 
-/** The same object if nothing is old. The reason why a member has exited holds until it serves again. */
+/**
+ * Drops the old signatures, and returns the same object if there are none. The reason why a member has exited holds
+ * until it serves again.
+ */
 function recentPart(log: LogView, takenAt: string): LogView {
   const exit = log.endings?.[0] && signatureOf(log.endings[0]);
   const entries = Object.entries(log.counts);
@@ -50,7 +53,7 @@ function recentPart(log: LogView, takenAt: string): LogView {
   return recent.length === entries.length ? log : { ...log, counts: Object.fromEntries(recent) };
 }
 
-/** The signatures that a log is reported for, in the order of the table. */
+/** The signatures to report for a saved log, in the order of the table. */
 export function reportsOf({ counts, lastSeen = {} }: LogView): (Report & { readonly id: string })[] {
   const seen = Object.keys(SIGNATURES).flatMap((id) => {
     const { report } = SIGNATURES[id]!;
@@ -66,7 +69,7 @@ export function reportsOf({ counts, lastSeen = {} }: LogView): (Report & { reado
   const unexplained = (reports: typeof seen) =>
     reports.filter(({ id, unless = [] }) => !unless.some((by) => isExplained(id, by, reports)));
   const reports = unexplained(frequent);
-  // An effect that repeats must not hide a cause that was pasted only once.
+  // If only effects are frequent, rare lines count too, because a cause may have been pasted only once.
   const hasCause = reports.some(({ finding }) => !/^(api\.(errors|storage-slow|etcd-unready))/.test(finding));
   return hasCause ? reports : unexplained(relevant);
 }
@@ -87,7 +90,7 @@ function fromSignatures(finding: string, observation: Observation): Occurrence[]
   if (node?.isLogOnly && node.log) add(node.log, node.memberName, true);
   else if (node?.log && observation.isCutShort && members.length === 0)
     add(recentPart(node.log, takenAt), node.memberName, true);
-  // A healthy API server logs errors too, so its log only serves to explain failures that were not attributed.
+  // A healthy API server logs errors too, so its log only serves to explain failures that have no other known cause.
   const isUnexplained = ({ aspects }: Symptom): boolean =>
     aspects.includes("api-outage") || aspects.includes("etcd");
   // The log line is out of date if a request has just passed through etcd, or if etcd accepts the API server's

@@ -13,7 +13,7 @@ const NOW = Date.parse("2026-12-20T12:00:00Z");
 const at = (time: string, message: string): string =>
   `{"level":"warn","ts":"2026-12-20T${time}Z","msg":"${message}"}`;
 
-test("noise of a start and what was fixed by it do not count", () => {
+test("errors that are normal during a start, and errors from before a successful start, are ignored", () => {
   const fixed = at("11:55:00", "write wal: no space left on device");
   const start = at("11:56:00", "starting etcd server");
   const noise = at("11:56:10", "prober detected unhealthy status");
@@ -36,14 +36,14 @@ test("a damaged log is recognised in the words of etcd and of Cairn", () => {
     assert.equal(logView([line], NOW, false)?.counts["wal-broken"], 1);
 });
 
-test("samples hold no keys", () => {
+test("the stored log samples contain no key names", () => {
   const line = `${at("11:59:00", "apply request took too long").slice(0, -1)},"request":"key:\\"/secrets/a\\"","response":"size:70000"}`;
   const view = logView([line], NOW, true);
   assert.equal(view?.counts["apply-slow"], 1);
   assert.doesNotMatch(view.samples["apply-slow"]!, /secrets/);
 });
 
-test("servers among processes", () => {
+test("servers are distinguished from other processes", () => {
   const flags = ["--name", "a", "--client-cert-auth", "--data-dir=/d"];
   for (const words of [["/bin/etcd"], ["node", "/x/bin/etcd"], ["/bin/cairn", "serve"]])
     assert.deepEqual(serverArgs([...words, ...flags]), flags);

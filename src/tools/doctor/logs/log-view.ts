@@ -12,7 +12,7 @@ import { measuredText, responseBytes, slowCauses } from "./slow-requests.ts";
 
 /** Older lines are not read. For a member that exited long ago, the window ends with its last line. */
 export const WINDOW_MILLIS: number = 10 * 60_000;
-/** An older line describes the past. etcd repeats its warnings about peers every 30 s. */
+/** An older line no longer counts as current. etcd repeats its warnings about peers every 30 s. */
 export const PRESENT_MILLIS = 60_000;
 /** For this long after a start, connection errors to other members are normal. */
 const START_MILLIS = 60_000;
@@ -35,7 +35,7 @@ const WARNING = /"level": ?"warn|^W\d{4} |level=warn|^WARN\[/;
 /** etcd prints some warnings about its settings once or twice at every start. */
 const WARNINGS_MIN = 3;
 
-/** Only `own` decides what a line means. */
+/** `own` is the line without the text of clients (own-text.ts). Only it decides what the line means. */
 type Line = { readonly text: string; readonly own: string; readonly millis: number };
 
 /** A live log. Lines before the last successful start are ignored, because their faults have been fixed. */
@@ -111,7 +111,7 @@ function viewOf(
     samples[id] = redacted(text).slice(0, SAMPLE_CHARACTERS_MAX);
 
   const endings = exitsOf(all.flatMap(({ text }) => (isForeign(text) ? [] : text)));
-  // A later run has got past the faults of earlier ones, or at least exits for another reason.
+  // Only the newest exit reason counts: the last run has got past the faults of earlier runs, or exits for another reason.
   const [newest, ...earlier] = endings.map(signatureOf);
   for (const id of earlier) if (id !== newest) delete counts[id];
   const recent = lines.filter(({ millis }) => millis >= end - PRESENT_MILLIS);

@@ -51,7 +51,7 @@ for (const [place, lineWith] of Object.entries(PLACES))
     for (const text of TEXTS) assert.deepEqual(conclusions(text), conclusions("x"), text);
   });
 
-test("the kubelet's own words count, although it quotes them", () => {
+test("the kubelet's own message is matched, although its log line quotes it", () => {
   const failed = (error: string): string => `err=${q(`failed to "StartContainer" for "etcd" with ${error}`)}`;
   const reasons = [
     failed('ErrImagePull: "not found"'),

@@ -5,22 +5,25 @@ import { SIGNATURES } from "./signatures.ts";
 /** A string of JSON or of Go's %q. A pasted line may end inside it. */
 const QUOTED = /"((?:[^"\\]|\\.)*)("?)/g;
 const LABEL_CHARACTERS_MAX = 40;
-/** What stands before a program's own words in zap, logrus, klog and Go's errors. Any other field may be a client's. */
+/**
+ * The labels that precede a program's own words in zap, logrus, klog and Go's errors. Any other field may be a
+ * client's.
+ */
 const OWN_LABEL =
   /(?:^|[\s{,("])(?:level|ts|time|logger|caller|msg|message|log|err|error|desc|s|why|reason|output|alarm|problem|cause|containerMessage|(?:Run|Create)ContainerError)"? ?[:=] ?$|\.go:\d{1,9}\] $|error on the server \($/i;
 const FIELD_NAME = /^[\w -]{1,60}$/;
 const ADDRESS = /^(?:[a-z-]{1,20}:\/\/)?[\w.[\]:-]{1,253}(:23(?:79|80))\b/;
-/** Text of others that has no quotes. Where it ends is unknown, so the rest of the field goes with it. */
+/** Unquoted text that a client controls. Its end is unknown, so the rest of the field is removed with it. */
 const UNQUOTED = /(denied the request|is valid for|application protocols|user-agent:|\baccept:).*/s;
 const OBJECT_PATH = /\/(?:registry|apis?)\/[^\s"]*/g;
-/** The errors in these lines are about input that has proven nothing. They can only say why it was refused. */
+/** The errors in these lines quote unauthenticated input, so only the reason for the refusal is taken from them. */
 const REFUSAL =
   /rejected connection|TLS handshake error|failed to parse a JWT|invalid auth(?:entication| token)|Unable to authenticate the request|failed version compatibility check/;
 const REFUSAL_REASONS = Object.entries(SIGNATURES).flatMap(([id, { texts }]) =>
   /certificate|^(scheme|token|auth)-/.test(id) ? texts! : [],
 );
 
-/** The unwrapped line without the text of others. It is for matching; evidence quotes the line itself. */
+/** The unwrapped line without the text that clients control. It is for matching; evidence quotes the line itself. */
 export function ownText(line: string): string {
   const own = ownWords(line);
   const refusal = REFUSAL.exec(own);
@@ -46,7 +49,7 @@ function ownWords(text: string): string {
   return words.replace(OBJECT_PATH, "/").replace(UNQUOTED, "$1");
 }
 
-/** The line about a slow request, with keys that still show their prefix but cannot pass for a size or a step. */
+/** The line about a slow request, with keys that still show their prefix but cannot be mistaken for a size or a step. */
 export function withPlainKeys(line: string): string {
   const plain = (key: string): string => key.replace(/[^\w/.-]/g, "_");
   return replaceQuoted(line, (inner, before) => {

@@ -295,7 +295,7 @@ function found(id: string, observation: Observation): string[] {
   );
 }
 
-test("an old line is marked as past, and is only a note while the cluster works", () => {
+test("an old log line is marked as past, and only has the severity info while the cluster works", () => {
   const stalled = (secondsAgo: number) => withNode(healthy(), { log: logged(secondsAgo, times(3, FSYNC)) });
   assert.deepEqual(found("disk.fsync-stall", stalled(5)), ["critical"]);
   assert.deepEqual(found("disk.fsync-stall", stalled(180)), ["info, past"]);
@@ -304,7 +304,7 @@ test("an old line is marked as past, and is only a note while the cluster works"
   assert.equal(diagnose(lost, allFindings()).problems[0]?.finding.id, "quorum.lost");
 });
 
-test("an unknown error on a cluster that works is a note", () => {
+test("an unknown error on a cluster that works has the severity info", () => {
   const log = logged(5, times(20, zap("failed to frobnicate", {}, "error")));
   assert.deepEqual(found("log.repeated-error", withNode(healthy(), { log })), ["info"]);
 });

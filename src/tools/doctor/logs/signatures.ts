@@ -21,9 +21,9 @@ export type Report = {
   /** Follows "the log of NAME shows ". */
   readonly shows: string;
   readonly next: string;
-  /** Fewer lines count only if the log shows nothing else. */
+  /** With fewer lines than this, the signature is reported only if the log shows nothing else. */
   readonly countMin?: number;
-  /** Healthy members log it too, so fewer lines never count. */
+  /** Healthy members log it too, so it is never reported with fewer than `countMin` lines. */
   readonly isRoutine?: boolean;
   /** Signatures that are a better explanation of these lines. */
   readonly unless?: readonly string[];

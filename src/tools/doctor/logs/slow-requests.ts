@@ -28,7 +28,7 @@ const COMPACTION_SECONDS = 5;
 const COMPACTION_BEGINS = /store\.index: compact \d|compact tree index/;
 const COMPACTION_LINES = 3;
 
-/** By the longest step of a trace of etcd (traceutil). */
+/** The cause of a slow request, by the longest step in its etcd trace (traceutil). */
 const ETCD_STEPS: readonly (readonly [RegExp, string])[] = [
   [/agreement among raft|read index received/, "slow-agreement"],
   [
@@ -40,7 +40,7 @@ const ETCD_STEPS: readonly (readonly [RegExp, string])[] = [
 
 const SLOW_REQUEST = /took too long|trace\[\d|"request stats"|finished (defragmenting|scheduled compaction)/;
 
-/** A line as this file reads it. Only a report of a slow request keeps its fields. */
+/** The text from which times and sizes are read. Only the line of a slow request keeps its fields. */
 export function measuredText({ text, own }: { readonly text: string; readonly own: string }): string {
   return SLOW_REQUEST.test(own) || /Trace\[\d/.test(own) ? withPlainKeys(text) : own;
 }
@@ -120,7 +120,7 @@ function apiCause(lines: readonly string[]): SlowCause | undefined {
   // Before Kubernetes 1.26 the time of a webhook appears again, as storage time, in the trace of its request.
   if (secondsIn(requests, "slow-webhook") > storage * 2 * CAUSE_SHARE)
     return causeOf(requests, "slow-webhook");
-  // A list of unknown size is to blame only if requests for single objects are fast.
+  // A list of unknown size is blamed only if requests for single objects are fast.
   const unsized = storage === 0 ? "slow-lists" : "slow-storage";
   const sorted = requests.map((one) => (one.id === "" ? { ...one, id: unsized } : one));
   return causeOf(sorted, secondsIn(sorted, "slow-lists") > storage / 2 ? "slow-lists" : "slow-storage");

@@ -14,7 +14,7 @@ type Disk = { cluster: string; revision: number; voters: string[]; isDamaged?: b
 type Box = { name: string; runs: boolean; isHidden: boolean; isCutOff: boolean; disk: Disk | undefined };
 
 const [NEWEST, BEHIND, BACKUP] = [30, 20, 10];
-/** A machine that is not seen (?) can be in any state, also running behind a broken network. */
+/** A machine that the doctor has not seen, written "?", can be in any state, also running behind a broken network. */
 const STATES = "well stopped damaged wiped foreign behind ?well ?stopped ?wiped ?behind ?damaged".split(" ");
 
 function multisets(size: number, from = 0): string[][] {
@@ -164,7 +164,7 @@ function run(states: readonly string[], at: number, hasBackup: boolean, areCutOf
 }
 
 for (const size of [1, 2, 3, 5])
-  test(`no plan for ${size} members does harm, and the second at the latest brings back the newest whole copy`, () => {
+  test(`no plan for ${size} members does harm, and the newest intact copy is restored by the second plan at the latest`, () => {
     for (const sorted of multisets(size))
       for (const states of [sorted, sorted.toReversed()])
         for (const here of new Set(states.filter((state) => !state.startsWith("?"))))
@@ -191,7 +191,7 @@ test("the operator chooses between two clusters that both have data", () => {
   assert.deepEqual([joined(), joined("a"), joined("c").sort()], [[], ["c"], ["a", "b"]]);
 });
 
-test("the first choice loses least, in whatever order and at whatever moment the members were read", () => {
+test("the choice that is offered first loses the least data, in whatever order and at whatever moment the members were read", () => {
   const serving = (name: string, revision: number, index: number, keys: number, clusterId = 1n): Copy => {
     const history = name.toLowerCase();
     return { name, state: "serving", condition: "whole", history, revision, index, keys, clusterId };
@@ -220,7 +220,7 @@ test("a member that was not seen is given up only when it is known to be gone", 
   );
 });
 
-test("beside a machine that is cut off, a start waits until it is known to be gone, and then names it", () => {
+test("while a machine is cut off, no member is started until that machine is named as gone", () => {
   const world = worldOf(["well", "stopped", "?stopped"], true);
   const copies = sight(world, undefined);
   assert.deepEqual(plan({ copies }), [{ do: "look", names: ["m2"] }]);
@@ -283,7 +283,7 @@ test("a majority that was wiped gets the data of the remaining member", () => {
 
 test("only the planner writes steps that touch data or membership", () => {
   const doctor = projectFile("src/tools/doctor/");
-  // With an argument: a finding may name a command as the cause.
+  // Only commands with an argument match, because a finding may name a bare command as the cause.
   const step =
     /member (add|remove|promote|update) (\$|--)|snapshot restore |"cairn heal|cairn (heal|restore) -|server --cluster-reset|force-new-cluster=true|\brm -\w*r|\bmv [^\n]*(irectory|\/member)|accept-loss|restore the newest|add it again/;
   const files = readdirSync(doctor, { recursive: true, encoding: "utf8" }).filter(
@@ -317,7 +317,7 @@ test("a salvage is advised only if it reaches further than the backup", () => {
   }
 });
 
-test("of damaged copies the best salvage is restored, although the others know of entries that all have lost", () => {
+test("the best salvage is restored, even if other damaged copies have a commit index for entries that all have lost", () => {
   const decision = (best: Copy) =>
     plan({ copies: [salvaged("a", 20), best, salvaged("c", 30)] }).find((one) => one.do !== "stop");
   assert.deepEqual(decision(salvaged("b", 40)), { do: "restore", on: "b", gone: [] });

@@ -1,6 +1,6 @@
-// Decides how a cluster gets its data and members back (decision 165): a pure function from what is known of each
-// copy to the commands `cairn member` and `cairn restore`. It never takes a copy that was not seen for empty, and leaves
-// it to the operator to give up a copy that the surviving history does not contain.
+// Decides how a cluster gets its data and members back (decision 165): a pure function from what is known of each copy
+// to the commands `cairn member` and `cairn restore`. It never assumes that a copy it has not seen is empty. Only the
+// operator may discard a copy that the surviving history does not contain.
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import type { Copy as Contents } from "../../host/copies/copy.ts";
@@ -16,7 +16,7 @@ export type Copy = Contents & {
   readonly reach?: "runs" | "cut-off" | undefined;
   /** Equal for copies of one history. Two histories can have the same cluster id. */
   readonly history?: string | undefined;
-  /** By this copy's own member list. */
+  /** The voters according to this copy's own member list. */
   readonly voters?: readonly string[] | undefined;
   /** The member cannot start, but its data can be restored. */
   readonly hasDatabase?: boolean | undefined;
@@ -42,7 +42,10 @@ export type Situation = {
   readonly keep?: string | undefined;
 };
 
-/** What an action may give up. Even if the operator has chosen that, only its dry run offers to accept it. */
+/**
+ * The data that an action may discard. Even if the operator has chosen the loss, only the action's dry run offers the
+ * flag that accepts it.
+ */
 export type Loss = { readonly text: string; readonly isChosen: boolean };
 
 type FromBackup = { readonly backup?: Backup; readonly loss?: Loss | undefined };
@@ -50,7 +53,7 @@ type FromBackup = { readonly backup?: Backup; readonly loss?: Loss | undefined }
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
   | { readonly do: "stop"; readonly on: string }
-  /** The commands refuse beside a voter that is cut off, unless it is named as `gone` (decision 301). */
+  /** The commands refuse to run while a voter is cut off, unless it is named in `gone` (decision 301). */
   | { readonly do: "start"; readonly on: string; readonly gone: readonly string[] }
   | { readonly do: "remove"; readonly on: string; readonly member: string }
   /** `via` is a member that serves. */
@@ -67,13 +70,13 @@ export type Action =
   | { readonly do: "look" | "collect" | "offer-rebuild" | "find-backup"; readonly names: readonly string[] }
   | { readonly do: "choose"; readonly groups: readonly (readonly Copy[])[] };
 
-/** The copies, sorted by their use to the history that is kept. */
+/** The copies, grouped by how they relate to the history that is kept. */
 type Parts = {
   /** Best first. */
   readonly whole: readonly Copy[];
   readonly own: readonly Copy[];
   readonly foreign: readonly Copy[];
-  /** All that need new data, with the foreign ones. */
+  /** All copies that need new data, including the foreign ones. */
   readonly bad: readonly Copy[];
   readonly unseen: readonly Copy[];
   readonly voters: readonly string[];
@@ -88,7 +91,7 @@ export function plan(situation: Situation): Action[] {
   const voters = (whole.find(isServing) ?? whole[0] ?? own[0])?.voters ?? names(copies);
   const foreign = copies.filter((one) => one.history !== undefined && !own.includes(one));
   const bad = copies.filter((one) => !whole.includes(one) && !unseen.includes(one) && one.state !== "gone");
-  // What was seen may be only a cluster that was created by accident.
+  // The copies that were seen may all belong to a cluster that was created by accident.
   const isDoubtful =
     own.length > 0 && (own.every(isEmpty) ? bad.length > 0 : foreign.length > 0 && !whole.some(isServing));
   if (isDoubtful && unseen.length > 0 && keep === undefined) return askFor(unseen);
@@ -99,7 +102,7 @@ export function plan(situation: Situation): Action[] {
   return regainQuorum(parts, situation);
 }
 
-/** One change of the membership. It needs a quorum, so that comes first. */
+/** Plans one membership change. It needs a quorum, so without one the plan restores the quorum instead. */
 export function planChange(situation: Situation, change: "remove" | "promote", member: string): Action[] {
   const via = situation.copies.find(
     (one) => isServing(one) && one.name !== member && one.voters?.includes(one.name),
@@ -117,14 +120,14 @@ export function planBump(situation: Situation): Action[] {
   if (best === undefined || inState("unseen", copies).length > 0) return plan(situation);
   if (copies.some(({ history = best.history }) => history !== best.history)) return plan(situation);
   const others = copies.filter((one) => one !== best && one.state !== "gone");
-  // The source is the leader, and stops last, so that the others commit nothing without it.
+  // The source of the data is the leader, which stops last, so that the others commit nothing without it.
   const joins = others.map(({ name }): Action => ({ do: "join", on: name, via: best.name }));
   return [...stop(others), { do: "restore", on: best.name, gone: goneIn(situation) }, ...joins];
 }
 
 /** Leaves the decision to the operator. */
 export function choose(copies: readonly Copy[]): Action {
-  // The revisions of running members change between two runs, and so does their leader.
+  // Running members are sorted by name, because their revisions and their leader change between two runs of the doctor.
   const byName = copies.toSorted((a, b) => a.name.localeCompare(b.name));
   const sorted = [...byName.filter(isServing), ...bestFirst(byName.filter((one) => !isServing(one)))];
   const damaged = inState("damaged", sorted).map((one) => [one]);
@@ -132,14 +135,18 @@ export function choose(copies: readonly Copy[]): Action {
   return { do: "choose", groups: groups.length === 1 ? groups[0]!.map((one) => [one]) : groups };
 }
 
-/** The intact majority comes first, unless it was rolled back. Among equals, the newest data does (decision 165). */
+/**
+ * The intact majority comes first, unless it was rolled back. Among equal groups, the one with the newest data comes
+ * first (decision 165).
+ */
 function leastLossFirst(first: readonly Copy[], second: readonly Copy[]): number {
   const [a, b] = [first[0]!, second[0]!];
   const more = (measure: (copy: Copy) => number | boolean | undefined): number =>
     Number(measure(b)) - Number(measure(a)) || 0;
   const isRelated = a.clusterId === b.clusterId;
   const isInStep = isRelated ? a.voters?.join() === b.voters?.join() : [a, b].every(wasRestored);
-  // A write raises both the revision and the index, so their difference does not depend on when a member was read.
+  // A write raises both the revision and the index, so the difference between the two does not depend on when a member
+  // was read.
   const later = more(revisionOf) - (isInStep && [a, b].every(isServing) ? more((one) => one.index) : 0);
   const keys = more((one) => one.keys);
   const isNewer = isRelated && (later * keys > 0 || !([a, b].every(isServing) || more(wasRestored)));
@@ -148,12 +155,15 @@ function leastLossFirst(first: readonly Copy[], second: readonly Copy[]): number
     more((one) => one.condition === "whole") ||
     (isNewer ? later : 0) ||
     second.length - first.length ||
-    // The revisions of unrelated clusters cannot be compared, but the copy with more keys loses fewer.
+    // The revisions of unrelated clusters cannot be compared, so the copy with more keys is preferred.
     (isRelated || isInStep ? later || keys : keys || -more(wasRestored) || later)
   );
 }
 
-/** A log entry makes at most one revision, and a restore begins a new log. False proves nothing. */
+/**
+ * True if the revision exceeds the log index, which only a restore causes: an entry creates at most one revision, and a
+ * restore begins a new log. A result of false does not rule out a restore.
+ */
 export function wasRestored({ condition, revision = 0, index = 0 }: Copy): boolean {
   return condition === "whole" && index > 0 && revision > index;
 }
@@ -163,11 +173,12 @@ function byHistory(copies: readonly Copy[]): Copy[][] {
   return [...histories].map((id) => copies.filter(({ history }) => history === id));
 }
 
-/** The copies of the history that contains all others, best first. Undefined if the data does not decide. */
+/** The copies of the history that contains all others, best first. Undefined if no history does. */
 function keptHistory({ copies, keep, backup }: Situation): readonly Copy[] | undefined {
   const groups = byHistory(copies).map(bestFirst);
   const chosen = copies.find(({ name, history }) => name === keep && history !== undefined);
-  // A member that cannot run would be replaced by the others of its history, which is the opposite of the choice.
+  // If the chosen member cannot run, only its copy is kept. Otherwise the other members of its history would replace
+  // its data, against the operator's choice.
   if (chosen !== undefined)
     return isWhole(chosen) ? groups.find((group) => group.includes(chosen)) : [chosen];
   const filled = groups.filter((group) => !group.every(isEmpty));
@@ -186,10 +197,13 @@ function keptHistory({ copies, keep, backup }: Situation): readonly Copy[] | und
   });
 }
 
-/** Whether a plan may replace a copy unasked. `cairn member join` then compares the keys, and may still refuse. */
+/**
+ * Whether a plan may replace a copy without asking the operator. `cairn member join` then compares the keys, and may
+ * still refuse.
+ */
 function yields(copy: Copy, stays: Contents): boolean {
   const { relation, isContained, isPlausible } = compareKnownParts(copy, stays);
-  // A member that serves is stopped before that comparison, so it takes a proof.
+  // A serving member is stopped before that comparison, so it is replaced only if its data is proven to be contained.
   if (isServing(copy)) return isContained;
   return isContained || isPlausible || (relation === "unknown" && copy.revision === undefined);
 }
@@ -202,7 +216,7 @@ function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefi
     : { text, isChosen };
 }
 
-/** The intact copies are a quorum: they are started, and the others get their data. */
+/** For intact copies that form a quorum: their members are started, and the other members get the data from them. */
 function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situation): Action[] {
   const { copies, keep } = situation;
   const voting = whole.filter(({ name }) => voters.includes(name));
@@ -261,8 +275,8 @@ function regainQuorum({ whole, own, foreign, bad, unseen, voters }: Parts, situa
 }
 
 /**
- * After a power cut, each copy may know of committed entries that it has lost itself. Choosing it would not bring them
- * back, so only its salvage counts, unless that is more complete than the best one.
+ * After a power cut, a copy's commit index may cover entries that the copy has lost. Choosing that copy would not bring
+ * them back, so its commit index is ignored, unless its salvaged data is more complete than the best copy.
  */
 function recoverable(copy: Copy, best: Copy): Copy {
   const isSalvaged = copy.mayLackKeys !== undefined;
@@ -273,7 +287,7 @@ function join(copies: readonly Copy[], via: string, stays: Contents, situation: 
   return copies.map((one) => ({ do: "join", on: one.name, via, loss: lossOf(one, stays, situation) }));
 }
 
-/** Raft's order if all logs were read. Otherwise the revision, which every copy has. */
+/** Sorts by Raft's comparison of logs if all logs were read, and otherwise by the revision, which every copy has. */
 export function bestFirst(copies: readonly Copy[]): Copy[] {
   const hasLogs = copies.every(
     ({ state, term, index }) => state === "stopped" && term !== undefined && index !== undefined,
@@ -339,7 +353,7 @@ function isWhole({ state }: Copy): boolean {
   return state === "serving" || state === "waiting" || state === "stopped";
 }
 
-/** Nothing was ever written to it. */
+/** True if nothing was ever written to the copy. */
 function isEmpty(copy: Copy): boolean {
   return isWhole(copy) && copy.revision !== undefined && copy.revision <= 1;
 }

@@ -113,7 +113,7 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   return [{ ...steps[0]!, text: `${steps[0]!.text} ${IN_ORDER}` }, ...steps.slice(1)];
 }
 
-/** For a directory whose membership is lost. */
+/** The step for a data directory that has lost its membership, and with it the member's name. */
 function unnamedStep(observation: Observation): Step {
   const { memberName: on = "", directory } = observation.node ?? {};
   if (directory?.salvage === undefined) return WITHOUT_MEMBERSHIP;
@@ -122,7 +122,7 @@ function unnamedStep(observation: Observation): Step {
   return dryRun(on, text, cairnCommand(observation, on, sh`restore --from-member`));
 }
 
-/** A dry run of a restore is marked like the command to which it leads. */
+/** The dry run of a restore gets the same warning as the restore to which it leads. */
 function dryRun(on: string, text: string, command: Shell): Step {
   return { text, command, on, destructive: true, losesData: true };
 }
@@ -201,7 +201,7 @@ function hasBrokenPath(observation: Observation): boolean {
     .some((path) => isCertificateFault(path) || (waits && path.to === memberName));
 }
 
-/** A store may be of another cluster or history, so it is offered and never chosen. */
+/** A backup store may belong to another cluster or history, so it is only offered to the operator, never chosen. */
 function storeSteps({ backupStore }: Observation): Step[] {
   if (!backupStore?.newest) return [];
   const { url, flags, newest, pins } = backupStore;

@@ -35,7 +35,8 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
       ? (machine(action.on)?.node?.flags["initial-advertise-peer-urls"]?.split(",") ?? [])
       : [],
   );
-  // A stranger may run in a member's place, as after a restore on one node. A start there would only start it again.
+  // A server with another id may run at a member's peer URL, as after a restore on one node. A start there would only
+  // start that server again.
   const isPossible = (action: Action): boolean =>
     action.do !== "start" ||
     machine(action.on)?.node !== undefined ||

@@ -43,7 +43,7 @@ export function machinesOf(observation: Observation): Machine[] {
     const urls = node.flags["initial-advertise-peer-urls"]?.split(",") ?? [];
     (machines.find(({ name }) => name === node.memberName) ?? at(node.memberName, urls)).node = node;
   }
-  // Where no list is left, the flags are the only trace of the other copies.
+  // If no member list is left, --initial-cluster is the only trace of the other members.
   for (const { flags } of entries.length === 0 ? nodes : [])
     for (const [, name, url] of (flags["initial-cluster"] ?? "").matchAll(/(?:^|,)([^,=]+)=([^,]+)/g))
       if (!machines.some((one) => one.name === name)) at(name!, [url!]);
@@ -52,7 +52,7 @@ export function machinesOf(observation: Observation): Machine[] {
     const machine = known ?? (view.status && at(nameOf(view), []));
     if (machine !== undefined && machine.view?.status === undefined) machine.view = view;
   }
-  // Of equal members the planner asks the first.
+  // The leader comes first, because the planner picks the first of several equal members.
   return machines.sort((a, b) => Number(leads(b)) - Number(leads(a)));
 }
 
@@ -77,7 +77,7 @@ export function situationOf(
     if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
       return { ...copy, state: "gone" };
     const isUnusable = unusable.includes(name) && copy.state !== "wiped";
-    // Files that read as intact are still better than an older backup.
+    // An unusable member's files can still be restored if they read as intact, and they are better than an older backup.
     const hasDatabase =
       copy.hasDatabase || copy.state === "stopped" || (name === keep && copy.condition === "whole");
     if (isUnusable) return { ...copy, state: "damaged", hasDatabase };
@@ -90,8 +90,9 @@ export function situationOf(
 }
 
 /**
- * Members that were wiped or rolled back keep their ids. A copy has a history of its own if it has writes that Raft
- * would overwrite: those that the leader lacks or, while all are stopped, the log that would win the election.
+ * Members that were wiped or rolled back keep their ids. A copy has a separate history if it has writes that Raft would
+ * overwrite. Those are the writes that the leader lacks or, while all members are stopped, that the log that would win
+ * the election lacks.
  */
 function withHistories(copies: readonly Copy[]): Copy[] {
   return copies.map((copy) => {
@@ -180,8 +181,9 @@ function idOf(hex: string | undefined): bigint | undefined {
 }
 
 /**
- * The one with the highest revision: a newer file may be a copy of an old one, or be of a store that had started empty.
- * A much older one may be of an earlier cluster, and is taken only if it was rescued or nothing else has data.
+ * Returns the backup with the highest revision, because a newer file may be a copy of an old one, or come from a store
+ * that had started empty. A much older file may belong to an earlier cluster, and is chosen only if it was rescued or
+ * nothing else has data.
  */
 export function bestBackup(machines: readonly Pick<Machine, "name" | "node">[]): Backup | undefined {
   const files = machines

@@ -3,7 +3,7 @@ import type { Gap } from "../observation.ts";
 
 const NAMED_MAX = 2;
 
-/** The first gap of each reason stands for the others, and gives the advice. */
+/** Merges the gaps that have the same reason. The first of them supplies the explanation and the advice. */
 export function onePerReason(gaps: readonly Gap[]): Gap[] {
   return [...new Set(gaps.map(reasonOf))].map((reason) => {
     const alike = gaps.filter((gap) => reasonOf(gap) === reason);
@@ -17,7 +17,10 @@ export function onePerReason(gaps: readonly Gap[]): Gap[] {
 
 const FORBIDDEN = "HTTP 403, Forbidden";
 
-/** RBAC names the resource in each refusal, a timeout its length, and a file error its path. None is another reason. */
+/**
+ * RBAC names the resource in each refusal, a timeout its length, and a file error its path. These details do not make a
+ * different reason.
+ */
 function reasonOf({ why, advice }: Gap): string {
   if (/^HTTP 403($|.{0,300} cannot )/.test(why)) return FORBIDDEN;
   return /^HTTP 401/.exec(why)?.[0] ?? `${why.replace(/within \d+ ms|, \w+ '\/.*/, "")} ${advice}`;

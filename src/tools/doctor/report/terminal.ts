@@ -14,9 +14,9 @@ export type Look = {
   readonly colours: boolean;
   /** Also shows the steps of every finding, the notes, and the undecided checks. */
   readonly all: boolean;
-  /** The member of the reader's machine. */
+  /** The member on the machine on which the report is read. */
   readonly here?: string | undefined;
-  /** Its flags for etcdctl are printed only once. */
+  /** The target's flags for etcdctl are printed only once. */
   readonly target?: Target;
 };
 
@@ -37,7 +37,7 @@ const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "�
 
 /** Longer errors are shown in full when their finding is the first, and with --all. */
 const LATER_CHARACTERS_MAX = 280;
-/** It would push the message before it off the screen. The JSON has it. */
+/** A stack trace is removed, because it would push the error message off the screen. The JSON output keeps it. */
 const STACK_TRACE = /,"stacktrace":"[^"]*"?/g;
 
 export function terminalReport(found: Diagnosis, look: Look): string {
@@ -71,12 +71,12 @@ export function terminalReport(found: Diagnosis, look: Look): string {
       "Differences and changes",
       status === "healthy" ? [] : [...differences, ...diagnosis.changes.map((text) => wrap(sentence(text)))],
     ),
-    // During an incident, a difference is listed above.
+    // During an incident the releases are left out: if they differ, a finding above says so.
     ...(releases !== undefined && (look.all || status === "healthy") ? [wrapText(releases, look.width)] : []),
     ...section("Over now", ended.map(summaryOf)),
     ...(diagnosis.waited === undefined ? [] : [wrapText(diagnosis.waited, look.width)]),
     ...section("Could not look at", unseen),
-    // During an incident they would only push it off the screen.
+    // During an incident the advisories are left out, because they would push the faults off the screen.
     ...section(
       "Advisories",
       faults.length > 0
@@ -96,7 +96,7 @@ export function terminalReport(found: Diagnosis, look: Look): string {
   return `${parts.join("\n\n")}\n`;
 }
 
-/** Their commands depend on the state after the first repair, so only --all shows them now. */
+/** The commands of later faults depend on the state after the first repair, so only --all shows them now. */
 function laterFaults(
   [first, ...later]: readonly Problem[],
   { width }: Look,
@@ -154,14 +154,14 @@ function problemLines(
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${headingOf({ finding, occurrence }, names)}`)}  ${paint("dim", finding.id)}`,
   ];
-  // The verdict has said it already.
+  // The summary is omitted if the verdict already contains it.
   if (!verdict.toLowerCase().includes(summary.toLowerCase()))
     lines.push(wrapText(sentence(summary, names), width, "  "));
   for (const { what, value, threshold, span } of evidence) {
     const limit = threshold === undefined ? "" : `, expected ${threshold}`;
     lines.push(wrapText(`${what}: ${value.replace(STACK_TRACE, "")}${limit} (${span})`, width, "    "));
   }
-  // Doubts matter before a step that cannot be undone.
+  // The caveats are shown only before a step that cannot be undone.
   if (against.length > 0 && fix.some(({ destructive }) => destructive))
     lines.push(wrapText(`Against it: ${against.join("; ")}.`, width, "  "));
   const { definition, shorten } = etcdctlFunction(target, [
@@ -200,7 +200,7 @@ function etcdctlFunction(target: Target | undefined, commands: readonly Shell[])
         ),
       command,
     );
-  // Quotes have other rules inside the braces of a variable.
+  // Shell quoting works differently inside `${…}`, so endpoints that need quotes get no function.
   if (sh`${all}` !== all || commands.filter((command) => shorten(command) !== command).length < 2)
     return { shorten: (command: Shell) => command };
   return { definition: sh`ctl() { etcdctl ${[sh`--endpoints="\${AT:-${all}}"`, ...flags]} "$@"; }`, shorten };

@@ -19,14 +19,17 @@ export function wrapText(text: string, width: number, indent = ""): string {
   return lines.join("\n");
 }
 
-/** Stands before the text of a destructive step or a bypass, so that it is read before the command is pasted. */
+/**
+ * The warning that precedes the text of a destructive step or a bypass, so that it is read before the command is
+ * pasted.
+ */
 export function warningOf({ destructive, losesData, caution }: Step): string | undefined {
   const bypass = caution && `CAUTION, a bypass: ${sentence(caution)}`;
   const harm = destructive && (losesData ? "DANGER, can lose data:" : "CAUTION, interrupts service:");
   return [bypass, harm].filter(Boolean).join(" ") || undefined;
 }
 
-/** A member without --name is called "default", which is the name of no machine. */
+/** A member without --name is called "default", which does not identify a machine. */
 export function machineOf(member: string): string {
   return member === "default" ? "the machine of the member named default" : member;
 }

@@ -1,5 +1,5 @@
-// Reads what --from names: files, folders and standard input, plain or in gzip. A file that cannot be read must
-// never cost more than itself.
+// Reads what --from names: files, folders and standard input, plain or in gzip. A file that cannot be read must never
+// keep the others from being used.
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";

@@ -1,5 +1,5 @@
-// Combines the observations of several nodes into one. A member that somebody has reached must never count as
-// stopped, unless its own node has seen it later.
+// Combines the observations of several nodes into one. A member that any node has reached must never count as stopped,
+// unless its own node has seen it later.
 import { type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { isUp } from "../../host/cluster/rules.ts";
 import { nodesOf } from "../facts/node-facts.ts";
@@ -8,7 +8,7 @@ import type { Gap, MemberView, NodeView, Observation } from "../observation.ts";
 const LOOPBACK = /(^|\/\/)(127\.|localhost|\[::1\])/;
 const APART_MINUTES_MAX = 15;
 
-/** Commands are printed for the node of the first one. */
+/** Commands are printed for the node of the first observation. */
 export function merge(all: readonly Observation[]): Observation {
   const first = all[0]!;
   if (all.length === 1) return first;

@@ -28,7 +28,7 @@ const HOSTS_ETCD = /etcd|cairn|k3s|rke2|k0s|kube|microk8s|docker|podman|^(ba)?sh
 const OWN_NAME =
   /starting (?:an )?etcd server(?:(?!starting ).)*?"name": ?"([^"]+)"|\b(?:embed|etcdserver): name = ([\w.-]+)/;
 
-/** `name` and `savedAt` stand in for what the log does not say. */
+/** `name` and `savedAt` are used if the log has no host name or no time. */
 export function pastedLogs(text: string, name: string, savedAt: number): PastedLog[] {
   const lines = joined(text.split(/\r?\n|\r/)).map((line) => unwrap(line, savedAt));
   const logs = new Map<string, PastedLog>();

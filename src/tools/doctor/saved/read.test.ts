@@ -35,7 +35,7 @@ for (const [id, text] of Object.entries(CASES))
     assert.match(observation.gaps[0]!.what, /\/0$/);
   });
 
-test("a member that one node has reached runs", async () => {
+test("a member counts as running if any node has reached it", async () => {
   const { members } = await read(
     JSON.stringify(withDown(healthy(), "a")),
     JSON.stringify(withDown(healthy(), "b")),
@@ -46,4 +46,5 @@ test("a member that one node has reached runs", async () => {
   );
 });
 
-test("other text is refused", () => assert.rejects(read("hello"), /--from takes/));
+test("a file that is not an archive, a log or a metrics page is refused", () =>
+  assert.rejects(read("hello"), /--from takes/));

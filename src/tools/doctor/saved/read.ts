@@ -35,9 +35,9 @@ const ADVICE =
   "--from takes logs and metrics pages of etcd or the API server, and files of cairn doctor collect";
 const SERIES = /^[ \t]*(etcd|apiserver)_\w+(\{.*\})? [\d.e+-]+( \d+)?\s*$/m;
 const LOG_CHARACTERS_MAX = 8 << 20;
-/** Somebody has chosen the lines of so short a log, so all of them count, however far apart. */
+/** A log of at most this many lines is a hand-picked excerpt, so all of its lines count, however far apart in time. */
 const EXCERPT_LINES_MAX = 300;
-/** Stands for the address that no file tells. */
+/** A placeholder for the endpoint, which a saved file does not contain. */
 const ENDPOINT = "CLIENT_URL";
 const TARGET: Target = {
   kind: "etcd",
@@ -88,7 +88,7 @@ function blank(sources: readonly { readonly millis: number }[]): Observation {
   return { format: OBSERVATION_FORMAT, takenAt, target: TARGET, members: [], gaps: [gap] };
 }
 
-/** Names go into printed commands, and the files come from strangers. */
+/** Names go into printed commands, and the files are not trusted. */
 function safeName(name: string): string {
   return name.replace(/[^\w.-]+/g, "_");
 }

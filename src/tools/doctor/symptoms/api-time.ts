@@ -22,7 +22,10 @@ const QUEUE_TIME = "apiserver_flowcontrol_request_wait_duration_seconds";
 
 /** Kubernetes' objective for a request for one object. */
 export const SLOW_SECONDS = 1;
-/** Most writes take this long. The median guards against one outlier, and is only as exact as its bucket. */
+/**
+ * Writes are slow if their mean and median reach these limits. The median guards against one outlier, and is only as
+ * exact as its bucket.
+ */
 const SLOW_WRITES = { count: 4, mean: 0.3, median: 0.25 };
 /** The writes of one resource, which may be few among many fast ones. */
 const SLOW_RESOURCE = { count: 3, mean: 2 };
@@ -129,7 +132,7 @@ function admissionOf(
     .map(({ name, mean }): Portion => ({ part: "admission", subject: name, seconds: mean }));
   const read = api.requests?.find(({ verb }) => verb === "GET");
   if (read === undefined) return measured;
-  // Admission is about what a write takes longer than a read.
+  // The time of admission is roughly the difference between the times of a write and a read.
   const extra = Math.max(0, seconds - medianOf(read.millis) / 1000);
   // Clients with a short timeout cancel their calls early, which lowers the mean of a webhook that hangs.
   const scale = extra / totalSeconds(measured);

@@ -9,7 +9,7 @@ import { ETCD_PARTS, type Part, type Portion, type Symptom, totalSeconds } from 
 
 export type Scene = {
   readonly observation: Observation;
-  /** Those of the doctor's own requests. */
+  /** The symptoms of the doctor's own requests. */
   readonly symptoms: readonly Symptom[];
   readonly complaint: Complaint | undefined;
 };
@@ -27,7 +27,7 @@ export type Delay = {
 /** A finding with a smaller share is not linked to the delay. */
 const SHARE_MIN = 0.2;
 
-/** Returns the longest delay in these parts of a request, or undefined if they are a small share of each. */
+/** Returns the longest delay in `parts`, or undefined if they take only a small share of every slow request. */
 export function delayBy(
   parts: readonly Part[] | undefined = [],
   { subject, isPast, isForecast }: Occurrence,
@@ -69,7 +69,7 @@ function withQueues(portions: readonly Portion[]): readonly Portion[] {
     .map((one) => (ETCD_PARTS.includes(one.part) ? { ...one, seconds: one.seconds * scale } : one));
 }
 
-/** A member that is silent may be switched off, so only a finding about that very member counts for it. */
+/** A member that does not respond may be switched off, so only a finding about that same member can explain its timeout. */
 export function makesTimeOut(
   parts: readonly Part[] | undefined = [],
   { subject, severity, isOnlyDelay }: Occurrence,
@@ -86,7 +86,10 @@ export function makesTimeOut(
   );
 }
 
-/** True if this machine's member fails, or all do, or there is no quorum, and the occurrence is not about one that works. */
+/**
+ * True if etcd is failing (this machine's member, all members, or the quorum), and the occurrence is not about a member
+ * that works.
+ */
 export function isEtcdDown({ subject = "" }: Occurrence, { observation, symptoms }: Scene): boolean {
   const failing = symptoms.flatMap((one) =>
     one.aspects.includes("outage") && !one.aspects.includes("space") ? (one.subject ?? []) : [],

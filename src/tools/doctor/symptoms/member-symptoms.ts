@@ -15,14 +15,14 @@ import {
 } from "./member-time.ts";
 import { type Aspect, ETCD_PARTS, type Symptom } from "./symptom.ts";
 
-/** From 100 ms on, etcd itself logs that a request took too long. */
+/** etcd itself logs that a request took too long if it takes 100 ms or more. */
 const READS = [
   { field: "linearizable", name: "linearizable reads", slowSeconds: 0.1, portions: quorumPortions },
   { field: "serializable", name: "serializable reads", slowSeconds: 0.1, portions: localPortions },
   { field: "large", name: "large reads", slowSeconds: 1, portions: localPortions },
 ] as const;
 const SLOW_WRITE_SECONDS = 0.2;
-/** Fewer writes could all have met the same short pause. */
+/** With fewer writes, one short pause could have delayed all of them. */
 const WRITES_MIN = 3;
 const PENDING = "etcd_server_proposals_pending";
 
@@ -79,7 +79,10 @@ function failed(member: MemberView, summary: string, more: readonly Aspect[]): S
   return { kind: "failed", subject: nameOf(member), summary, aspects: ["outage", ...more], portions: [] };
 }
 
-/** The doctor does not write, so it takes the time of the clients' writes. None is faster than the fsync that it waits for. */
+/**
+ * The doctor does not write, so it uses the latency of the clients' writes. No write is faster than the fsync that it
+ * waits for.
+ */
 function slowWrites(observation: Observation, member: MemberView): Symptom | undefined {
   const writes = clientWrites(member);
   const isTimed = writes.count >= WRITES_MIN;
@@ -103,7 +106,7 @@ function slowRead(observation: Observation, member: MemberView): Symptom | undef
   const { requests } = member;
   if (requests === undefined) return undefined;
   const { toMemberSeconds } = networkTime(observation, member);
-  // The distance from the doctor to the nearest member is not the cluster's fault.
+  // The network latency from the doctor to the nearest member is not the cluster's fault.
   const distance = Math.min(
     ...observation.members
       .filter(({ reachable }) => reachable)
@@ -139,7 +142,7 @@ function disagreements(observation: Observation): Symptom[] {
         .sort()
         .join(),
     ),
-    // A member in an earlier term has only not heard of the election yet.
+    // A member in an earlier term does not disagree: it has not learned of the election yet.
     leaders: kinds(({ status }) =>
       status!.raftTerm < term || status!.leader === "0" ? undefined : status!.leader,
     ),

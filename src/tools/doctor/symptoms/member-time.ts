@@ -1,5 +1,5 @@
 // Splits the time of a request to a member into network, CPU, fsync, apply and waiting. Each part has a measurement of
-// its own; what they leave over is waiting. docs/doctor.md describes the method.
+// its own; the remainder counts as waiting. docs/doctor.md describes the method.
 import { cluster, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import { durabilityOf } from "../facts/journal-facts.ts";
 import { gauge, increase, meanOf, quantile } from "../facts/metrics-view.ts";
@@ -17,7 +17,10 @@ const APPLY = "etcd_server_apply_duration_seconds";
 const REQUESTS = "etcd_server_request_duration_seconds";
 /** A disk is slow by itself if even its fastest fsyncs take longer than this. */
 const FSYNC_SECONDS_MAX = 0.01;
-/** The delay of a response, or else the threads in the run queue and their ratio to those that run. */
+/**
+ * A member is starved of CPU if its responses are delayed by `seconds`, or if `threads` threads are in the run queue
+ * and wait `ratio` times as long as they run.
+ */
 const STARVED = { seconds: 0.04, threads: 0.5, ratio: 10 };
 
 /** The mean in seconds without the slowest tenth, so that one outlier on a busy machine does not count. */
@@ -108,7 +111,7 @@ export function quorumFsync(observation: Observation, member: MemberView): Porti
   return [...fastest, ...(isCairn(member) ? [] : [portionOf(member)])].sort(byTime).at(-1);
 }
 
-/** The member itself, the leader, and the fastest other voters that complete a quorum. */
+/** The members that a request waits for: this member, the leader, and the fastest other voters that complete a quorum. */
 function neededBy(
   observation: Observation,
   member: MemberView,
@@ -128,7 +131,7 @@ function storeWait(observation: Observation, member: MemberView): Portion {
   return { part: isDisk ? "fsync" : workPart(observation, member), subject: nameOf(member), seconds };
 }
 
-/** Applying is computation, so a starved member spends that time waiting for a CPU, also while it holds a lock. */
+/** Applying entries is CPU-bound, so a starved member spends that time waiting for a CPU, also while it holds a lock. */
 function workPart(observation: Observation, member: MemberView): "apply" | "cpu" {
   return isStarved(observation, member) ? "cpu" : "apply";
 }

@@ -25,7 +25,7 @@ export const ETCD_PARTS: readonly Part[] = ["waiting", "network", "fsync", "appl
  */
 export type Aspect = Part | "outage" | "api-outage" | "split" | "space" | "objects";
 
-/** The gravest first. */
+/** The most severe first. */
 export const SYMPTOM_KINDS = ["split", "failed", "slow"] as const;
 
 export type Symptom = {

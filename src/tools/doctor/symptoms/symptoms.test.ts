@@ -122,13 +122,13 @@ test("the slow commits of a starved member are not blamed on its database", () =
   assert.equal(first(withRequests(commits, "c", requests)), "cpu.starved c");
 });
 
-test("a lack of CPU stays below what is broken, even if requests time out", () => {
+test("a lack of CPU is ranked below what is broken, even if requests time out", () => {
   const requests = { ping: took(200), serializable: took(1500), linearizable: SILENT };
   const differing = withMember(WELL, "b", { hash: { ...WELL.members[1]!.hash!, hash: 1 } });
   assert.equal(first(withRequests(differing, "c", requests)), "data.hash-differs b");
 });
 
-test("a member whose handshake stalls is starved if its peers still hear it, and otherwise down", () => {
+test("a member whose handshake stalls is starved if its peers still receive its messages, and otherwise down", () => {
   const network = { connects: 30, lost: 0, roundTripMillis: 0.3 };
   const error = "10.0.0.3:2379 accepted the connection, but the handshake stalled for 6000 ms";
   const stalled = withMember(withDown(WELL, "c"), "c", { error, network });

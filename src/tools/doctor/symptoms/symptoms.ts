@@ -1,4 +1,4 @@
-// All symptoms of an observation, the gravest first.
+// All symptoms of an observation, the most severe first.
 import { nameOf } from "../facts/cluster-facts.ts";
 import { lossSuspects } from "../facts/network-facts.ts";
 import { isTunedFor } from "../facts/network-time.ts";
@@ -21,7 +21,10 @@ export function symptomsOf(observation: Observation): Symptom[] {
     .sort((a, b) => order(a) - order(b) || totalSeconds(b.portions) - totalSeconds(a.portions));
 }
 
-/** A request between regions takes a few round trips: to the leader, from there to a quorum, and perhaps a read before. */
+/**
+ * True if the latency is expected from the distance between regions. Such a request takes a few round trips: to the
+ * leader, from there to a quorum, and perhaps for a read before.
+ */
 function isIntended(observation: Observation, { kind, portions }: Symptom): boolean {
   const network = totalSeconds(portions, "network");
   if (kind !== "slow" || network < totalSeconds(portions) / 2 || lossSuspects(observation).length > 0)
@@ -31,8 +34,8 @@ function isIntended(observation: Observation, { kind, portions }: Symptom): bool
 }
 
 /**
- * Splits the API server's wait for etcd like the requests of its member: the local one, or else the slowest. What
- * that member has not seen of the wait stays unsplit.
+ * Splits the API server's wait for etcd into the same parts as the requests of one member: the local one, or else the
+ * slowest. The part of the wait that this member has not measured stays unsplit.
  */
 function insideEtcd(observation: Observation, wait: Portion): Portion[] {
   const here = memberHere(observation);
@@ -45,7 +48,7 @@ function insideEtcd(observation: Observation, wait: Portion): Portion[] {
     .sort((a, b) => b.seconds - a.seconds);
   if (slowest === undefined) return [wait];
   const portions = quorumPortions(observation, slowest.member, wait.seconds);
-  // An API request can consist of several to etcd.
+  // One request to the API server can cause several requests to etcd.
   if (3 * slowest.seconds >= wait.seconds) return portions;
   return portions.map((one) =>
     one.part === "waiting" ? { ...one, part: "etcd", subject: nameOf(slowest.member) } : one,

@@ -38,7 +38,7 @@ export function checkReports(incidents: readonly Observation[]): Examples["repor
   const broken = new Set<string>();
   let count = 0;
   for (const incident of incidents) {
-    // Most findings are silent, and running them for each attempt would take most of the time.
+    // Most findings report nothing, and running them for each attempt would take most of the time.
     const findings = all.filter(
       ({ id, check }) => id.startsWith("request.") || check(incident).occurrences.length > 0,
     );

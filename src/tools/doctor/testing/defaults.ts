@@ -1,4 +1,4 @@
-// What the doctor is asked when no flag is given.
+// The doctor's options when no flag is given.
 import type { Asked } from "../target.ts";
 
 export function asking(endpoints: readonly string[], auth: Asked["auth"] = {}): Asked {

@@ -36,7 +36,7 @@ export function hostileReports(incidents: readonly Observation[]): NonNullable<E
 
     // One string at a time, wherever it occurs: with all of them changed, no finding would recognize its fault.
     for (const [string, field] of stringsIn(incident)) {
-      // A string that the finding does not repeat is tried once for each field.
+      // A string that the finding does not quote is tried once for each field.
       const fresh = advice.filter(({ finding, key, text }) => {
         const trial = text.includes(string) ? `${key} ${string}` : `${finding.id} ${field}`;
         return !tried.has(trial) && tried.add(trial);

@@ -24,7 +24,7 @@ for (const kind of ["etcd", "cairn"] as const)
     }
   });
 
-test("changes", () => {
+test("each function that changes an observation has its effect", () => {
   const observation = healthy();
   const fsync = "etcd_disk_wal_fsync_duration_seconds";
   const slow = withTimes(observation, "b", fsync, 0.3).members.map(

@@ -29,7 +29,7 @@ export type Which = "a" | "b" | "c" | "all";
 export const TAKEN_AT = "2026-12-20T12:00:00.000Z";
 export const IDS = { a: "aaaaaaaaaaaaaaa1", b: "bbbbbbbbbbbbbbb2", c: "ccccccccccccccc3" } as const;
 
-/** Open for writing. */
+/** A mutable copy of the two readings. */
 type Readings = Record<"first" | "last", Record<string, number>>;
 
 const NAMES = ["a", "b", "c"] as const;

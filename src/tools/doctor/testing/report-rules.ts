@@ -30,7 +30,10 @@ export type Report = {
 
 const BYPASS = /"Ignore"|delete (validating|mutating)webhook|insecure-skip-tls-verify|AlwaysAllow/;
 
-/** A tenant who may not list nodes has not asked for that request. */
+/**
+ * A tenant who is denied the default request, which lists nodes, has not asked for that request, so it is not a
+ * failure.
+ */
 function fails({ attempt }: Report): boolean {
   if (attempt === undefined || !["fails", "timeout"].includes(attempt.outcome)) return false;
   return ["given", "pasted"].includes(attempt.source) || !/nodes is forbidden/.test(attempt.error ?? "");
@@ -40,7 +43,7 @@ function soundsHealthy({ status, verdict }: Report): boolean {
   return status === "healthy" || /No problem|shows no fault/.test(verdict);
 }
 
-/** Each returns true if the report keeps it. */
+/** Each rule returns true if the report obeys it. */
 export const RULES = {
   "a failing request is a fault": (report) =>
     !fails(report) || (!soundsHealthy(report) && report.status !== "unknown"),

@@ -225,7 +225,7 @@ test("a support plan without an API: the case is opened in the console", async (
   assert.match(verdict, /open a support case at https:/);
 });
 
-test("throttling is tried again, and then named, by every service", async () => {
+test("a throttled call to any service is retried, and then reported", async () => {
   const { observation, calls } = await look(
     {},
     {

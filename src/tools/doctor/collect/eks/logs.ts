@@ -1,6 +1,6 @@
-// Searches the control plane's logs in CloudWatch Logs Insights for the heaviest clients, refused requests and
-// errors of etcd. AWS charges for every gigabyte that a search reads, so the time is short, and the caller has
-// asked for it. Only counts are read, never a message or an object.
+// Searches the control plane's logs in CloudWatch Logs Insights for the heaviest clients, refused requests and errors
+// of etcd. AWS charges for every gigabyte that a search reads, so the time range is short, and the search runs only on
+// request. Only counts are read, never a message or an object.
 import { setTimeout as pause } from "node:timers/promises";
 import type { EksLogs } from "../../facts/eks-facts.ts";
 import type { AwsReader } from "./aws-reader.ts";
@@ -16,7 +16,7 @@ const clock = (name: string, at: string): string =>
   `| parse ${name} /T(?<${at}Hour>\\d+):(?<${at}Minute>\\d+):(?<${at}Second>[\\d.]+)Z/`;
 const seconds = (at: string): string => `${at}Hour * 3600 + ${at}Minute * 60 + ${at}Second`;
 
-/** By the type of log that each needs. */
+/** The searches, by the type of log that each needs. */
 const SEARCHES = {
   clients: {
     log: "audit",

@@ -6,7 +6,7 @@ import type { AwsReader } from "./aws-reader.ts";
 const NAMESPACE = "AWS/EKS";
 const HOURS = 3;
 const PERIOD_SECONDS = 60;
-/** A limit of GetMetricData is 500. */
+/** GetMetricData accepts at most 500 metrics. */
 const METRICS_MAX = 200;
 
 type Metric = {

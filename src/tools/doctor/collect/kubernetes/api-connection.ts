@@ -21,7 +21,7 @@ export type ApiLogin = {
   /** False for a direct connection, whatever the environment says. */
   readonly proxy?: string | false;
   readonly token?: string;
-  /** A name that need not be resolved again. */
+  /** The result of an earlier DNS lookup, so that the name is not resolved again. */
   readonly resolved?: LookupView | undefined;
 };
 
@@ -162,7 +162,7 @@ function stepOf(error: unknown, step: ApiStep): ApiStep {
   if (/^(ENOTFOUND|EAI_)/.test(code)) return "dns";
   if (/^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ERR_PROXY)$/.test(code)) return "tcp";
   if (/^ERR_(SSL|TLS|OSSL)|^EPROTO$/.test(code)) return "tls";
-  // A handshake that stalls or is cut off shows a busy server or a bad network, and nothing about certificates.
+  // A handshake that stalls or is cut off indicates a busy server or a bad network, not a certificate problem.
   if (step === "tls" && (code === "ECONNRESET" || errorText(error).startsWith("no response"))) return "http";
   return step;
 }

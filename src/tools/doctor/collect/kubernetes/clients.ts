@@ -48,7 +48,7 @@ export async function sampleRequestsInFlight(
   return priorityLevel === undefined ? { clients } : { clients, priorityLevel };
 }
 
-/** Samples who last wrote the objects of the most written resource and of the largest one, if they stand out. */
+/** Samples the field managers of the most written resource and of the largest one, if those stand out from the rest. */
 export async function sampleFieldManagers(
   login: ApiLogin,
   deadline: Deadline,

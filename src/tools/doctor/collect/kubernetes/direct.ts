@@ -1,5 +1,5 @@
-// Asks each known API server without the name, the proxy and the load balancer, to tell their faults from its own. These
-// addresses are not verified, so no token is ever sent to them.
+// Connects to each known API server directly, bypassing DNS, the proxy and the load balancer, to tell their faults from
+// the server's. These addresses are not verified, so no token is ever sent to them.
 
 import { joinHostPort } from "../../../../base/host-port.ts";
 import { failureOf } from "../../../host/cluster/failure.ts";
@@ -60,7 +60,7 @@ function ofMachines({ kubernetes, members, processes }: Observation, local: Prog
   ];
 }
 
-/** A client hides an address that is down by trying the next, after a delay. */
+/** A client falls back to the next address of a name after a delay, which hides an address that is down. */
 function ofName({ kubernetes, route }: Observation): Wanted[] {
   if (kubernetes === undefined) return [];
   const { server, replicas } = kubernetes;

@@ -43,7 +43,7 @@ function problemOf(text: string): string {
   return `${result.problem.why} | ${result.problem.advice}`;
 }
 
-test("of ten contexts the current one is used, and that is said", () => {
+test("of ten contexts the current one is used, and the report says so", () => {
   file("ca.crt", "AUTHORITY");
   const result = read({ KUBECONFIG: file("main", MAIN) });
   const { server, tls, kubectl } = accessOf(result);
@@ -106,7 +106,7 @@ test("a plugin that fails, is missing or asks questions is a gap with advice", a
   assert.match(await why("", { isInteractive: true }), /ask questions/);
 });
 
-test("a plugin that hangs is ended with what it started", async () => {
+test("a plugin that hangs is killed together with its child processes", async () => {
   const hang = `require("child_process").spawn(process.execPath, ["-e", "setInterval(() => {}, 1000)"], { stdio: "inherit" })`;
   assert.match(JSON.stringify(await runExecPlugin(plugin(hang), 300)), /within 300 ms/);
 });

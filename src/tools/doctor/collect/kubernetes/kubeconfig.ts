@@ -52,7 +52,7 @@ export type ExecPlugin = {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   readonly installHint: string;
-  /** Says which less privileged user can choose the command. It is then never run. */
+  /** Names the less privileged user who can change the plugin's command. If this is set, the plugin is never run. */
   readonly distrust?: string;
   readonly isInteractive: boolean;
   /** Information about the cluster for the plugin, if the kubeconfig asks for it. */
@@ -114,7 +114,10 @@ export function readKubeconfig(source: KubeSource): KubeconfigRead {
   }
 }
 
-/** Who else can change a kubeconfig that was found. One that the operator has named is trusted as kubectl trusts it. */
+/**
+ * Returns a less privileged user who can change a kubeconfig that the doctor has found. A kubeconfig that the operator
+ * has named is trusted, as kubectl trusts it.
+ */
 export function foreignWriter(
   { paths, foundBy }: Pick<KubeSource, "paths" | "foundBy">,
   users: readonly number[] = [],
@@ -126,7 +129,7 @@ export function isOtherCluster(one: KubeAccess, other: KubeAccess): boolean {
   return one.server !== other.server && !(one.tls.ca && other.tls.ca?.equals(one.tls.ca));
 }
 
-/** False if one of them cannot be read. */
+/** Whether two kubeconfigs belong to different clusters. False if either cannot be read. */
 export function leadsElsewhere(source: KubeSource, from: KubeSource): boolean {
   const [one, other] = [readKubeconfig(source), readKubeconfig(from)];
   return "access" in one && "access" in other && isOtherCluster(one.access, other.access);

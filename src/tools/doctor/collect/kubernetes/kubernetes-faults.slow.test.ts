@@ -1,6 +1,6 @@
-// Goal: whatever a kubeconfig, its plugin or the API server do wrong becomes a finding, or is named among what
-// could not be looked at, with advice; and "no problem" is never said of a server that told nothing. Method: an
-// HTTPS server that answers every request in one faulty way.
+// Goal: every fault of a kubeconfig, its plugin or the API server becomes a finding or a gap with advice, and a server
+// that returned no data is never reported as healthy. Method: an HTTPS server that answers every request in one faulty
+// way.
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
@@ -68,7 +68,7 @@ for (const [status, expected] of [
   [401, /log in again/],
   [403, /use a user that may read it/],
 ] as const)
-  test(`an API server that answers everything with ${status} was not looked at`, async () => {
+  test(`an API server that answers everything with ${status} is reported as not examined`, async () => {
     answer = code(status);
     const result = await diagnosis();
     assert.match(result.verdict, NOTHING);

@@ -231,7 +231,7 @@ test("conflicts between writers are not errors of etcd", () => {
   assert.deepEqual(metrics.series, { etcd_request_errors_total: 2 });
 });
 
-test("metrics are added up over labels that nobody asks for", () => {
+test("series that differ only in unused labels are added up", () => {
   const metrics = new ApiMetrics();
   for (const line of [
     'apiserver_request_duration_seconds_bucket{verb="GET",resource="pods",le="1"} 3',

@@ -22,7 +22,7 @@ const PLUGIN_MILLIS = 6000;
 /** `pluginMillis` is how long the credential plugin has waited. */
 export type Login = (ApiLogin & { readonly pluginMillis?: number }) | { readonly problem: Gap };
 export type CollectedKubernetes = { readonly kubernetes?: KubernetesView; readonly gaps: readonly Gap[] };
-/** Receives what is known so far. */
+/** Receives partial results, which are used if the time runs out. */
 export type Keep = ((part: CollectedKubernetes) => void) | undefined;
 
 /** Pass `source.login` if it is already known, so that the credential plugin does not run twice. */
@@ -56,7 +56,7 @@ export async function collectKubernetes(
     sampleRequestsInFlight(login, deadline, readingsApartMillis),
   ]);
   source.keep?.({ kubernetes: { server, context, kubectl, replicas, ...resources, requests }, gaps });
-  // An API server without etcd would only let this list time out.
+  // If the API server cannot reach etcd, the lists of this sample would only time out.
   const canList = requests.some(({ verb, failed }) => verb === "LIST" && failed === undefined);
   const clients = [
     ...inFlight.clients,
@@ -91,7 +91,7 @@ export async function logIn(access: KubeAccess, deadline: Deadline): Promise<Log
   const own = { server, tls, proxy, ...(token === undefined ? {} : { token }) };
   // Like kubectl: the plugin only runs if there is no token.
   if (exec === undefined || token !== undefined) return own;
-  // Time must remain for the API server, which would seem down otherwise.
+  // Some time is reserved for the API server, which would otherwise seem to be down.
   const ran = await runExecPlugin(exec, Math.min(deadline.left(PLUGIN_MILLIS), deadline.left() / 2));
   if ("problem" in ran) return ran;
   const { credentials } = ran;

@@ -11,7 +11,7 @@ export type OwnKubeconfig = {
   readonly source?: KubeSource;
   /** kubectl is installed, and would find no kubeconfig. */
   readonly isMissing?: boolean;
-  /** It belongs to the user who has called sudo. */
+  /** The kubeconfig belongs to the user who has called sudo. */
   readonly isAnotherUsers?: boolean;
   readonly gap?: Gap;
 };
@@ -58,7 +58,7 @@ export function sudoCaller({
   const entry = readText("/etc/passwd")
     .split("\n")
     .find((line) => line.startsWith(`${name}:`));
-  // A user of a directory service has no entry.
+  // A user from a directory service, such as LDAP, has no entry in /etc/passwd.
   const [, , uid = SUDO_UID, gid = SUDO_GID, , home = SUDO_HOME ?? `/home/${name}`] = entry?.split(":") ?? [];
   return name && uid && gid ? { name, uid: Number(uid), gid: Number(gid), home } : undefined;
 }

@@ -28,7 +28,7 @@ type Reading = { readonly series: Readonly<Record<string, number>>; readonly at:
 type Read = { readonly connection: ApiConnection; readonly answer: ApiAnswer; readonly reading?: Reading };
 type Window = { readonly apartMillis: number; readonly timed: Promise<unknown> };
 
-/** The second readings wait for `timed`, so that they include the time of the doctor's own requests. */
+/** The second readings wait for `timed`, so that they include the doctor's own requests. */
 export async function lookAtReplicas(
   login: ApiLogin,
   deadline: Deadline,
@@ -40,7 +40,7 @@ export async function lookAtReplicas(
   const [looks, early] = await Promise.all([lookAtHealth(login, deadline), read(connection)]);
   const denied = looks.find(({ view }) => view.failedAt === "auth")?.view.error;
   if (denied !== undefined) gaps.push(refusal("the Kubernetes API server", 401, denied));
-  // 500 and more is a state of the API server, which findings judge.
+  // A status of 500 or more is not a refusal: it describes the API server's state, which the findings evaluate.
   const refused = looks
     .map(({ view }) => view.http["/readyz?verbose"]?.code ?? 200)
     .find((code) => code !== 200 && code !== 401 && code < 500);

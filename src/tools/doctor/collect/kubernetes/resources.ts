@@ -147,7 +147,7 @@ class Reader {
         .find(({ conditions }) => asFields(conditions)["ready"] !== false);
       if (ready === undefined) continue;
       const pod = textOf(asFields(ready["targetRef"]), "name");
-      // Of several ports, the slice does not tell which is the webhook's.
+      // If the EndpointSlice has several ports, it does not say which one is the webhook's.
       const [port, other] = asList(ports).map((one) => Number(asFields(one)["port"]));
       const address = port && !other ? joinHostPort(String(asList(ready["addresses"])[0]), port) : "";
       return { hasEndpoints: true, ...(pod && { pod }), ...(address && { address }) };

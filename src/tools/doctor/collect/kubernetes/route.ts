@@ -168,7 +168,7 @@ async function tryKubeconfig(
   if ("problem" in login) return { ...view, failedAt: "login", error: login.problem.why };
   const connection = new ApiConnection({ ...login, resolved }, new Deadline(REQUEST_MILLIS));
   const answer = await connection.get(DISCOVERY, REQUEST_MILLIS);
-  // The doctor's clock may stand still while the plugin waits, so the plugin has been timed by itself.
+  // `ownClock` may not advance while the plugin waits, so the plugin is timed separately.
   const millis = Math.round(Math.max(elapsed(), login.pluginMillis ?? 0));
   const listed = answer.ok && answer.code === 200 ? await connection.get(NAMESPACES, REQUEST_MILLIS) : answer;
   const user = deniedUser(failureIn(listed).error);
@@ -201,7 +201,7 @@ function expiryOf(token = ""): string | undefined {
   return new Date(1000 * Number(claims?.["exp"])).toJSON() ?? undefined;
 }
 
-/** A server error or a late response is no fault of a kubeconfig. */
+/** A server error or a timeout is not a fault of the kubeconfig. */
 function failureIn(answer: ApiAnswer): Pick<KubeconfigView, "failedAt" | "error"> {
   if (!answer.ok)
     return answer.failedAt === "http" && failureOf(answer.error).kind === "silent"
@@ -219,7 +219,7 @@ function validityOf({ tls }: KubeAccess): Pick<KubeconfigView, "notBefore" | "no
     const { notBefore, notAfter } = certificateView(tls.cert ?? "", "");
     return { notBefore, notAfter };
   } catch {
-    return {}; // It has no certificate, or the request reports what is wrong with it.
+    return {}; // The kubeconfig has no certificate, or the request will report what is wrong with it.
   }
 }
 

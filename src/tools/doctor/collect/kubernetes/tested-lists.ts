@@ -1,5 +1,6 @@
 // Lists the resources that the API server has failed to decode or convert. Those counters have several causes and never
-// fall, so only a request shows whether the fault lasts, and what it is. Only metadata is read, and no object is kept.
+// decrease, so only a request shows whether the fault persists, and what it is. Only metadata is read, and no object is
+// kept.
 import { highestBy } from "../../facts/api-view.ts";
 import { redacted } from "../../logs/lines.ts";
 import type { ApiServerView, TestedList } from "../../observation.ts";
@@ -55,7 +56,7 @@ async function testList(connection: ApiConnection, resource: string): Promise<Te
           read(`/apis/apiextensions.k8s.io/v1/customresourcedefinitions/${plural}.${group}`),
         ],
   );
-  // The whole group is gone, together with its fault.
+  // The API group no longer exists, so its fault is gone too.
   if (discovery?.["code"] === 404) return { resource };
   const versions =
     discovery === undefined
@@ -75,7 +76,7 @@ async function testList(connection: ApiConnection, resource: string): Promise<Te
   const conversion = asFields(asFields(definition?.["spec"])["conversion"]);
   const target = asFields(asFields(asFields(conversion["webhook"])["clientConfig"])["service"]);
   const webhook = "name" in target ? `${textOf(target, "namespace")}/${textOf(target, "name")}` : "";
-  // A list without a response points to the conversion webhook only if another version of the resource can be listed.
+  // A list that times out points to the conversion webhook only if another version of the resource can be listed.
   const isHeld = conversion["strategy"] === "Webhook" && lists.some(({ code }) => code === 200);
   const unconverted = lists.find(
     ({ code, error }) => error.includes("conversion webhook") || (isHeld && code === 0),

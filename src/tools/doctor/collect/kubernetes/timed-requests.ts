@@ -72,7 +72,7 @@ export async function timeRequests(
     do {
       const [started, elapsed] = [performance.now(), ownClock.stopwatch()];
       const limit = limitOf();
-      // With less time, a healthy API server could seem silent.
+      // With less time, a healthy API server could seem unresponsive.
       if (limit < 2 * GRACE_MILLIS) break;
       const answer = await send(connection, verb, resource, limit);
       if (answer.ok && isDenied(verb, answer.code)) {
@@ -101,7 +101,7 @@ export async function timeRequests(
 }
 
 function send(connection: ApiConnection, verb: string, resource: string, millis: number): Promise<ApiAnswer> {
-  // The API server then ends the request itself, and its metrics show where the time went.
+  // With this parameter the API server ends the request itself, so that its metrics show where the time went.
   const timeout = `timeout=${Math.round(millis - GRACE_MILLIS)}ms`;
   if (verb === "GET") return connection.get(`/api/v1/${NAMESPACE}?${timeout}`, millis);
   const [name, ...group] = resource.split(".");
@@ -111,7 +111,7 @@ function send(connection: ApiConnection, verb: string, resource: string, millis:
   return connection.dryRun(path, timeout, { metadata, ...SAMPLES[resource] }, millis);
 }
 
-/** A read of a missing object has been to etcd all the same. */
+/** A 404 for a GET is not a denial: the read has reached etcd. */
 function isDenied(verb: string, code: number): boolean {
   return code >= 300 && code < 500 && code !== 429 && !(verb === "GET" && code === 404);
 }

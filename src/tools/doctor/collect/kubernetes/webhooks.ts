@@ -84,7 +84,7 @@ async function compare(
       isTrusted: sent.some((one) => cas.some((ca) => one.raw.equals(ca.raw) || one.verify(ca.publicKey))),
     };
   } catch {
-    return undefined; // Pods are often out of the doctor's reach, which says nothing about the API server's.
+    return undefined; // The doctor often cannot reach pods, which does not mean that the API server cannot.
   } finally {
     socket?.destroy();
   }

@@ -38,7 +38,7 @@ import { directEvidence } from "./route.ts";
 
 const READY = "/readyz?verbose";
 const NO_READY = "no /readyz of the Kubernetes API server";
-/** Fewer failed requests say nothing about a rate. */
+/** Fewer failed requests are too few to compute an error rate. */
 const FAILURES_MIN = 5;
 const TERMINATIONS = "apiserver_request_terminations_total";
 const SERVER_ERRORS = sh`-e '^apiserver_request_total.*code="5' -e ^${TERMINATIONS}`;
@@ -131,7 +131,7 @@ function down({ server }: KubernetesView, observation: Observation): Occurrence 
   ]);
 }
 
-/** A firewall may keep the control-plane nodes apart, so silence counts only if another node responds. */
+/** A firewall may block traffic between control-plane nodes, so a timeout counts only if another node responds. */
 function downElsewhere(observation: Observation): Occurrence[] {
   const others =
     observation.route?.servers?.filter(({ by, name }) => by === "node" && name !== observation.hostname) ??
@@ -163,7 +163,7 @@ function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
   const count = `${failed.length} of ${asked}`;
   const { datastore } = localApiServer(observation) ?? {};
   const store = datastore === undefined ? "" : ` (${datastore})`;
-  // Concurrent checks are rate-limited and get the previous result, so even one replica can give both.
+  // Concurrent checks are rate-limited and get the previous result, so even a single replica can both pass and fail them.
   const isTotal =
     failed.length === asked ||
     api.requests?.some(({ verb, failure }) => verb === "GET" && failure !== undefined);

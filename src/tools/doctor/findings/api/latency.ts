@@ -39,9 +39,9 @@ import { threshold } from "../../thresholds.ts";
 
 /** Kubernetes' objectives for the 99th percentile, in seconds. */
 const OBJECTIVES = { GET: 1, POST: 1, PUT: 1, PATCH: 1, APPLY: 1, DELETE: 1, LIST: 30 };
-/** From this share of a slow request's time on, a part counts as its cause. */
+/** A part counts as the cause of a slow request if it takes at least this share of the time. */
 const CAUSE_SHARE = 0.5;
-/** Several webhooks can share the time. */
+/** The share is lower for a webhook, because several webhooks can each take a part of the time. */
 const WEBHOOK_SHARE = 0.2;
 /** A webhook's first call includes a TLS handshake, and may be slow by chance. */
 const CALLS_MIN = 3;
@@ -267,7 +267,7 @@ function slowPart(
         totalSeconds(portions, "etcd") / seconds,
         totalSeconds(portions, "apiserver") / seconds,
       ];
-      // An error of the API server says more than the time that it took.
+      // If the request has failed, the API server's error says more than the time that it took.
       const isRefusal = part === "apiserver" && / fails: /.test(summary);
       return seconds === 0 || isRefusal ? [] : [{ what: summary, seconds, etcd, apiserver }];
     });
@@ -293,7 +293,7 @@ function slowPart(
   });
 }
 
-/** Finds a slow tail of the requests, which moves no median. The worst verb is first. */
+/** Finds the verbs whose 99th percentile misses its objective, which the medians do not show. The worst verb is first. */
 function missedObjectives(replicas: Replicas): Slow[] {
   const storage = worstQuantile(replicas, STORAGE_TIME, 0.99) ?? 0;
   // If few requests are slow, quantiles hide that these waited for etcd, but the sums of the times show it.

@@ -135,7 +135,7 @@ function eventsFlood(observation: Observation): Occurrence | string | undefined 
     writes.map(([name, count]) => (/\/events\/$|^events(\.events\.k8s\.io)?$/.test(name) ? count : 0)),
   );
   if (all < EVENTS.writesMin || events <= EVENTS.share * all) return undefined;
-  // Counted by key, they include all writes since the last compaction, which only matter if space is short.
+  // Writes that are counted by key include all since the last compaction, so they matter only if space is short.
   const isHarmful = kubernetes !== undefined || (fullest(observation)?.share ?? 1) > EVENTS.share;
   const span = keys === undefined ? apiSpan(replicas) : writesSpan(keys.sinceRevision);
   const columns = "custom-columns=REASON:.reason,KIND:.involvedObject.kind,NAME:.involvedObject.name";

@@ -1,5 +1,5 @@
 // Findings about the hops before the API server's own work: the kubeconfig, the name lookup, the shared address and
-// authentication. Each quotes the error of its hop, and rests on another path that works where there is one.
+// authentication. Each quotes the error of its hop and, if possible, compares it with another path that works.
 import { sh } from "../../../../base/shell.ts";
 import {
   apiServerSettings,
@@ -37,7 +37,7 @@ import { slowFilters } from "../../symptoms/api-time.ts";
 import { faultText, repairSteps } from "../process.ts";
 
 const NO_BALANCER = "its load balancer or virtual IP is down, or the address is outdated or blocked";
-/** The errors of a connection that was opened, which rule a firewall out. */
+/** These errors occur on an established connection, so they rule out a firewall. */
 const ACCEPTED = /reset|closed|disconnected|hang up|EOF|HTTP 5/i;
 const WRONG_NAME = /valid for|SANs|any names/;
 const OWN_CHECK = sh`kubectl get --raw /api`;
@@ -142,7 +142,10 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
   );
 }
 
-/** These are never critical, because the request that was tried may not use this file. */
+/**
+ * Faults of a kubeconfig that the doctor did not use. They are never critical, because the user's request may not use
+ * it.
+ */
 function otherKubeconfig(observation: Observation): Occurrence | undefined {
   const { own, used } = observation.route ?? {};
   if (own === undefined || used === undefined) return undefined;
@@ -176,7 +179,7 @@ function otherKubeconfig(observation: Observation): Occurrence | undefined {
   }
   if (own.failedAt === "file" && used.failedAt !== undefined)
     return note(`${own.path} cannot be used: ${own.error}`, copySteps(own.path, used));
-  // Only root may read the administrator's file.
+  // Only root may read the administrator's kubeconfig, so EACCES is not a fault.
   if (used.failedAt === undefined || failingOnlyKubeconfig(observation) || used.error?.includes("EACCES"))
     return undefined;
   return note(
@@ -273,8 +276,8 @@ function deadAddress(observation: Observation): Occurrence | undefined {
         },
       ],
     );
-  // A server that responds now has started since the connections failed. A remote server that does not is reported by
-  // api.down.
+  // A server that responds now has started since the connections failed. A remote server that does not respond is
+  // reported by api.down.
   if (named?.state === "responds" || (named !== undefined && named.by !== "local")) return undefined;
   if (named !== undefined)
     return found(
@@ -293,7 +296,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
   );
 }
 
-/** The administrator's kubeconfig of k3s bypasses the load balancer that the user's names. */
+/** The administrator's kubeconfig of k3s bypasses the load balancer that the user's kubeconfig names. */
 function ownAddress(observation: Observation): Occurrence | undefined {
   if (hopOfOwn(observation) !== "address") return undefined;
   const { own, used } = observation.route!;

@@ -34,16 +34,16 @@ const DATABASE_SIZES = [
   "apiserver_storage_db_total_size_in_bytes",
   "etcd_db_total_size_in_bytes",
 ] as const;
-/** The API server does not know the quota. These are etcd's default, and the usual larger one, which EKS has. */
+/** The API server does not know the quota. These are etcd's default quota, and the usual larger one, which EKS uses. */
 const QUOTAS = [2 * 1024 ** 3, 8 * 1024 ** 3];
-/** A file well beyond a quota shows that the real one is larger. */
+/** The sizes that count as near a quota, as shares of it. A much larger file shows that the real quota is higher. */
 const NEAR = { from: 0.85, to: 1.05 };
 const ERRORS = { countMin: 5, share: 0.05 };
 const SLOW_SECONDS = 1;
 const CACHE_CHECKS = "apiserver_storage_consistency_checks_total";
 const DECODE_ERRORS = "apiserver_storage_decode_errors_total";
 
-/** The number of objects from which a resource counts as piled up, and how to limit it. */
+/** The number of objects above which a resource has too many, and how to limit it. */
 const PILES: Readonly<Record<string, readonly [most: number, advice: string]>> = {
   "jobs.batch": [2000, "set ttlSecondsAfterFinished on Jobs, and history limits on CronJobs."],
   "replicasets.apps": [5000, "set revisionHistoryLimit of Deployments to 2 or 3."],
@@ -150,7 +150,7 @@ export const apiStorageFindings: readonly Finding[] = [
   }),
 ];
 
-/** A saved page has only the totals, and no request can be sent to its server. */
+/** True if a counter has grown, or if the page was saved: a saved page has only totals, and its server cannot be asked. */
 function isCounting(replicas: Replicas, grown: number): boolean {
   return grown > 0 || replicas.some(({ isSaved }) => isSaved);
 }
@@ -166,7 +166,7 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
     const count = counts.get(resource) ?? 0;
     const list = tested.find((one) => one.resource === resource);
     if (list === undefined ? count === 0 : list.error === undefined || list.webhook !== undefined) return [];
-    // Without the counter, a list may also have failed because etcd has.
+    // Without the counter, a list may also have failed because etcd is down.
     if (count === 0 && !/transform|decrypt|decode/.test(list!.error!)) return [];
     const isPresent =
       list !== undefined || isCounting(replicas, growth(replicas, DECODE_ERRORS, { resource }));
@@ -217,7 +217,7 @@ function hiddenEtcd(replicas: Replicas, observation: Observation): Judgement {
     ...(failed > 0 ? [evidence("failed requests", percentText(failed))] : []),
   ];
   if (facts.length === 0) return "the API server's metrics say nothing about etcd";
-  // api.storage-slow needs two readings.
+  // api.storage-slow needs two readings, so slowness on a saved page is reported here.
   const isSlow = seconds > SLOW_SECONDS && replicas.some(({ isSaved }) => isSaved);
   return {
     severity: quota !== undefined || failed > ERRORS.share || isSlow ? "warning" : "info",

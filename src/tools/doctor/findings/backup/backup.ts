@@ -118,7 +118,7 @@ export const backupFindings: readonly Finding[] = [
       if (observation.backupStore === undefined) return "no store of cairn backup: name it with --store";
       const { url, flags, newest, alarms } = observation.backupStore;
       const age = newest === null ? 0 : ageHours(observation, newest.time);
-      // The newest point of an idle cluster is old and complete.
+      // The newest restore point of an idle cluster can be old and still have every write.
       const isOld =
         age > HOURS_MAX && !observation.members.some(({ status }) => status?.revision === newest?.revision);
       const problems = [...alarms, ...(isOld ? [`that is ${ageText(age)} ago`] : [])];
@@ -145,12 +145,15 @@ export const backupFindings: readonly Finding[] = [
   },
 ];
 
-/** Newest first. Undefined if no place was searched. */
+/** Newest first. Undefined if no directory was searched. */
 function snapshotsIn({ node }: Observation): NodeView["snapshots"] {
   return node?.snapshots?.toSorted((a, b) => Date.parse(b.modified) - Date.parse(a.modified));
 }
 
-/** A single file may be left over from a test or an upgrade. Several files, or a named place, count as backups. */
+/**
+ * A single file may be left over from a test or an upgrade. Several files, or a directory that the operator has named,
+ * count as backups.
+ */
 function isBackupPlace({ node }: Observation): boolean {
   return node?.snapshotPlaces?.isNamed === true || (node?.snapshots ?? []).length > 1;
 }

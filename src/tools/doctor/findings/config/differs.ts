@@ -21,7 +21,7 @@ type Property = {
   readonly name: string;
   /** Members with the same text agree. Undefined if the member's value is unknown. */
   readonly of: (member: MemberView, all: readonly MemberView[]) => string | undefined;
-  /** A difference is only a note without it. */
+  /** Rates a difference. Without this function, a difference has the severity info. */
   readonly judge?: (members: readonly MemberView[], observation: Observation) => Judged;
   readonly fix: string;
 };
@@ -204,7 +204,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
 }
 
 function pendingFlags({ memberName, flags, nextFlags = flags, settings }: NodeView): Occurrence | undefined {
-  // A member that has data ignores the flags with which a cluster is founded.
+  // A member that has data ignores the flags that bootstrap a cluster.
   const effective = Object.keys(nextFlags).filter((flag) => !flag.startsWith("initial-cluster"));
   const changed = effective.filter((flag) => nextFlags[flag] !== flags[flag]);
   if (changed.length === 0) return undefined;

@@ -1,6 +1,6 @@
 // Findings about files that were damaged on the disk of a member of Cairn. The member repairs them by itself, so the
-// advice is about the hardware and about values without a sound copy. It must never give up a member's data, which may
-// be the only sound copy of other values.
+// advice is about the hardware and about values without a sound copy. It must never advise discarding a member's data,
+// which may be the only sound copy of other values.
 
 import { countOf } from "../../../../base/count-of.ts";
 import { rescueFile } from "../../../../base/rescue-file.ts";
@@ -59,7 +59,7 @@ export const damageFindings: readonly Finding[] = [
   },
 ];
 
-/** The lines may be hours old. */
+/** Searches more of the log than usual, because the lines about damage may be hours old. */
 function damageLogStep(observation: Observation, name: string, text: string): Step {
   const step = logStep(observation, name, text);
   const longer = step.command && replaceWords(step.command, /(?<= -n | --tail )50/g, () => sh`100000`);
@@ -133,7 +133,7 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
   if (member.status === undefined) return `no status of ${name}`;
   const node = nodeOf(observation, name);
   const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
-  // etcd does not notice, and acknowledges writes that will be gone when it exits.
+  // etcd does not notice that its files were deleted, and acknowledges writes that will be gone when it exits.
   const deleted = isCairn(member) ? undefined : node?.deletedFile;
   if ((error ?? deleted) === undefined) return undefined;
   const isAlone = observation.members.length === 1;

@@ -199,7 +199,7 @@ function emptiedStore(observation: Observation): Judgement {
 
 function loweredRevision(observation: Observation): Judgement {
   const { members, kubernetes, history, node } = observation;
-  // A higher revision would only make the empty store look like the right one.
+  // If the store was emptied, a revision bump would only make it look like the right one.
   if (node?.hasKubeadmObjects === false) return undefined;
   const revision = highest(members.flatMap(({ status }) => status?.revision ?? []));
   if (revision === 0) return "no member reported its revision";
@@ -252,7 +252,7 @@ function loweredRevision(observation: Observation): Judgement {
   );
   if (restored !== undefined && (uptimeSeconds(observation, restored) ?? 0) <= RECENT_SECONDS)
     return found(
-      // An API server whose cache is not ahead of etcd has dropped the old history.
+      // An API server whose cache is not ahead of etcd has already dropped the history from before the restore.
       cached > 0 && seen <= revision + SLACK_REVISIONS ? "info" : "warning",
       `a snapshot was restored without a higher revision: it is ${revision}`,
       evidence(

@@ -72,7 +72,7 @@ test("a compaction that has been done is not asked for again, and a huge one goe
   );
 });
 
-test("an alarm without a full database was forgotten", () => {
+test("an alarm without a full database is reported as stale", () => {
   const observation = alarmed("etcd", 0.3);
   assert.deepEqual(findingOf("db.nospace").check(observation), { occurrences: [] });
   const [found] = findingOf("db.alarm-stale").check(observation).occurrences;
@@ -80,7 +80,7 @@ test("an alarm without a full database was forgotten", () => {
   assert.match(found!.fix[0]!.command!, /alarm disarm$/);
 });
 
-test("Cairn's alarm for a full disk is no matter of the database", () => {
+test("Cairn's alarm for a full disk is not reported as a full database", () => {
   const observation = withMetrics(alarmed("cairn", 0.99), "b", { cairn_device_full: 1 });
   assert.deepEqual(findingOf("db.nospace").check(observation), { occurrences: [] });
   assert.deepEqual(findingOf("db.alarm-stale").check(observation), { occurrences: [] });
@@ -102,14 +102,14 @@ test("a small database is full when the next write does not fit", () => {
   assert.deepEqual(findingOf("db.alarm-stale").check(observation), { occurrences: [] });
 });
 
-test("the health page tells the alarm of a member that is too busy for its status", () => {
+test("the alarm is read from the health page if a member is too busy to return its status", () => {
   const body = '{"health":"false","reason":"ALARM NOSPACE"}';
   const http = { "/health": { code: 503, body, millis: 3 } };
   const observation = withMember(alarmed("etcd", 1), "all", { alarms: undefined, http });
   assert.match(findingOf("db.nospace").check(observation).occurrences[0]!.evidence[0]!.value, /a, b, c/);
 });
 
-test("without status there is no judgement", () => {
+test("without a status, the quota is not judged", () => {
   const observation = withMember(healthy(), "all", {
     status: undefined,
     alarms: undefined,

@@ -124,7 +124,7 @@ for (const [finding, observation, expected] of CASES)
 
 const FINDINGS = new Set(CASES.map(([finding]) => finding));
 
-test("what was not seen is not healthy", () => {
+test("a finding without its data reports that it is missing, instead of passing", () => {
   const observation = withMember(etcd, "all", { metrics: undefined, status: undefined, hash: undefined });
   for (const finding of FINDINGS)
     assert.ok((finding.check(observation).missing ?? []).length > 0, finding.id);

@@ -1,4 +1,4 @@
-// Findings about the database's quota: the NOSPACE alarm, the way towards it, and what fills the database.
+// Findings about the database's quota: the NOSPACE alarm, growth that will cause it, and what fills the database.
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
 import { showMetric } from "../../advice/member-commands.ts";
@@ -28,7 +28,7 @@ import { threshold } from "../../thresholds.ts";
 const SIZE = "etcd_mvcc_db_total_size_in_bytes";
 const PREFIX_USED = "cairn_prefix_quota_used_bytes";
 const MEMORY_LIMIT = "cairn_memory_limit_bytes";
-/** From this size on, a database shows how much memory its kind of data needs. */
+/** A database of at least this size shows how much memory its kind of data needs. */
 const REPRESENTATIVE_BYTES = 16 * 1024 ** 2;
 const GIB = 1024 ** 3;
 const HOUR = 3600;
@@ -357,7 +357,10 @@ function disarmStep(observation: Observation): Step {
   return { text: "allow writes again.", command: etcdctl(observation, sh`alarm disarm`) };
 }
 
-/** A compaction frees only old revisions. If the present objects fill the database, it must grow, or some must go. */
+/**
+ * A compaction frees only old revisions. If the present objects fill the database, the quota must be raised, or some
+ * objects must be deleted.
+ */
 function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const steps = [...compactSteps(observation), ...defragSteps(observation), ...last];
   const liveBytes = observation.keys?.prefixes.reduce((sum, one) => sum + (one.liveBytes ?? 0), 0) ?? 0;

@@ -132,7 +132,7 @@ function filesOf({ members }: Observation): File[] | undefined {
   return files.length === 0 && !members.some(isCairn) ? undefined : files;
 }
 
-/** A member that has not compacted since its start only knows its uptime. */
+/** If a member has not compacted since its start, its uptime is the only known bound. */
 function secondsSinceCompaction({ members, takenAt }: Observation): number | undefined {
   const times = members.flatMap(({ metrics }) => {
     const last = gauge(metrics, "etcd_debugging_mvcc_db_compaction_last");

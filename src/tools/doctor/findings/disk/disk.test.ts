@@ -84,14 +84,14 @@ for (const [finding, observation, expected] of CASES)
 
 const FINDINGS = new Set(CASES.map(([finding]) => finding));
 
-test("what was not seen is not healthy", () => {
+test("a finding without its data reports that it is missing, instead of passing", () => {
   const observation = withMember(healthy(), "all", { metrics: undefined });
   for (const finding of FINDINGS)
     assert.ok((finding.check(observation).missing ?? []).length > 0, finding.id);
 });
 
-test("a busy CPU makes most flushes slow, but not the fastest, which is a note", () => {
-  // Flushes of a member within 5 s on a machine with ten times more to do than it can.
+test("slow fsyncs only have the severity info if the fastest are fast, as on a busy CPU", () => {
+  // The fsyncs of a member within 5 s, on a machine with ten times more load than it can handle.
   const counts = { "0.001": 0, "0.002": 2, "0.004": 6, "0.008": 16, "0.016": 23, "0.032": 37 };
   const series = Object.fromEntries(
     Object.entries(counts).map(([le, count]) => [`${FSYNC}_bucket{le="${le}"}`, [0, count] as const]),
@@ -100,7 +100,7 @@ test("a busy CPU makes most flushes slow, but not the fastest, which is a note",
   assert.equal(diskFsyncSlow.check(busy).occurrences[0]!.severity, "info");
 });
 
-test("an idle member's slow past is a note", () => {
+test("slow fsyncs from before the first reading only have the severity info", () => {
   const observation = withMetrics(withTimes(healthy(), "b", FSYNC, 0.3), "b", {});
   const idle = withMember(observation, "b", {
     metrics: { ...observation.members[1]!.metrics!, first: observation.members[1]!.metrics!.last },
@@ -108,7 +108,7 @@ test("an idle member's slow past is a note", () => {
   assert.equal(diskFsyncSlow.check(idle).occurrences[0]!.severity, "info");
 });
 
-test("a member that ended without room is started after room was made", () => {
+test("a member that exited on a full disk is started after space is freed", () => {
   assert.match(repairOf("disk.full", isolated), /member start --apply$/);
   assert.doesNotMatch(repairOf("disk.full", onVolume({ bytesFree: 0 })), /member start|compact/);
 });
@@ -150,7 +150,7 @@ test("on a new disk, the saved data is preferred to an older backup, and to a ne
   assert.match(withCopy("2025-12-19T00:00:00Z"), /restore \S+rescued-1\.db/);
 });
 
-test("a fragmented database is shrunk where that is why commits are slow, on etcd only", () => {
+test("defragmentation is advised if fragmentation slows the commits, and only for etcd", () => {
   const commands = (kind: "etcd" | "cairn"): string => {
     const slow = withTimes(withStatus(healthy(kind), "c", { dbSizeInUse: 1000 }), "c", COMMIT, 0.2);
     return repairOf("disk.commit-slow", slow);

@@ -47,7 +47,7 @@ export const diskFsyncSlow: Finding = {
             on: name,
           },
           moveDataStep(observation, name),
-          // A slow disk never costs Cairn its leader.
+          // A slow disk never causes an election on Cairn.
           ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
         ],
         verify: sh`cairn doctor`,

@@ -22,7 +22,7 @@ import { memberThreshold, threshold } from "../../thresholds.ts";
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
 const COLD = "cairn_cold_read_wait_seconds";
 const INODES_CRITICAL = 0.01;
-/** Less of a volume is not worth freeing, and may be only the blocks that are reserved for root. */
+/** A smaller share of a volume is not worth freeing, and may be only the blocks that are reserved for root. */
 const NOTABLE_SHARE = 0.1;
 const NO_VOLUME = "the volumes of the members: run the doctor on their machines";
 
@@ -70,7 +70,7 @@ export const volumeFindings: readonly Finding[] = [
       // A member that has never waited may have no such series.
       return member.metrics && (waited === undefined ? null : { value: waited / member.metrics.seconds });
     },
-    // A snapshot or a reclaim alone waits for at most one second in each second.
+    // A snapshot or a reclaim alone waits for at most one second per second, so it cannot cause a warning.
     limits: { info: 0.2, warning: 2 },
     unit: secondsText,
     summary: ({ subject }) => `requests to ${subject} wait for values that are not in the page cache`,
@@ -264,7 +264,7 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
   const isDown = member?.reachable === false;
   const free = filesystem?.bytes ? filesystem.bytesFree / filesystem.bytes : undefined;
   const bySpace = free === undefined ? undefined : grade(free, { info: 0.2, warning: 0.1, critical: 0.05 });
-  // Linux reports both with the same error. disk.inodes names the real cause.
+  // Linux returns ENOSPC both for a lack of blocks and for a lack of inodes. disk.inodes reports the latter.
   if (
     bySpace !== "critical" &&
     filesystem?.inodes &&

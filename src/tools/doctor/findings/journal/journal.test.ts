@@ -111,7 +111,7 @@ test("a single copy is an advisory", () => {
   assert.ok(advisories.some(({ finding }) => finding.id === "journal.single-copy"));
 });
 
-test("a repair is an advisory, and only a note if no write was affected", () => {
+test("a repair of the journal is an advisory, with the severity info if no write was affected", () => {
   for (const [rows, entries, severity] of [
     [0, 0, undefined],
     [4, 0, "info"],

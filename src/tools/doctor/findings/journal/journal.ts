@@ -59,7 +59,7 @@ const slowCommits = memberThreshold({
   what: "median time of an append",
   measure: ({ metrics }) => {
     if (metrics === undefined) return undefined;
-    // An idle leader appends about five rows between the readings, so only the median means something.
+    // An idle leader appends about five rows between the readings, which is too few for any quantile but the median.
     const median = quantile(metrics, APPENDS, 0.5, {}, 3);
     return median !== undefined && (median.since === "readings" || metrics.isSaved)
       ? { value: median.value }
@@ -136,7 +136,7 @@ export const journalFindings: readonly Finding[] = [
       const [before = 0, now = 0] = [gaugeBefore(metrics, LAG), gauge(metrics, LAG)];
       return { value: lasting(metrics, LAG) ?? 0, now, detail: `${before}, then ${now}` };
     },
-    // About a second of a busy leader.
+    // A busy leader appends this many rows in about a second.
     limits: { warning: 1000 },
     summary: ({ subject, now }) => `${subject} is ${now} rows behind the journal`,
     fix: ({ subject }, observation) => [
@@ -343,7 +343,7 @@ function databaseVerdict(
 }
 
 function unreachableForSome(observation: Observation): Verdict {
-  // A replica also stops reading when its disk is full or stalled.
+  // A replica also stops reading the journal when its own disk is full or stalled, which is not the database's fault.
   const members = observation.members.filter(
     ({ metrics }) => !gauge(metrics, "cairn_device_full") && !gauge(metrics, "cairn_disk_stalled_seconds"),
   );

@@ -1,4 +1,4 @@
-// leader.flapping: the leader changes again and again, because something slows it down.
+// leader.flapping: the leader changes repeatedly, because something slows it down.
 import { sh } from "../../../../base/shell.ts";
 import { examineStep } from "../../advice/member-commands.ts";
 import { overReadings } from "../../evidence.ts";
@@ -47,7 +47,7 @@ export const leaderFlapping = threshold({
 /** The changes of the last `seconds`. */
 type Count = { readonly count: number; readonly seconds: number; readonly span: string };
 
-/** A young process has counted all changes since its start, including its first leader. */
+/** The counter of a recently started process has all changes since its start, including the first election. */
 function counted(observation: Observation, member: MemberView): Count[] {
   const total = gauge(member.metrics, CHANGES);
   if (total === undefined) return [];

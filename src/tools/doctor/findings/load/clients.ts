@@ -52,7 +52,8 @@ export const clientFindings: readonly Finding[] = [
       gauge(metrics, HANDLED) === undefined
         ? undefined
         : { value: rate(metrics, HANDLED, { grpc_method: "Authenticate" }) ?? 0 },
-    // Three password checks take a fifth of a CPU. A token lives for five minutes, so 33 keep 10,000 in memory.
+    // Three logins per second take a fifth of a CPU. A token lives for five minutes, so 33 per second keep 10,000 in
+    // memory.
     limits: { info: 3, warning: 33 },
     summary: ({ subject }, shown) => `clients log in at ${subject} ${shown} times a second`,
     fix: () => [

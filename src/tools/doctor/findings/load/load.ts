@@ -1,5 +1,5 @@
-// Findings about how a member serves its load: slow and failed requests, and late heartbeats. They are
-// only signs, so a finding about the disk, the CPU, the network or a client usually stands above them.
+// Findings about how a member serves its load: slow and failed requests, and late heartbeats. They are only symptoms,
+// so a finding about the disk, the CPU, the network or a client is usually ranked above them.
 
 import { OTHER } from "../../../../base/limits.ts";
 import { sh } from "../../../../base/shell.ts";
@@ -19,7 +19,7 @@ const HEARTBEATS = "etcd_server_heartbeat_send_failures_total";
 const SHED = "cairn_requests_shed_total";
 const SLOW_APPLY = "etcd_server_slow_apply_total";
 
-/** A share of fewer requests means nothing. */
+/** Fewer requests are too few to compute a share. */
 const REQUESTS_MIN = 20;
 
 /** The gRPC codes for which the member is responsible, not the client. */
@@ -129,7 +129,7 @@ export const serviceFindings: readonly Finding[] = [
       const hit = loggedBy(observation, member, "heartbeat-late");
       return value === undefined ? undefined : { value, evidence: hit === undefined ? [] : [hit.evidence] };
     },
-    // A single delay counts once for each follower, so it is only an info.
+    // A single delay is counted once for each follower, so it only has the severity info.
     limits: { info: 1, warning: 3, critical: 20 },
     summary: ({ subject }, shown) => `${subject} sent ${shown} heartbeats too late`,
     fix: ({ subject }, observation) => [examineStep(observation, subject)],

@@ -28,7 +28,7 @@ test("a member that responds at its peer port is not started, even if its client
   assert.ok(!fix.some(({ command }) => command?.includes("member start")));
 });
 
-test("after the quorum is lost, a member that is down is not called the last spare", () => {
+test('after the quorum is lost, a member that is down is not reported with "no other member may fail"', () => {
   const summary = (observation: Observation) =>
     findingOf("member.down").check(observation).occurrences[0]!.summary;
   assert.match(summary(withDown(healthy(), "c")), /no other member may fail/);

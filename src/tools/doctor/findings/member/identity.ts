@@ -69,7 +69,7 @@ function otherClusters(observation: Observation): Judgement[] {
   const views = observation.members.filter(({ status }) => status !== undefined);
   if (views.length === 0) return [NO_MEMBER];
   const size = ({ memberList = [] }: MemberView): number => memberList.length;
-  // A restore raises the revision, so that only tells whether a cluster has any data.
+  // A restore raises the revision, so revisions cannot rank the clusters. They only show whether a cluster has any data.
   const weight = ({ status: own }: MemberView): number =>
     views.filter(({ status }) => status!.clusterId === own!.clusterId && own!.revision > 1).length;
   views.sort((a, b) => weight(b) - weight(a) || size(b) - size(a) || nameOf(a).localeCompare(nameOf(b)));
@@ -200,7 +200,7 @@ function wrongAdvertised(observation: Observation, member: Listed, isSpread: boo
     );
     return other === standInOf(observation, member) ? undefined : other?.name || other?.id;
   };
-  // A wildcard says nothing: containers listen on it behind a port of localhost.
+  // A wildcard address proves nothing, because a container may listen on it behind a port that is published on localhost.
   const listensOutside = nodeOf(observation, name)
     ?.flags["listen-client-urls"]?.split(",")
     .some((url) => url.startsWith("http") && !LOOPBACK.test(url) && !WILDCARD.test(url));

@@ -46,7 +46,7 @@ const DMESG: Step = {
   command: sh`dmesg -T | tail -50`,
   look: { at: "kernel errors in the last hour" },
 };
-/** From so many restarts or stalls on, a finding is critical. */
+/** With this many restarts or stalls, a finding is critical. */
 const MANY = 3;
 const SETTLED_SECONDS = 45;
 const REBOOT = "If that fails, reboot with the kernel parameter fsck.mode=force.";
@@ -236,7 +236,7 @@ export const machineFindings: readonly Finding[] = [
   },
 ];
 
-/** fsck may discard files, so data that no serving member has is saved first. */
+/** fsck may discard files, so the data is saved first unless a serving member has it too. */
 function volumeSteps(observation: Observation, node: NodeView): Step[] {
   const { memberName: on, dataDirectory, filesystem, directory } = node;
   const { mountPoint = dataDirectory, device, readOnly } = filesystem ?? {};
@@ -275,7 +275,7 @@ function volumeSteps(observation: Observation, node: NodeView): Step[] {
   ];
 }
 
-/** A counter of kills or restarts never falls, so it is not a fault of a member that has served since. */
+/** A counter of kills or restarts never decreases, so it is not a fault if the member has been serving since then. */
 function hasSettled(observation: Observation): boolean {
   const member = memberHere(observation);
   return member?.readMillis !== undefined && (uptimeSeconds(observation, member) ?? 0) > SETTLED_SECONDS;

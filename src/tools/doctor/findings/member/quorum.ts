@@ -33,7 +33,10 @@ const STATUS = sh`endpoint status --cluster -w table`;
 const LIST = sh`member list -w table`;
 /** etcd promotes a learner that has at least this share of the leader's log. */
 const READY_SHARE = 0.9;
-/** In an old cluster that share allows weeks of lag. This allows for the writes between two members' statuses. */
+/**
+ * In an old cluster that share allows weeks of lag, so the lag is also limited in entries. The limit allows for the
+ * writes between the status calls of two members.
+ */
 const LAG_ENTRIES_MAX = 10_000;
 const LEARNER_SECONDS = 15 * 60;
 
@@ -162,7 +165,7 @@ export const quorumFindings: readonly Finding[] = [
     cause: "A member is down, is stalled or has just connected, and the change could have cost the quorum.",
     check: (observation) =>
       inLog(observation, "change-refused", (hit) => {
-        // The signature reports a saved log.
+        // In a saved log, the log signature already reports this.
         if (observation.node?.isLogOnly) return undefined;
         const facts = cluster(observation);
         const down = downVoters(facts).filter((name) => facts.voters.some((one) => one.name === name));
@@ -253,12 +256,12 @@ function eachLearner(
   );
 }
 
-/** What an even number of voters tolerates. */
+/** How many failures a cluster with this even number of voters tolerates, as text. */
 function failures(voters: number): string {
   return voters === 2 ? "no failure" : voters === 4 ? "only 1 failure" : `only ${voters / 2 - 1} failures`;
 }
 
-/** Their names, or the ids of those that never started. */
+/** The names of the voters that are down, or the ids of those that never started. */
 function downVoters({ voters, up }: ClusterFacts): string[] {
   return voters.filter(({ id }) => !up.some((member) => member.id === id)).map(({ name, id }) => name || id);
 }
@@ -269,7 +272,7 @@ function quorumLost(observation: Observation): Judgement {
   if (voters.length === 0) return withoutLeader(observation) ?? allRefuse(observation);
   // An election takes a second or two, and the metrics are read some seconds after the status.
   const hasLeader = !leaderless || up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
-  // Members that only the network or a closed client port hides from the doctor need no recovery.
+  // No recovery is needed if the members run, and only the network or a closed client port hides them from the doctor.
   const hasQuorum = up.some(
     ({ readMillis, readError }) => readMillis !== undefined && readError === undefined,
   );
@@ -291,7 +294,7 @@ function quorumLost(observation: Observation): Judgement {
     { text: "check that every member reaches the peer port of every other (usually 2380)." },
     ...up.map((member) => logStep(observation, nameOf(member))),
   ];
-  // From a machine that is cut off, all others look as if they were off.
+  // From a machine that is cut off, all other machines seem to be down.
   const text = `check that the machines of ${down.join(", ")} are on. If they are, repair the network of ${ownName(observation)}, where the doctor runs, and restart nothing.`;
   const checkOwn = areOthersSilent(observation) && !observation.decided?.gone.length ? [{ text }] : [];
   return {
@@ -349,7 +352,7 @@ function allRefuse(observation: Observation): Judgement {
   };
 }
 
-/** Beside a leader, another finding names the condition that keeps this member from responding. */
+/** True if there is a leader, and another finding names the condition that keeps this member from responding. */
 function isExplained(view: MemberView, { leader }: ClusterFacts): boolean {
   return leader !== undefined && durabilityOf(view) === undefined && impairmentsOf(view).length > 0;
 }
@@ -381,7 +384,7 @@ function memberDown(
       ],
       verify: etcdctl(observation, STATUS),
     };
-  // A member that serves metrics but no requests runs, and is overloaded.
+  // A member that serves metrics but no requests is running, and overloaded.
   const isBusy = view?.metrics !== undefined;
   const [cutOff, connected] = [0, 1].map((active) =>
     observation.members
@@ -389,8 +392,8 @@ function memberDown(
       .map(nameOf)
       .join(" and "),
   );
-  // After a refused connection no process listens. Without a response the process may hang, so that a start has no
-  // effect. But behind a partition it may be healthy, and part of the quorum.
+  // A refused connection means that no process listens. After a timeout the process may hang, so that a start has no
+  // effect, but it may also be healthy behind a partition, and part of the quorum.
   const restart = isClosed
     ? [startStep(observation, name)]
     : [
@@ -401,7 +404,8 @@ function memberDown(
         ...stopAndStartSteps(observation, name, `otherwise stop ${name}, which may be hanging.`),
       ];
   const ifGone = `if it does not stay up, read why${nodeOf(observation, name) ? "" : ", and run `cairn doctor` there"}. If its machine is gone for good, run the doctor with \`--gone ${name}\`.`;
-  // Its kernel responds, so only its machine shows why the process does not. A restart cures no lack of CPU time.
+  // The member's kernel responds, so only its machine can show why the process does not. A restart does not cure a lack
+  // of CPU.
   const isStalled = failureOf(error).stalledAt === "tls" && nodeOf(observation, name) === undefined;
   const steps = isStalled ? [doctorStep(name)] : [...restart, logStep(observation, name, ifGone)];
   return {

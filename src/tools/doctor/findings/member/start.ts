@@ -16,17 +16,17 @@ import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
-/** With these a member runs, but may serve the wrong data, or will not start again. */
+/** With these faults a member runs, but may serve the wrong data, or will not start again. */
 const WHILE_RUNNING: readonly ReasonId[] = ["mount", "manifest-twice", "cairn-directory"];
 /**
  * A message about damaged files can be mistaken for these reasons, because it may name a missing file or a command with
  * flags.
  */
 const MISLEADING: readonly (ReasonId | undefined)[] = ["file", "refused"];
-/** Flags that etcd dropped without a successor. Any other may be a misspelt one that must stay. */
+/** Flags that etcd dropped without a successor. Any other unknown flag may be a misspelling of one that is needed. */
 const OBSOLETE_FLAG =
   /not defined: -+(enable-v2|experimental-enable-v2v3|proxy(?:-[a-z]+)*|debug|log-package-levels)$/;
-/** The evidence has the whole text. */
+/** The summary is cut off here. The evidence has the whole text. */
 const SUMMARY_CHARACTERS_MAX = 300;
 
 export const startFindings: readonly Finding[] = [
@@ -117,12 +117,12 @@ function unusable(signature: string, what: string, alternative?: string): Findin
     });
 }
 
-/** A cause and a mere symptom are two findings, because they have different places in the order. */
+/** A cause and a mere symptom are separate findings, because order.ts ranks them differently. */
 function failedStart(observation: Observation, wanted: "cause" | "symptom"): Judgement {
   const { node } = observation;
   if (node === undefined) return NO_LOG;
   const isUp = memberHere(observation)?.reachable === true && node.directory?.waiting === undefined;
-  // process.down reports that, with the steps for that program.
+  // process.down reports a failure of k3s or of the pod's supervisor, with the steps for that program.
   if (!isUp && isMemberHostDown(observation) && (node.distribution === "k3s" || node.isRunning === false))
     return undefined;
   const faults = isUp
@@ -160,7 +160,7 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
   };
 }
 
-/** The log's advice covers every kind of cluster, whereas the steps are for this one. */
+/** Removes the advice from a log message. It covers every kind of cluster, whereas the doctor's steps are for this one. */
 function withoutAdvice(text: string): string {
   return text.split(`. ${KEEP_STEP}`)[0]!.split(". If it is lost")[0]!;
 }
@@ -172,14 +172,14 @@ function shortened(text: string): string {
   return end > 0 ? text.slice(0, end) : `${text.slice(0, SUMMARY_CHARACTERS_MAX)}…`;
 }
 
-/** The machine as it is now counts before the log, which describes the past. */
+/** The machine as it is now takes precedence over the log, which describes the past. */
 function faultsOf(
   { obstacles = [], log, directory, isRunning, distribution, settings, flags }: NodeView,
   { members, survey = [] }: Observation,
 ): StartFault[] {
   const isAnyUp = members.some(({ reachable }) => reachable);
   const stopped = survey.filter(({ state }) => state === "stopped").length;
-  // etcd logs that it waits only after some seconds, and the log may be out of reach.
+  // etcd logs that it is waiting only after some seconds, and the doctor may be unable to read the log.
   const waits = isRunning && survey.some(runsAtPeerPort) && 2 * stopped >= survey.length;
   const exit = log?.endings?.slice(0, 1) ?? [];
   // Without the settings, a missing WAL is no proof of damage: the member may have a --wal-dir.

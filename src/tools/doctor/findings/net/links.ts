@@ -73,7 +73,7 @@ function judgeLinks(
   };
 }
 
-/** The rule can be at either end, and is likelier at `to`. */
+/** The firewall rule can be at either end, and is likelier at `to`. */
 function reconnectSteps(observation: Observation, from: MemberView, to: MemberView): Step[] {
   const test = reachStep(observation, from, to);
   const otherwise =
@@ -86,7 +86,7 @@ function reconnectSteps(observation: Observation, from: MemberView, to: MemberVi
   ];
 }
 
-/** etcd's gauge of active peers is no test, because it stays at 1 while packets are dropped. */
+/** etcd's gauge of active peers cannot verify the fix, because it stays at 1 while packets are dropped. */
 function retest(observation: Observation, from: MemberView, to: MemberView): Shell {
   const { command } = reachStep(observation, from, to);
   return command === undefined ? sh`cairn doctor` : sh`${[command]}   # on ${nameOf(from)}`;

@@ -89,7 +89,7 @@ function clockDrift(observation: Observation): Judgement {
   const wrong = farthest(clocks);
   if (wrong !== undefined) return wrong;
   if (hit === undefined || hit.count === 0) return undefined;
-  // Members mistake a slow response for a wrong clock. If the measured clocks agree, that is the cause.
+  // A member can mistake a slow response for clock drift. That is the likely cause if the measured clocks agree.
   const isUncertain = clocks.length > 1 || isSlowResponse(observation.node?.log?.samples["clock-drift"]);
   return {
     severity: isUncertain ? "info" : "warning",
@@ -105,7 +105,7 @@ function clockDrift(observation: Observation): Judgement {
   };
 }
 
-/** The member waited for the response for as long as it believes the clock to be wrong. */
+/** True if the logged round trip is long enough to explain the logged clock drift. */
 function isSlowResponse(line = ""): boolean {
   const nanos = (field: string): number => {
     const parsed = parseDuration(new RegExp(`"${field}":"-?([^"]+)"`).exec(line)?.[1] ?? "");

@@ -119,7 +119,7 @@ test("the network's time has the round trip and the wait for retransmissions", (
   assert.deepEqual(time(onA({}, { lost: 60 }), 2), ["0.4", "0.4", "c"]);
 });
 
-test("without a quorum, the own network is checked first if no other machine answers", () => {
+test("without a quorum, the local network is checked first if no other machine answers", () => {
   const alone = withMember(withDown(withDown(withNode(healthy()), "b"), "c"), "a", {
     readError: "no leader",
   });
@@ -183,7 +183,7 @@ test("both findings advise the same timers, and never lower ones", () => {
   }
 });
 
-test("a distance that the timers were raised for is no fault, and needs no restart", () => {
+test("a round trip that the timers were raised for is not a fault, and needs no restart", () => {
   assert.doesNotMatch(advice("net.rtt", apart(200, "a", TUNED)), /election-timeout|restart/);
   assert.equal(reported("net.rtt", apart(200, "a", TUNED))[0]?.severity, "info");
 });

@@ -36,7 +36,7 @@ import type { MemberView, Observation } from "../../observation.ts";
 
 /** Fewer missing entries may simply be in transit. */
 const ENTRIES_MIN = 10;
-/** IPv6 needs this much, and a network that carries less has another fault. */
+/** IPv6 needs this MTU, and a network with a smaller one has another fault. */
 const MTU_MIN = 1280;
 /** The leader keeps this many entries after a snapshot. */
 const BEHIND_MAX = 5000;
@@ -248,8 +248,8 @@ function longRoundTrips(observation: Observation): Judgement | Judgement[] {
         y.meanSeconds - x.meanSeconds,
     );
   const timers = timerAdvice(observation, slow);
-  // A delay that even the fastest message has is caused by the network. It is only a note if no request waits for it or
-  // the timers were raised for it, and not critical if the timers allow for it.
+  // A delay that even the fastest message has is caused by the network. Its severity is info if no request waits for
+  // the link or if the timers were raised for it, and at most warning if the timers allow for it.
   const severityOf = (link: Measured): Severity => {
     const severity = grade(link.meanSeconds, ROUND_TRIP_SECONDS);
     if (

@@ -112,7 +112,7 @@ function certificatesIn(observation: Observation): Owned[] {
     certificates.map((certificate) => ({ owner: memberName, certificate })),
   );
   const client = clientCertificate === undefined ? [] : [{ owner: "client", certificate: clientCertificate }];
-  // Once it has expired, apiserver.etcd-path reports it.
+  // Once the API server's client certificate has expired, apiserver.etcd-path reports it.
   for (const { kind, certificate } of observation.paths ?? [])
     if (kind === "apiserver" && certificate !== undefined && daysLeft(observation, certificate) >= 0)
       client.push({ owner: "client", certificate });
@@ -154,7 +154,10 @@ function renewal(observation: Observation, bad: readonly Owned[]): Step[] {
   ];
 }
 
-/** The member reads its certificate for each connection. A restart of it would be refused while the others are down. */
+/**
+ * The member reloads its certificate for each connection, so it is not restarted. A restart would be refused while the
+ * other members are down.
+ */
 function kubeadmRenewal(on: string): Step[] {
   return [
     { text: `renew the certificates of ${on}.`, command: sh`kubeadm certs renew all`, on },

@@ -122,7 +122,7 @@ function untrusted(observation: Observation): Judgement | Occurrence[] {
   });
 }
 
-/** The doctor trusts what this machine trusts, so from the odd member all others look wrong. */
+/** The doctor trusts what this machine trusts, so on the machine with the wrong CA all other members seem to be wrong. */
 function againstMajority(here: MemberView, others: readonly MemberView[]): Occurrence {
   const [name, names] = [nameOf(here), others.map(ownerOf).join(", ")];
   return {

@@ -127,7 +127,7 @@ function namesOf(versions: readonly Version[]): string {
   return versions.map(({ name }) => name).join(", ");
 }
 
-/** One occurrence for each version of etcd that `judge` objects to. */
+/** One occurrence for each version of etcd for which `judge` reports a problem. */
 function outdated(
   judge: (version: Version, members: readonly MemberView[]) => Objection | undefined,
 ): Finding["check"] {

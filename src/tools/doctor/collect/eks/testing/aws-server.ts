@@ -96,7 +96,7 @@ function answerOf(operation: string, answers: EksAnswers, ask: Ask): unknown {
     case "StartQuery":
       return { queryId: searchOf(String(input["queryString"])) };
     case "GetQueryResults":
-      // The searches run for a while at first.
+      // The first two polls find the search still running.
       return ask.nth < 3
         ? { status: "Running", results: [] }
         : { status: "Complete", results: rowsOf(answers.GetQueryResults, String(input["queryId"])) };

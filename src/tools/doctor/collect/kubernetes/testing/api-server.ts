@@ -1,5 +1,5 @@
-// An HTTPS server in the place of a Kubernetes API server, for tests. Its directory holds the certificate that
-// a kubeconfig there names as `certificate-authority: cert.pem`.
+// An HTTPS server that imitates a Kubernetes API server, for tests. Its directory holds the certificate that a
+// kubeconfig there names as `certificate-authority: cert.pem`.
 import { readFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:https";
