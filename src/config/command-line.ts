@@ -1,6 +1,7 @@
 // Parses the command line like Go's flag package: one or two dashes, `-flag=value` or `-flag value`, booleans without a
 // value. The first argument without a dash ends the flags. Error messages are those of Go and etcd.
 
+import { must } from "../base/assert.ts";
 import { goQuote } from "../base/go/quote.ts";
 import { hidePassword } from "../node/process/hidden-passwords.ts";
 import { experimentalFlag } from "./experimental-flags.ts";
@@ -88,7 +89,10 @@ export function storeFlag(
 ): string | undefined {
   if (IGNORED_FLAGS.includes(name)) return undefined;
   const old = experimentalFlag(name);
-  const problem = old === undefined ? values.parse(name, value) : old.check(value);
+  const problem =
+    old === undefined
+      ? values.parse(must(FLAG_BY_NAME.get(name), `${name} is a flag`).name, value)
+      : old.check(value);
   if (old !== undefined && problem === undefined) experimental.set(name, value);
   // Go's messages quote parts of the value, in which a password can no longer be recognized.
   return problem === undefined || hidePassword(value) === value ? problem : "parse error";

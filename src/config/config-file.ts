@@ -6,7 +6,7 @@ import { goFileError } from "../node/go-file-error.ts";
 import { byteOrder } from "../node/metrics/format.ts";
 import { parseUrls } from "../node/net/urls.ts";
 import { experimentalFlag } from "./experimental-flags.ts";
-import { FLAG_BY_NAME, type FlagKind } from "./flag-table.ts";
+import { FLAG_BY_NAME, type FlagKind, type FlagName } from "./flag-table.ts";
 import { type FlagValues, parseOrigins } from "./flag-values.ts";
 import { jsonKind } from "./logging.ts";
 import { readYaml } from "./yaml-text.ts";
@@ -35,23 +35,21 @@ type GoType =
   | "[]string";
 
 /** Flags whose key in the file is nested, or that the file cannot set. */
-const NOT_IN_FILE: ReadonlySet<string> = new Set([
-  ..."config-file version discovery-fallback raft-read-timeout raft-write-timeout auto-tls".split(" "),
-  ..."socket-reuse-port socket-reuse-address cert-file key-file client-cert-file client-key-file".split(" "),
-  ..."client-cert-auth client-crl-file client-cert-allowed-hostname trusted-ca-file".split(" "),
-  ..."peer-cert-file peer-key-file peer-client-cert-auth peer-client-cert-file peer-client-key-file".split(
-    " ",
-  ),
-  ..."peer-trusted-ca-file peer-cert-allowed-cn peer-cert-allowed-hostname peer-auto-tls peer-crl-file".split(
-    " ",
-  ),
-  ..."peer-skip-client-san-verification".split(" "),
+// biome-ignore format: a list
+const NOT_IN_FILE: ReadonlySet<FlagName> = new Set([
+  "config-file", "version", "discovery-fallback", "raft-read-timeout", "raft-write-timeout", "auto-tls",
+  "socket-reuse-port", "socket-reuse-address", "cert-file", "key-file", "client-cert-file",
+  "client-key-file", "client-cert-auth", "client-crl-file", "client-cert-allowed-hostname",
+  "trusted-ca-file", "peer-cert-file", "peer-key-file", "peer-client-cert-auth", "peer-client-cert-file",
+  "peer-client-key-file", "peer-trusted-ca-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname",
+  "peer-auto-tls", "peer-crl-file", "peer-skip-client-san-verification",
 ]);
 
 /** Keys of etcd's struct `configJSON`, whose strings etcd parses after decoding. Go's errors name that struct. */
-const IN_CONFIG_JSON: ReadonlySet<string> = new Set([
-  ..."listen-peer-urls listen-client-urls listen-client-http-urls initial-advertise-peer-urls".split(" "),
-  ..."advertise-client-urls cors host-whitelist feature-gates".split(" "),
+// biome-ignore format: a list
+const IN_CONFIG_JSON: ReadonlySet<FlagName> = new Set([
+  "listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "initial-advertise-peer-urls",
+  "advertise-client-urls", "cors", "host-whitelist", "feature-gates",
 ]);
 
 /** Flag kinds whose value in the file is a single string, which is parsed after all keys have been read. */
@@ -61,7 +59,7 @@ type Nested = {
   readonly struct: string;
   /** Go's name of the inner struct, which comes first in its error messages. */
   readonly type: string;
-  readonly keys: Readonly<Record<string, readonly [string, GoType]>>;
+  readonly keys: Readonly<Record<string, readonly [FlagName | "", GoType]>>;
 };
 
 function security(side: "client" | "peer"): Nested {
@@ -105,7 +103,7 @@ const NESTED: ReadonlyMap<string, Nested> = new Map<string, Nested>([
 
 /** The fields of a Go struct: each is a flag with its Go type, or a nested struct. */
 type GoStruct = {
-  readonly [name: string]: readonly [string, GoType] | { readonly type: string; readonly fields: GoStruct };
+  readonly [name: string]: readonly [FlagName, GoType] | { readonly type: string; readonly fields: GoStruct };
 };
 
 /** v3discovery.DiscoveryConfig, which contains clientv3.ConfigSpec. */
@@ -190,7 +188,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
 class FileReader {
   readonly #values: FlagValues;
   readonly #experimental: Map<string, string>;
-  readonly #texts = new Map<string, string>();
+  readonly #texts = new Map<FlagName, string>();
   readonly #ignored = new Map<string, string>();
   #clientAllowedCommonNames: readonly string[] = [];
 
@@ -229,14 +227,14 @@ class FileReader {
       return undefined;
     }
     const flag = FLAG_BY_NAME.get(key);
-    if (flag === undefined || NOT_IN_FILE.has(key) || /^discovery-(?!srv)/.test(key)) return undefined;
-    const struct = IN_CONFIG_JSON.has(key) ? "configJSON" : "Config";
+    if (flag === undefined || NOT_IN_FILE.has(flag.name) || /^discovery-(?!srv)/.test(key)) return undefined;
+    const struct = IN_CONFIG_JSON.has(flag.name) ? "configJSON" : "Config";
     const type = goType(key, flag.kind);
     const converted = convert(value, type);
     if (converted === undefined)
       return unmarshalProblem(wrongKind(value, `configYAML.${struct}.${key}`, type));
-    if (type === "string" && STRUCTURED.has(flag.kind)) this.#texts.set(key, String(converted));
-    else this.#values.put(key, converted);
+    if (type === "string" && STRUCTURED.has(flag.kind)) this.#texts.set(flag.name, String(converted));
+    else this.#values.put(flag.name, converted);
     return undefined;
   }
 
@@ -252,7 +250,7 @@ class FileReader {
   #ignoreReplaced(gatesText: string): void {
     for (const name of this.#experimental.keys()) {
       const { flag, gate } = experimentalFlag(name)!;
-      const isReplaced = flag === undefined ? gatesText.includes(gate!) : this.#values.set.has(flag);
+      const isReplaced = flag === undefined ? gatesText.includes(gate) : this.#values.set.has(flag);
       if (!isReplaced) continue;
       this.#experimental.delete(name);
       this.#ignored.set(name, `${flag ?? "feature-gates"} is set`);
@@ -331,13 +329,15 @@ class FileReader {
   }
 
   #applyUrls(): FileResult | undefined {
-    const order = [
+    const order: FlagName[] = [
       "listen-peer-urls",
       "listen-client-urls",
       "listen-client-http-urls",
       "initial-advertise-peer-urls",
+      "advertise-client-urls",
+      "listen-metrics-urls",
     ];
-    for (const key of [...order, "advertise-client-urls", "listen-metrics-urls"]) {
+    for (const key of order) {
       const text = this.#texts.get(key) ?? "";
       if (text === "") continue;
       const urls = parseUrls(text.split(","));

@@ -1,10 +1,12 @@
 // Adjusts the default advertise URLs as etcd does. If the server listens on 0.0.0.0 and would advertise localhost, it
 // advertises the address of its default route instead. If only --name is set, that name replaces the default member
 // name in --initial-cluster.
+
 import { joinHostPort } from "../base/host-port.ts";
 import type { DefaultHost } from "../node/host/default-route.ts";
 import { type EndpointUrl, parseUrls } from "../node/net/urls.ts";
 import type { Fields } from "../ports/logger.ts";
+import type { FlagName } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
 
 const DEFAULT_PEER_URL = "http://localhost:2380";
@@ -38,8 +40,8 @@ export function applyDefaultHost(
 
 function advertise(
   values: FlagValues,
-  listen: string,
-  name: string,
+  listen: FlagName,
+  name: FlagName,
   standard: string,
   host: string,
 ): boolean {

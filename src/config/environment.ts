@@ -47,12 +47,13 @@ export function readEnvironment(
     );
   }
   const flagOf = new Map(allFlags().map((flag) => [environmentName(flag), flag]));
+  const given = new Set([...values.set, ...experimental.keys()]);
   const settings: { flag: string; variable: string; value: string }[] = [];
   const complaints: LogLine[] = [];
   for (const [variable, value] of Object.entries(environment)) {
     if (value === undefined || !variable.startsWith("ETCD_") || variable === "ETCD_VERSION") continue;
     const flag = flagOf.get(variable);
-    if (flag !== undefined && (values.set.has(flag) || experimental.has(flag)))
+    if (flag !== undefined && given.has(flag))
       complaints.push(line("fatal", SHADOWED, { "environment-variable": variable }));
     else if (flag !== undefined && value !== "") settings.push({ flag, variable, value });
     else

@@ -1,17 +1,17 @@
 // The --experimental-* flags of etcd 3.6, which 3.7 removed. Cairn still accepts them, because manifests of running
 // clusters contain them. It logs etcd 3.6's warnings, and rejects a flag that is set together with its old name.
 
+import { must } from "../base/assert.ts";
 import { parseBool } from "../base/go/values.ts";
 import type { FeatureGateName } from "./feature-gates.ts";
-import { FLAG_BY_NAME } from "./flag-table.ts";
+import { FLAG_BY_NAME, type FlagName } from "./flag-table.ts";
 import { FlagValues } from "./flag-values.ts";
 
-export type ExperimentalFlag = {
-  /** The flag that replaces the experimental flag; undefined if a feature gate replaces it. */
-  readonly flag: string | undefined;
-  readonly gate: FeatureGateName | undefined;
-  check(value: string): string | undefined;
-};
+/** Either a flag or a feature gate replaces an experimental flag. */
+export type ExperimentalFlag = { check(value: string): string | undefined } & (
+  | { readonly flag: FlagName; readonly gate: undefined }
+  | { readonly flag: undefined; readonly gate: FeatureGateName }
+);
 
 const PREFIX = "experimental-";
 
@@ -25,7 +25,7 @@ const OLD_GATE_FLAGS: ReadonlyMap<string, FeatureGateName> = new Map<string, Fea
 ]);
 
 /** Flag names without the `experimental-` prefix. The value selects the wording of etcd 3.6's deprecation warning. */
-const OLD_FLAGS: ReadonlyMap<string, "3.6" | "v3.6" | "quiet" | "unary"> = new Map([
+const OLD_FLAGS: ReadonlyMap<FlagName, "3.6" | "v3.6" | "quiet" | "unary"> = new Map([
   ["compact-hash-check-time", "3.6"],
   ["corrupt-check-time", "v3.6"],
   ["compaction-batch-limit", "v3.6"],
@@ -54,8 +54,8 @@ export function experimentalFlag(name: string): ExperimentalFlag | undefined {
       check: (value) => (parseBool(value) === undefined ? "parse error" : undefined),
     };
   }
-  const flag = name.slice(PREFIX.length);
-  if (!name.startsWith(PREFIX) || !OLD_FLAGS.has(flag)) return undefined;
+  const flag = name.startsWith(PREFIX) ? FLAG_BY_NAME.get(name.slice(PREFIX.length))?.name : undefined;
+  if (flag === undefined || !OLD_FLAGS.has(flag)) return undefined;
   return { flag, gate: undefined, check: (value) => new FlagValues().parse(flag, value) };
 }
 
@@ -70,17 +70,17 @@ export function applyExperimental(
   gatesText: string,
 ): string | undefined {
   for (const [name, value] of experimental) {
-    const old = experimentalFlag(name);
+    const old = must(experimentalFlag(name), `${name} is an experimental flag`);
     const problem =
-      old?.gate === undefined
-        ? applyFlag(name, old?.flag ?? "", value, values)
+      old.gate === undefined
+        ? applyFlag(name, old.flag, value, values)
         : applyGate(name, old.gate, value, values, gatesText);
     if (problem !== undefined) return problem;
   }
   return undefined;
 }
 
-function applyFlag(name: string, flag: string, value: string, values: FlagValues): string | undefined {
+function applyFlag(name: string, flag: FlagName, value: string, values: FlagValues): string | undefined {
   if (values.set.has(flag)) {
     if (OLD_FLAGS.get(flag) === "unary")
       return `both --${name} and --${flag} flags are set. Use only --${flag}`;
@@ -116,7 +116,8 @@ export function experimentalWarning(name: string): string | undefined {
   if (name === "experimental-txn-mode-write-with-shared-buffer") {
     return `--${name} is deprecated in v3.6 and will be decommissioned in v3.7. Use '--feature-gates=TxnModeWriteWithSharedBuffer=true' instead.`;
   }
-  const flag = name.slice(PREFIX.length);
+  const flag = experimentalFlag(name)?.flag;
+  if (flag === undefined) return undefined;
   switch (OLD_FLAGS.get(flag)) {
     case "v3.6": {
       const shown = flag === "compaction-sleep-interval" ? flag : `--${flag}`;
@@ -131,9 +132,4 @@ export function experimentalWarning(name: string): string | undefined {
     default:
       return undefined;
   }
-}
-
-/** True if every name in OLD_FLAGS is a known flag. Tests use it to catch typos in that list. */
-export function oldFlagsExist(): boolean {
-  return [...OLD_FLAGS.keys()].every((name) => FLAG_BY_NAME.has(name));
 }

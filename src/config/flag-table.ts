@@ -18,8 +18,8 @@ export type FlagKind =
   | "v2-stages"
   | "gates";
 
-export type FlagDefinition = {
-  readonly name: string;
+type Definition<Name> = {
+  readonly name: Name;
   readonly kind: FlagKind;
   /** The default as a user would type it. */
   readonly default: string;
@@ -33,10 +33,10 @@ export type FlagDefinition = {
 
 type Extra = { readonly choices?: readonly string[]; readonly shown?: string };
 
-function section(
+function section<Name extends string>(
   title: string,
-  rows: readonly (readonly [string, FlagKind, string, string, Extra?])[],
-): FlagDefinition[] {
+  rows: readonly (readonly [Name, FlagKind, string, string, Extra?])[],
+): Definition<Name>[] {
   return rows.map(([name, kind, defaultText, usage, extra]) => ({
     name,
     kind,
@@ -484,7 +484,7 @@ const SOURCES = section("", [
   ["version", "bool", "false", "Print the version and exit."],
 ]);
 
-export const FLAGS: readonly FlagDefinition[] = [
+const ALL = [
   ...MEMBER,
   ...CLUSTERING,
   ...JOURNAL,
@@ -498,6 +498,12 @@ export const FLAGS: readonly FlagDefinition[] = [
   ...UNSAFE,
   ...SOURCES,
 ];
+
+/** The name of a server flag, without the dashes. A misspelled name does not compile. */
+export type FlagName = (typeof ALL)[number]["name"];
+export type FlagDefinition = Definition<FlagName>;
+
+export const FLAGS: readonly FlagDefinition[] = ALL;
 
 /** Flags of old releases: accepted with any value and ignored, as in etcd. */
 export const IGNORED_FLAGS: readonly string[] = [
@@ -518,6 +524,7 @@ export const IGNORED_FLAGS: readonly string[] = [
   "test.outputdir",
 ];
 
+/** For names that a user has typed, which may not be flags. */
 export const FLAG_BY_NAME: ReadonlyMap<string, FlagDefinition> = new Map(
   FLAGS.map((flag) => [flag.name, flag]),
 );

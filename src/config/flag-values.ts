@@ -6,7 +6,7 @@ import { type Parsed, parseBool, parsed, parseInteger, strconvError, unparsed } 
 import { byteOrder } from "../node/metrics/format.ts";
 import { type EndpointUrl, parseUrls, withoutDuplicates } from "../node/net/urls.ts";
 import { FeatureGates } from "./feature-gates.ts";
-import { FLAG_BY_NAME, FLAGS, type FlagDefinition } from "./flag-table.ts";
+import { FLAG_BY_NAME, FLAGS, type FlagDefinition, type FlagName } from "./flag-table.ts";
 
 type FlagValue = string | boolean | number | readonly string[] | readonly EndpointUrl[] | FeatureGates;
 
@@ -15,9 +15,9 @@ const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 
 export class FlagValues {
-  readonly #values = new Map<string, FlagValue>();
+  readonly #values = new Map<FlagName, FlagValue>();
   /** Names of the flags that were set explicitly. All other flags have their default values. */
-  readonly set = new Set<string>();
+  readonly set = new Set<FlagName>();
 
   constructor() {
     for (const flag of FLAGS)
@@ -25,7 +25,7 @@ export class FlagValues {
   }
 
   /** Parses and stores the text of a flag. Returns Go's error message, or undefined on success. */
-  parse(name: string, text: string): string | undefined {
+  parse(name: FlagName, text: string): string | undefined {
     const flag = must(FLAG_BY_NAME.get(name), `${name} is a flag`);
     const value = parseKind(flag, text, this.#values.get(name));
     if (!value.ok) return value.error;
@@ -34,7 +34,7 @@ export class FlagValues {
   }
 
   /** Stores a value that already has the flag's type. */
-  put(name: string, value: FlagValue): void {
+  put(name: FlagName, value: FlagValue): void {
     this.#values.set(name, value);
     this.set.add(name);
   }
@@ -46,34 +46,34 @@ export class FlagValues {
     for (const name of other.set) this.set.add(name);
   }
 
-  text(name: string): string {
+  text(name: FlagName): string {
     const value = this.#get(name);
     return typeof value === "string" ? value : wrongKind(name);
   }
 
-  bool(name: string): boolean {
+  bool(name: FlagName): boolean {
     const value = this.#get(name);
     return typeof value === "boolean" ? value : wrongKind(name);
   }
 
-  number(name: string): number {
+  number(name: FlagName): number {
     const value = this.#get(name);
     return typeof value === "number" ? value : wrongKind(name);
   }
 
   /** In milliseconds. Durations are stored in nanoseconds, as in Go. */
-  millis(name: string): number {
+  millis(name: FlagName): number {
     return this.number(name) / 1e6;
   }
 
-  texts(name: string): readonly string[] {
+  texts(name: FlagName): readonly string[] {
     const value = this.#get(name);
     return Array.isArray(value)
       ? value.filter((one): one is string => typeof one === "string")
       : wrongKind(name);
   }
 
-  urls(name: string): readonly EndpointUrl[] {
+  urls(name: FlagName): readonly EndpointUrl[] {
     const value = this.#get(name);
     if (!Array.isArray(value)) return wrongKind(name);
     return value.filter((one): one is EndpointUrl => typeof one === "object");
@@ -84,12 +84,12 @@ export class FlagValues {
     return value instanceof FeatureGates ? value : wrongKind("feature-gates");
   }
 
-  #get(name: string): FlagValue {
+  #get(name: FlagName): FlagValue {
     return must(this.#values.get(name), `${name} is a flag`);
   }
 }
 
-function wrongKind(name: string): never {
+function wrongKind(name: FlagName): never {
   throw new AssertionError(`the flag ${name} was read with a type other than its declared type`);
 }
 

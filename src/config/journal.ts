@@ -1,13 +1,20 @@
 // Handles the flags for running on a PostgreSQL journal, and their interaction with the flags of a Raft cluster.
+
 import { createHash } from "node:crypto";
 import { resolve } from "node:path";
 import { urlTexts } from "../node/net/urls.ts";
 import { DURABILITIES, type Durability } from "../node/postgres/durability.ts";
 import type { Config } from "./config.ts";
+import type { FlagName } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
 
 /** Deployment tools always set these flags, so they are ignored instead of rejected. */
-const BOOTSTRAP_FLAGS = ["initial-cluster", "initial-cluster-state", "discovery-srv", "discovery-endpoints"];
+const BOOTSTRAP_FLAGS: readonly FlagName[] = [
+  "initial-cluster",
+  "initial-cluster-state",
+  "discovery-srv",
+  "discovery-endpoints",
+];
 
 export function journalConfig(values: FlagValues): Config["journal"] {
   const url = values.text("journal-url");

@@ -29,8 +29,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
   const batchLimit = values.number("compaction-batch-limit");
   const progress = values.millis("watch-progress-notify-interval");
   const hashCheckMillis = values.millis("compact-hash-check-time");
-  const isCorruptCheckGiven =
-    values.set.has("corrupt-check-time") || values.set.has("experimental-corrupt-check-time");
+  const isCorruptCheckGiven = values.set.has("corrupt-check-time");
   return {
     forceNewCluster: values.bool("force-new-cluster"),
     heartbeatMillis: values.number("heartbeat-interval"),

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CAIRN_RELEASE } from "../base/version.ts";
 import { canReusePort } from "../node/net/reuse-port.ts";
-import { oldFlagsExist } from "./experimental-flags.ts";
 import { FLAGS } from "./flag-table.ts";
 import { type Outcome, parseConfig } from "./parse.ts";
 
@@ -239,7 +238,6 @@ test("variables set the flags that the command line does not set, and a conflict
 });
 
 test("the flags of etcd 3.6 still work with a warning, but not together with their successors", () => {
-  assert.ok(oldFlagsExist());
   const args = "--experimental-watch-progress-notify-interval=5s --experimental-initial-corrupt-check=true";
   assert.equal(configOf({ args }).member.watchProgressMillis, 5000);
   assert.equal(configOf({ args }).featureGates.enabled("InitialCorruptCheck"), true);

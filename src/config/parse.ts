@@ -14,7 +14,7 @@ import { readCommandLine } from "./command-line.ts";
 import type { Config } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { applyDefaultHost } from "./default-host.ts";
-import { asksForFips, type Environment, readEnvironment } from "./environment.ts";
+import { asksForFips, type Environment, environmentName, readEnvironment } from "./environment.ts";
 import { applyExperimental, experimentalWarning } from "./experimental-flags.ts";
 import { FLAGS } from "./flag-table.ts";
 import { FlagValues } from "./flag-values.ts";
@@ -149,7 +149,7 @@ class Attempt {
     if (result.problem !== undefined) return this.fail(result.problem);
     const failed = this.#applyExperimental("");
     if (failed !== undefined) return failed;
-    for (const name of ["raft-read-timeout", "raft-write-timeout"]) {
+    for (const name of ["raft-read-timeout", "raft-write-timeout"] as const) {
       if (values.millis(name) >= 5000) continue;
       this.#log("info", `${name} increased to minimum value: 5s`, undefined, true);
     }
@@ -175,10 +175,11 @@ class Attempt {
       return { kind: "printed", exitCode: file.code, stdout: "", stderr: file.stderr };
     // A configuration file overrides all flags. Silently ignoring these would start an empty Raft cluster, or a member
     // without its audit log.
-    const [ignored] =
-      Object.entries({ "journal-url": "ETCD_JOURNAL_URL", "audit-log-path": "ETCD_AUDIT_LOG_PATH" })
-        .filter(([name, variable]) => this.#values.text(name) || this.#sources.environment[variable])
-        .find(([name]) => fresh.text(name) === "") ?? [];
+    const ignored = (["journal-url", "audit-log-path"] as const).find(
+      (name) =>
+        (this.#values.text(name) || this.#sources.environment[environmentName(name)]) &&
+        fresh.text(name) === "",
+    );
     this.#values.replaceWith(fresh);
     if (file.kind === "problem") return this.fail(file.problem);
     if (ignored !== undefined)

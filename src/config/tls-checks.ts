@@ -55,7 +55,7 @@ export function clientTlsProblem(
 ): string | undefined {
   if (values.bool("auto-tls") && values.text("cert-file") === "" && values.text("key-file") === "")
     return undefined;
-  const names = ["listen-client-urls", "listen-client-http-urls"];
+  const names = ["listen-client-urls", "listen-client-http-urls"] as const;
   if (names.some((name) => values.urls(name).some(isSecure))) {
     return (
       pairProblem(values, "") ??

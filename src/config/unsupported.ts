@@ -1,10 +1,12 @@
 // Rejects the etcd options that Cairn does not support, with an explicit error at startup. Flags that merely have no
 // effect in Cairn are accepted, because existing manifests contain them.
+
 import { canReusePort } from "../node/net/reuse-port.ts";
+import type { FlagName } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
 
 type Unsupported = {
-  readonly flag: string;
+  readonly flag: FlagName;
   readonly why: string;
   isRequested(values: FlagValues): boolean;
 };

@@ -64,12 +64,14 @@ export function declared(settings: MemberSettings): MemberSettings {
 }
 
 export function withFiles(name: string, settings: MemberSettings, root = ""): LocalMember {
-  const filesOf = (prefix: string): PortFiles => {
-    const path = (flag: string): string | undefined => {
-      const value = settings.flags[prefix + flag];
+  const filesOf = (prefix: "" | "peer-"): PortFiles => {
+    const path = (
+      flag: `${"" | "client-"}${"cert" | "key"}-file` | "trusted-ca-file",
+    ): string | undefined => {
+      const value = settings.flags[`${prefix}${flag}`];
       return value ? realPath(root + settings.hostPath(value)) : undefined;
     };
-    const pairs = ["client-", ""].flatMap((kind) => {
+    const pairs = (["client-", ""] as const).flatMap((kind) => {
       const [cert, key] = [path(`${kind}cert-file`), path(`${kind}key-file`)];
       return cert === undefined || key === undefined ? [] : { cert, key };
     });

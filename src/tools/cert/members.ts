@@ -22,7 +22,7 @@ async function surveyFrom({
   client,
   peer,
 }: LocalMember): Promise<{ peers: Peer[]; own: Peer | undefined; peerUrls: string[]; access: Access }> {
-  const urls = ["initial-advertise-peer-urls", "listen-peer-urls"].flatMap((flag) =>
+  const urls = (["initial-advertise-peer-urls", "listen-peer-urls"] as const).flatMap((flag) =>
     urlsOf(settings.flags, flag),
   );
   const peerUrls = urls.length > 0 ? [...new Set(urls.map(dialable))] : ["http://localhost:2380"];

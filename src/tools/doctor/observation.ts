@@ -5,11 +5,16 @@
 import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
-import type { MemberDirectories, DirectoryFacts } from "../host/data-directory/facts.ts";
+import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import type { SpareCopy } from "../host/data-directory/spare-copies.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
-import type { Distribution, MemberSettings } from "../host/settings/member-settings.ts";
+import type {
+  Distribution,
+  MemberFlagName,
+  MemberFlags,
+  MemberSettings,
+} from "../host/settings/member-settings.ts";
 import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
 
@@ -19,7 +24,7 @@ export type { PathFailure };
 export const OBSERVATION_FORMAT = 1;
 
 /** Flags that should be equal on all members, and whose values are not secret. */
-export const SHARED_FLAGS: readonly string[] = [
+export const SHARED_FLAGS: readonly MemberFlagName[] = [
   "heartbeat-interval",
   "election-timeout",
   "max-request-bytes",
@@ -150,7 +155,7 @@ export type MemberView = {
   readonly network?: NetworkView;
   readonly status?: StatusView;
   /** Those of `SHARED_FLAGS` that it was started with. Absent unless its command line has its settings. */
-  readonly flags?: Readonly<Record<string, string>>;
+  readonly flags?: MemberFlags;
   /** The member list that this member returned. */
   readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
@@ -348,9 +353,9 @@ export type NodeView = Usage & {
   readonly memberName: string;
   readonly dataDirectory: string;
   /** The member's command line: flags by name, without secrets. */
-  readonly flags: Readonly<Record<string, string>>;
+  readonly flags: MemberFlags;
   /** For a running member, the flags that its manifest or unit has now. */
-  readonly nextFlags?: Readonly<Record<string, string>>;
+  readonly nextFlags?: MemberFlags;
   /** The settings, certificates and programs that were written last, the newest first; ISO 8601, UTC. */
   readonly changes?: readonly { readonly what: string; readonly at: string }[];
   readonly distribution?: Distribution;

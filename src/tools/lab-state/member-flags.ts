@@ -1,11 +1,14 @@
 // The flags of a lab's member, stored in the environment file of its unit. A lesson can add a wrong flag, and
 // the learner can correct it with an editor.
 
+import type { FlagName } from "../../config/flag-table.ts";
 import { flagsOfVariables } from "../host/settings/flags.ts";
 import { variablesIn } from "../host/settings/units.ts";
 import type { MemberPlan } from "./layout.ts";
 
-export type Flags = Readonly<Record<string, string>>;
+export type Flags = Readonly<Partial<Record<FlagName, string>>>;
+/** `undefined` removes a flag. */
+export type FlagChanges = Readonly<Partial<Record<FlagName, string | undefined>>>;
 
 export function defaultFlags(
   plan: MemberPlan,

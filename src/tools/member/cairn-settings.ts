@@ -6,7 +6,7 @@ import { asksForFips } from "../../config/environment.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { Refusal } from "../host/procedure/plan.ts";
-import type { Flags, MemberSettings } from "../host/settings/member-settings.ts";
+import type { Flags, MemberFlags, MemberSettings } from "../host/settings/member-settings.ts";
 
 export function checkSettingsForCairn({
   launch,
@@ -44,7 +44,7 @@ export function checkSettingsForCairn({
 }
 
 /** Cairn would start with these variables, but without what they give to etcd. */
-function checkGoVariables(variables: Flags, flags: Flags, files: string): Refusal | undefined {
+function checkGoVariables(variables: Flags, flags: MemberFlags, files: string): Refusal | undefined {
   if (asksForFips(variables))
     return new Refusal(
       `Cairn has no FIPS mode. If you do not need it, remove fips140 from GODEBUG in ${files}`,

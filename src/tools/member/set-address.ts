@@ -188,7 +188,7 @@ function refuseUnusable(
   old: string,
   address: string,
 ): void {
-  const listens = ["listen-peer-urls", "listen-client-urls"]
+  const listens = (["listen-peer-urls", "listen-client-urls"] as const)
     .flatMap((name) => urlsOf(settings.flags, name))
     .some((url) => hostOf(url) === old);
   const own = Object.values(networkInterfaces()).flatMap((list) => list?.map((one) => one.address) ?? []);
@@ -207,7 +207,7 @@ function certificateSteps(
 ): Step[] {
   const { flags, hostPath, distribution } = declared(settings);
   const pairs = new Map<string, string>();
-  for (const prefix of ["", "peer-"]) {
+  for (const prefix of ["", "peer-"] as const) {
     const [cert, ca] = [flags[`${prefix}cert-file`], flags[`${prefix}trusted-ca-file`]];
     if (cert) pairs.set(hostPath(cert), ca ? hostPath(ca) : "");
   }
@@ -233,7 +233,7 @@ function fileSteps({ settings, peerUrls, clientUrls }: LocalMember, old: string,
   const own = [
     ...peerUrls,
     ...clientUrls,
-    ...["listen-peer-urls", "listen-metrics-urls", "listen-client-http-urls"].flatMap((name) =>
+    ...(["listen-peer-urls", "listen-metrics-urls", "listen-client-http-urls"] as const).flatMap((name) =>
       urlsOf(settings.flags, name),
     ),
   ];

@@ -9,7 +9,7 @@ import { checkImageVersion, downgradeSteps, refuseUnknownFlags } from "./version
 
 test("the flags that kubeadm writes for one version of etcd are refused for a version that lacks them", () => {
   const pod = { manifest: "etcd.yaml", aside: "" };
-  const of35 = {
+  const of35: Record<string, string> = {
     "experimental-initial-corrupt-check": "true",
     "experimental-watch-progress-notify-interval": "5s",
   };

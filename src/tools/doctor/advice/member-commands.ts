@@ -1,9 +1,10 @@
 // Commands for one member that are ready to paste, and the steps that many findings advise.
+
 import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
-
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
+import type { MemberFlagName } from "../../host/settings/member-settings.ts";
 import { clientCommand, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { nodeOf } from "../facts/node-facts.ts";
@@ -79,7 +80,7 @@ function describingFlags({ flags, dataDirectory, directory }: NodeView): Shell[]
     ...flags,
     "data-dir": dataDirectory,
   };
-  const names = flags["config-file"]
+  const names: MemberFlagName[] = flags["config-file"]
     ? ["config-file"]
     : ["name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "advertise-client-urls"];
   return names.flatMap((name) => (values[name] ? sh`--${name}=${values[name]}` : []));

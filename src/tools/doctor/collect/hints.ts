@@ -4,11 +4,11 @@
 import { callersOf } from "../../../node/host/connections.ts";
 import { type Listed, memberAt, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { dialable, endpointOf, isAt, urlsOf } from "../../host/settings/client-access.ts";
-import type { Flags } from "../../host/settings/member-settings.ts";
+import type { MemberFlags } from "../../host/settings/member-settings.ts";
 import type { DirectoryView } from "../observation.ts";
 
 export type Stored = {
-  readonly flags: Flags;
+  readonly flags: MemberFlags;
   readonly pid?: number | undefined;
   readonly directory?: DirectoryView | undefined;
 };
@@ -79,6 +79,6 @@ function guessedPeers({ flags, directory }: Stored, hasSecret: boolean): Listed[
 }
 
 /** The members of a cluster usually have the same scheme and client port. */
-function endpointOn(host: string, flags: Flags): string {
+function endpointOn(host: string, flags: MemberFlags): string {
   return endpointOf(flags).replace(/(?<![^/])[^/]+(?=:\d+\/?$)/, host);
 }

@@ -5,7 +5,7 @@ import { isSamePath } from "../../../node/host/same-path.ts";
 import { readText } from "../../../node/read-text.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../../host/settings/discovery.ts";
-import type { Flags, FoundMembers, MemberSettings } from "../../host/settings/member-settings.ts";
+import type { FoundMembers, MemberFlags, MemberSettings } from "../../host/settings/member-settings.ts";
 import { defaultDirectory, memberPaths, readState } from "../../lab-state/layout.ts";
 import { parseFlags } from "../../lab-state/member-flags.ts";
 import type { MemberView } from "../observation.ts";
@@ -71,7 +71,7 @@ export function usesDirectory({ flags, dataDirectory }: LocalMember, path: strin
 }
 
 /** The member with these flags, as it was seen over the network. */
-export function viewOf(flags: Flags, members: readonly MemberView[]): MemberView | undefined {
+export function viewOf(flags: MemberFlags, members: readonly MemberView[]): MemberView | undefined {
   const views = members.filter(({ endpoint, name }) => name === flags["name"] || isAt(flags, [endpoint]));
   return views.find(({ reachable }) => reachable) ?? views[0];
 }

@@ -129,7 +129,9 @@ export class MemberPages {
     const line = answer.ok ? /^"cmdline": (.*)/m.exec(answer.body)?.[1] : undefined;
     const flags = flagsIn([...(line ?? "").matchAll(/"([^"\\]*)"/g)].map(([, word]) => word!));
     if (flags["listen-client-urls"] === undefined || flags["config-file"]) return undefined;
-    return Object.fromEntries(Object.entries(flags).filter(([name]) => SHARED_FLAGS.includes(name)));
+    return Object.fromEntries(
+      Object.entries(flags).filter(([name]) => SHARED_FLAGS.some((one) => one === name)),
+    );
   }
 
   /** Narrows the bounds of the member's clock in the time between the readings. */

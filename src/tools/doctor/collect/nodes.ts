@@ -18,7 +18,12 @@ import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
 import { installationOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
-import type { Flags, IgnoredProcess, LogSource } from "../../host/settings/member-settings.ts";
+import type {
+  IgnoredProcess,
+  LogSource,
+  MemberFlagName,
+  MemberFlags,
+} from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { sum } from "../facts/api-view.ts";
@@ -65,7 +70,7 @@ const SETTINGS_DIRECTORIES = [
   "/etc/rancher/k3s",
 ];
 const CHANGES_MAX = 2;
-const CERTIFICATE_FLAGS = [
+const CERTIFICATE_FLAGS: readonly MemberFlagName[] = [
   "cert-file",
   "peer-cert-file",
   "trusted-ca-file",
@@ -124,7 +129,9 @@ export class Nodes {
       const isSpared =
         viewOf(flags, members)?.reachable === true ||
         pid === process.pid ||
-        (pid !== undefined && urls.length > 0 && (bytesBelow(directories.dataDirectory) ?? 0) > RUNNING_BYTES_MAX);
+        (pid !== undefined &&
+          urls.length > 0 &&
+          (bytesBelow(directories.dataDirectory) ?? 0) > RUNNING_BYTES_MAX);
       const read = () => cutoff.run("details", shown.dataDirectory, () => directoryView(directories, shown));
       const directory = isSpared && waitingIn(directories) === undefined ? undefined : await read();
       const stored = directory?.members?.find(({ id }) => id === directory.memberId);
@@ -347,7 +354,7 @@ function filesIn(directory: string): number[] {
   });
 }
 
-function certificates(flags: Flags, inside: (path: string) => string, gaps: Gap[]): CertificateView[] {
+function certificates(flags: MemberFlags, inside: (path: string) => string, gaps: Gap[]): CertificateView[] {
   const paths = new Set(CERTIFICATE_FLAGS.flatMap((name) => flags[name] ?? []).filter((path) => path !== ""));
   return [...paths].flatMap((path) => {
     try {

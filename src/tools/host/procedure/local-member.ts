@@ -125,7 +125,10 @@ async function select(
   isOptional: boolean,
   root: string,
 ): Promise<MemberSettings> {
-  const { members, problems, ignored } = await findMembers(root, namesDirectory(described) ? [described] : []);
+  const { members, problems, ignored } = await findMembers(
+    root,
+    namesDirectory(described) ? [described] : [],
+  );
   const name = flags.string("name");
   const matching = merged(members).filter((member) =>
     namesDirectory(described)
@@ -175,7 +178,7 @@ function refuseContradiction(
   described: MemberSettings,
   flags: FlagSet,
 ): MemberSettings {
-  for (const name of ["name", "wal-dir", "initial-advertise-peer-urls"]) {
+  for (const name of ["name", "wal-dir", "initial-advertise-peer-urls"] as const) {
     const [typed, own] = [flags.string(name), found.flags[name] ?? ""];
     const isSame =
       name === "wal-dir" ? isSamePath(described.walDirectory, found.walDirectory) : typed === own;
@@ -220,7 +223,11 @@ async function identityOf(
   };
 }
 
-function chooseService(settings: MemberSettings, directories: MemberDirectories, flags: FlagSet): Service | undefined {
+function chooseService(
+  settings: MemberSettings,
+  directories: MemberDirectories,
+  flags: FlagSet,
+): Service | undefined {
   const [stop, start] = [flags.string("stop-command"), flags.string("start-command")];
   if ((stop === "") !== (start === ""))
     fail(Exit.BadArgs, "--stop-command and --start-command are needed together");

@@ -3,12 +3,12 @@
 import { type Shell, sh } from "../../../base/shell.ts";
 import { unsafeFlagsOf } from "../settings/hazards.ts";
 import { CAIRN_PROGRAM, type Installation } from "../settings/installation.ts";
-import type { Flags } from "../settings/member-settings.ts";
+import type { MemberFlags } from "../settings/member-settings.ts";
 
 export type NodeState = {
   readonly name: string;
   /** The flags of the next start, and the file that has them. */
-  readonly flags: Flags;
+  readonly flags: MemberFlags;
   readonly source: string;
   /** From `startBlockersOf`. */
   readonly blockers: readonly { readonly reason: string; readonly text: string; readonly command?: string }[];

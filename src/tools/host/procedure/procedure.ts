@@ -180,7 +180,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     flags.all().filter(({ spec }) => CONNECTION_FLAGS.includes(spec)),
   );
   const { flags: own, hostPath } = local.settings;
-  const peerFile = (name: string): string =>
+  const peerFile = (name: "trusted-ca" | "cert" | "key"): string =>
     own[`peer-${name}-file`] ? hostPath(own[`peer-${name}-file`]!) : "";
   const tls = options.tls ?? (await readTls(clientFilesOf(local.settings, "")));
   const peerTls = await readTls({

@@ -7,7 +7,7 @@ import { nodeProcesses } from "../../../node/host/processes.ts";
 import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import { isAt } from "../settings/client-access.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
-import type { Flags, MemberSettings } from "../settings/member-settings.ts";
+import type { MemberFlags, MemberSettings } from "../settings/member-settings.ts";
 import { apiServerFlags } from "../settings/static-pods.ts";
 import { type Print, waitUntil } from "./plan.ts";
 import { signal, tryProgram } from "./programs.ts";
@@ -52,7 +52,7 @@ export async function stopPod(
 /** `flags` are the member's. Resolves when `isRunning` is true. */
 export async function startPod(
   { manifest, aside }: Pod,
-  flags: Flags,
+  flags: MemberFlags,
   isRunning: () => Promise<boolean>,
   report: Print,
 ): Promise<void> {

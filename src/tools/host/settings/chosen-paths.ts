@@ -6,7 +6,7 @@ import { statSync } from "../../../node/guarded/files.ts";
 import { accountOf, asUser } from "../../../node/guarded/user.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { openRegularFile } from "../../../node/read-text.ts";
-import type { MemberSettings } from "./member-settings.ts";
+import type { Flags, MemberSettings } from "./member-settings.ts";
 
 /** The tools log in with these files, or print their contents. */
 const PRIVATE_FILE_FLAG = /key-file$|^audit-log-path$/;
@@ -45,7 +45,7 @@ export function withoutForeignFiles(
     if (!PRIVATE_FILE_FLAG.test(name) || value === "") return false;
     if (
       value.startsWith("/") &&
-      declared.some((one) => one.author === undefined && one.flags[name] === value)
+      declared.some((one) => one.author === undefined && (one.flags as Flags)[name] === value)
     )
       return false;
     const path = root + hostPath(value);

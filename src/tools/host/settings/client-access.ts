@@ -4,12 +4,12 @@ import { basename, dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { readText } from "../../../node/read-text.ts";
 import { isOwnedBy, mayRead } from "./chosen-paths.ts";
-import type { Flags, MemberSettings } from "./member-settings.ts";
+import type { MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 /** Paths; "" = none. */
 export type TlsFiles = { readonly cacert: string; readonly cert: string; readonly key: string };
 
-export function urlsOf(flags: Flags, name: string): string[] {
+export function urlsOf(flags: MemberFlags, name: MemberFlagName): string[] {
   return (flags[name] ?? "")
     .split(",")
     .map((url) => url.trim())
@@ -21,14 +21,14 @@ export function dialable(url: string): string {
   return url.replace(/\/\/(0\.0\.0\.0|\[::\]):/, "//127.0.0.1:");
 }
 
-export function endpointOf(flags: Flags): string {
+export function endpointOf(flags: MemberFlags): string {
   const [url] = [...urlsOf(flags, "advertise-client-urls"), ...urlsOf(flags, "listen-client-urls")];
   return dialable(url ?? "127.0.0.1:2379");
 }
 
 /** The first usable client certificate beside the member's own; otherwise its own, which most installers allow. */
 export function clientFilesOf({ flags, hostPath, author }: MemberSettings, root: string): TlsFiles {
-  const path = (name: string): string => (flags[name] ? hostPath(flags[name]) : "");
+  const path = (name: MemberFlagName): string => (flags[name] ? hostPath(flags[name]) : "");
   const [cert, key] = [path("cert-file"), path("key-file")];
   if (cert === "" || endpointOf(flags).startsWith("http:")) return { cacert: "", cert: "", key: "" };
   const admin = (file: string): string => join(dirname(file), basename(file).replace(/^member-/, "admin-"));
@@ -80,10 +80,10 @@ export function bare(url: string): string {
 }
 
 /** True if one of the URLs is that of the member with these flags. */
-export function isAt(flags: Flags, urls: readonly string[]): boolean {
-  const own = ["advertise-client-urls", "listen-client-urls", "initial-advertise-peer-urls"].flatMap(
-    (name) => flags[name]?.split(",") ?? [],
-  );
+export function isAt(flags: MemberFlags, urls: readonly string[]): boolean {
+  const own = (
+    ["advertise-client-urls", "listen-client-urls", "initial-advertise-peer-urls"] as const
+  ).flatMap((name) => flags[name]?.split(",") ?? []);
   return (own.length > 0 ? own : [endpointOf(flags)]).some((one) =>
     urls.some((url) => bare(url) === bare(one)),
   );

@@ -13,9 +13,9 @@ import {
   rancherLaunches,
   serviceLaunches,
 } from "./distributions.ts";
-import { flagsIn, flagsOfConfiguration, flagsOfVariables, type Launch } from "./flags.ts";
+import { flagNames, flagsIn, flagsOfConfiguration, flagsOfVariables, type Launch } from "./flags.ts";
 import { MachineFiles } from "./machine-files.ts";
-import type { Flags, FoundMembers, LogSource, MemberSettings } from "./member-settings.ts";
+import type { Flags, FoundMembers, LogSource, MemberFlags, MemberSettings } from "./member-settings.ts";
 import { KUBEADM_MANIFEST, podLaunches } from "./static-pods.ts";
 import { type Known, type MemberProcess, memberProcesses, withWriters } from "./trust.ts";
 import { unitLaunches } from "./units.ts";
@@ -84,7 +84,7 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
       if (running === undefined) return member;
       processes.delete(running);
       const { flags, pid, log, dataDirectory, distrust, author } = running;
-      const namesOtherFiles = Object.keys(flags).some(
+      const namesOtherFiles = flagNames(flags).some(
         (name) => name.endsWith("-file") && flags[name] !== member.flags[name],
       );
       const hostPath =
@@ -139,7 +139,7 @@ async function settingsFrom(
   const own = { ...flagsOfVariables(variables), ...flagsIn(args) };
   const file = own["config-file"];
   // With a configuration file, etcd ignores all other flags and variables.
-  const flags: Flags = file
+  const flags: MemberFlags = file
     ? { ...(await files.yaml(hostPath(file), flagsOfConfiguration)), "config-file": file }
     : own;
   const path = file ? hostPath(file) : "";

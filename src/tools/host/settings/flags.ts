@@ -1,7 +1,7 @@
 // Reads a member's flags from a command line, variables or a configuration file. It checks nothing: the member may be
 // of any version, and invalid settings must be visible too.
 import { basename } from "node:path";
-import type { Flags, MemberSettings } from "./member-settings.ts";
+import type { Flags, MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 /** The command line and environment with which a member is started. */
 export type Launch = {
@@ -47,6 +47,11 @@ export function flagsIn(args: readonly string[]): Record<string, string> {
     flags[match[1]!] = match[2] ?? (next === undefined || next.startsWith("-") ? "true" : next);
   });
   return flags;
+}
+
+/** The names of all of a member's flags, including unknown ones. They serve to look the flags up again. */
+export function flagNames(flags: MemberFlags): MemberFlagName[] {
+  return Object.keys(flags) as MemberFlagName[];
 }
 
 /** `ETCD_DATA_DIR` → `data-dir`. Like etcd, it ignores an empty variable. */

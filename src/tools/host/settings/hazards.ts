@@ -10,7 +10,7 @@ import { keyPairProblem } from "./client-access.ts";
 import { etcdOf, hasCairnData } from "./installation.ts";
 import { keyFileDefects } from "./key-files.ts";
 import { MachineFiles } from "./machine-files.ts";
-import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
+import type { Defect, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 
@@ -42,7 +42,7 @@ const UNSAFE_FLAGS = [
   },
 ] as const;
 
-export function unsafeFlagsOf(flags: Flags): (typeof UNSAFE_FLAGS)[number][] {
+export function unsafeFlagsOf(flags: MemberFlags): (typeof UNSAFE_FLAGS)[number][] {
   // Go and YAML accept several spellings of false.
   return UNSAFE_FLAGS.filter(
     ({ flag, isOn }) => flag in flags && /^(false|f|0|no|off)$/i.test(flags[flag]!) !== isOn,
@@ -128,10 +128,10 @@ function missingMounts(directory: string, files: MachineFiles): Blocker[] {
 }
 
 function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFiles): Blocker[] {
-  return ["", "peer-"].flatMap((prefix): Blocker | Blocker[] => {
+  return (["", "peer-"] as const).flatMap((prefix): Blocker | Blocker[] => {
     if (!flags[`listen-${prefix || "client-"}urls`]?.includes("https:")) return [];
-    const paths = ["cert-file", "key-file", "trusted-ca-file"]
-      .map((name) => flags[prefix + name])
+    const paths = (["cert-file", "key-file", "trusted-ca-file"] as const)
+      .map((name) => flags[`${prefix}${name}`])
       .map((path) => path && hostPath(path));
     const [broken] = paths.flatMap((path) => (path ? keyFileDefects(path, "the member's flag", files) : []));
     if (broken !== undefined) return broken;

@@ -1,9 +1,16 @@
 // How a member of this machine is run: the result of `findMembers(root)` and `settingsOf(dataDirectory)` in
 // discovery.ts.
-import type { Shell } from "../../../base/shell.ts";
 
-/** Indexed by etcd's flag names, without the leading dashes. */
+import type { Shell } from "../../../base/shell.ts";
+import type { FlagName } from "../../../config/flag-table.ts";
+
+/** The flags of any program, or its variables, by name. A flag's name has no leading dashes. */
 export type Flags = Readonly<Record<string, string>>;
+
+/** A flag of the server, or one of the few flags of older releases that the tools know. */
+export type MemberFlagName = FlagName | "discovery" | "enable-v2" | "experimental-max-learners";
+/** A member's flags. It may have others too, but the code cannot ask for a name that no release has. */
+export type MemberFlags = Readonly<Partial<Record<MemberFlagName, string>>>;
 
 export type Distribution = "kubeadm" | "k3s" | "rke2" | "microk8s" | "k0s" | "openshift" | "systemd";
 
@@ -37,9 +44,9 @@ export type MemberSettings = {
   /** For display: a path, or "process 4711". */
   readonly source: string;
   /** The flags as the member receives them. Paths may be relative, or refer to its container. */
-  readonly flags: Flags;
+  readonly flags: MemberFlags;
   /** For a running member, the flags that its manifest or unit has now. */
-  readonly nextFlags?: Flags;
+  readonly nextFlags?: MemberFlags;
   /** The `hostPath` for `nextFlags`. */
   readonly nextHostPath?: (path: string) => string;
   /** Returns the arguments and the environment from which the flags were read. They may contain passwords. */

@@ -5,7 +5,7 @@ import { sh } from "../../../base/shell.ts";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import { KUBEADM_PKI, keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
-import type { Defect, Flags } from "./member-settings.ts";
+import type { Defect, Flags, MemberFlags } from "./member-settings.ts";
 import { commandArgs } from "./units.ts";
 
 export const KUBEADM_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
@@ -61,7 +61,7 @@ export async function apiServerFlags(files: MachineFiles): Promise<Flags | undef
 export type StaticPod = {
   readonly manifest: string;
   /** Absent if the manifest cannot be parsed. */
-  readonly flags?: Flags;
+  readonly flags?: MemberFlags;
   /** As the manifest writes it: "512Mi". */
   readonly memoryLimit?: string | undefined;
   readonly defects: readonly Defect[];
@@ -202,7 +202,11 @@ function quantityBytes(text: string): number | undefined {
   return Number(number) * (isBinary ? 1024 : 1000) ** power || undefined;
 }
 
-type Mounted = { readonly container: Container; readonly volumes: readonly Volume[]; readonly flags: Flags };
+type Mounted = {
+  readonly container: Container;
+  readonly volumes: readonly Volume[];
+  readonly flags: MemberFlags;
+};
 
 function volumeDefects(
   source: string,

@@ -21,9 +21,9 @@ export async function restore(lab: Lab, bump: boolean): Promise<void> {
       copyFileSync(memberPaths(lab.directory, "m1").backup, memberPaths(lab.directory, name).backup);
     const flags = lab.readFlags(name);
     await lab.wipe(name);
-    const identity = ["name", "initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token"].map(
-      (flag) => `--${flag}=${flags[flag]}`,
-    );
+    const identity = (
+      ["name", "initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token"] as const
+    ).map((flag) => `--${flag}=${flags[flag]}`);
     const revision = bump ? ["--bump-revision=1000000000", "--mark-compacted"] : [];
     await operate(lab, name, [
       "etcdutl",

@@ -19,7 +19,7 @@ import {
   paths,
   readState,
 } from "../../lab-state/layout.ts";
-import { type Flags, flagsText, parseFlags } from "../../lab-state/member-flags.ts";
+import { type FlagChanges, type Flags, flagsText, parseFlags } from "../../lab-state/member-flags.ts";
 import { ask, type MemberStatus, type MemberVerb, type Reply, type Request } from "./control.ts";
 import { createLab, type LabOptions } from "./create-lab.ts";
 import { controlDatabase, databaseCommand } from "./database.ts";
@@ -131,8 +131,8 @@ export class Lab {
     return parseFlags(readFileSync(memberPaths(this.directory, name).flags, "utf8"));
   }
 
-  /** Changes a member's flags from its next start on. `undefined` removes a flag. */
-  changeFlags(name: string, changes: Readonly<Record<string, string | undefined>>): void {
+  /** Changes a member's flags from its next start on. */
+  changeFlags(name: string, changes: FlagChanges): void {
     const flags = Object.entries({ ...this.readFlags(name), ...changes }).filter(
       ([, value]) => value !== undefined,
     );

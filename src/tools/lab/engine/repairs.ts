@@ -1,6 +1,8 @@
 // Repairs that commands on the members' machines cannot make: fixing the network, replacing a disk, stopping
 // a client. A learner requests them by the cause that they have found (`cairn lab repair network`).
+
 import { MEMBER_NAMES } from "../../lab-state/layout.ts";
+import type { FlagChanges } from "../../lab-state/member-flags.ts";
 import { certify } from "./create-lab.ts";
 import { speedUp } from "./disk-faults.ts";
 import type { Lab } from "./lab.ts";
@@ -65,10 +67,7 @@ export function renewCertificates(what: string): Repair {
 }
 
 /** Restores the flags that a member had before the lesson changed them, and restarts it. */
-export function correctFlags(
-  name: string,
-  right: (lab: Lab) => Readonly<Record<string, string | undefined>>,
-): Repair {
+export function correctFlags(name: string, right: (lab: Lab) => FlagChanges): Repair {
   return {
     ...{ cause: "flags", what: "the member's flags were corrected" },
     do: async (lab) => {
@@ -76,8 +75,8 @@ export function correctFlags(
       await lab.member("restart", name);
     },
     isDone: async (lab) => {
-      const flags = lab.readFlags(name);
-      return Object.entries(right(lab)).every(([flag, value]) => flags[flag] === value);
+      const flags = new Map(Object.entries(lab.readFlags(name)));
+      return Object.entries(right(lab)).every(([flag, value]) => flags.get(flag) === value);
     },
   };
 }

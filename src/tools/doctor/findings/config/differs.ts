@@ -1,6 +1,8 @@
 // Compares the members with each other, and what runs on this machine with what is configured. Most incidents follow a
 // change that was made in one place only.
+
 import { recordedWords, sh } from "../../../../base/shell.ts";
+import { flagNames } from "../../../host/settings/flags.ts";
 import { KUBEADM_MANIFEST } from "../../../host/settings/static-pods.ts";
 import { restartComponentStep } from "../../advice/control-plane-steps.ts";
 import { bytesText, evidence } from "../../evidence.ts";
@@ -205,7 +207,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
 
 function pendingFlags({ memberName, flags, nextFlags = flags, settings }: NodeView): Occurrence | undefined {
   // A member that has data ignores the flags that bootstrap a cluster.
-  const effective = Object.keys(nextFlags).filter((flag) => !flag.startsWith("initial-cluster"));
+  const effective = flagNames(nextFlags).filter((flag) => !flag.startsWith("initial-cluster"));
   const changed = effective.filter((flag) => nextFlags[flag] !== flags[flag]);
   if (changed.length === 0) return undefined;
   return {
