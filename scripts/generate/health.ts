@@ -7,10 +7,11 @@ import { packageRoot } from "../../src/node/process/package-root.ts";
 
 const PAGE = join(packageRoot(), "docs/health.md");
 const HEAD =
-  "| Condition | Message | Accepts requests | Counts for the quorum | `/health` | Check of `/readyz` | Becomes leader |";
+  "| Condition | Message | Accepts requests | Counts for the quorum | `/health` | Check of `/readyz` | Takes over leadership |";
+const LEADERSHIP = { fit: "yes", lastResort: "as a last resort", unfit: "only if the leader must leave" };
 
 const rows = CONDITION_NAMES.map((name) => {
-  const { summary, refusal, countsForQuorum, check, isAlarm, isFitToLead } = EFFECTS[name];
+  const { summary, refusal, countsForQuorum, check, isAlarm, leadership } = EFFECTS[name];
   const cells = [
     `\`${name}\``,
     summary,
@@ -18,7 +19,7 @@ const rows = CONDITION_NAMES.map((name) => {
     countsForQuorum ? "yes" : "no",
     isAlarm ? "`ALARM NOSPACE`" : check === undefined ? "not affected" : "fails",
     check === undefined ? "none" : `\`${check}\``,
-    isFitToLead ? "yes" : "as a last resort",
+    LEADERSHIP[leadership],
   ];
   return `| ${cells.join(" | ")} |\n`;
 });

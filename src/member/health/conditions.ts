@@ -4,6 +4,14 @@
 import { CANNOT_KEEP_UP, Code, type EtcdError, errors, etcdError, OUT_OF_MEMORY } from "../../base/errors.ts";
 import { Signal } from "../../base/signal.ts";
 
+/**
+ * Whether a member is chosen as the next leader:
+ * - fit: it is preferred to all others
+ * - lastResort: it is chosen only if no candidate is fit
+ * - unfit: no detector hands over to it. A leader that has to leave treats it as a last resort.
+ */
+export type Leadership = "fit" | "lastResort" | "unfit";
+
 export type Effects = {
   /** The message, unless the detector gives one with figures. */
   readonly summary: string;
@@ -11,14 +19,15 @@ export type Effects = {
   readonly refusal?: EtcdError;
   /** The error of requests that are about to time out. Their outcome is unknown: other members may have committed them. */
   readonly timeoutError?: EtcdError;
+  /** False if its log reaches no disk. It still applies what the others commit, so it may serve more than it stores. */
+  readonly canFlush: boolean;
   /** False if no other member may be stopped or removed in reliance on this one. */
   readonly countsForQuorum: boolean;
   /** The name of the check that fails in /readyz. With one, /health, Status and `etcdctl endpoint health` fail too. */
   readonly check?: string;
   /** The last two report it as the alarm NOSPACE, which a probe can exclude. */
   readonly isAlarm?: true;
-  /** False if it should become the leader only when no other member can. */
-  readonly isFitToLead: boolean;
+  readonly leadership: Leadership;
 };
 
 const timedOut = (why: string): EtcdError => etcdError(Code.Unknown, `etcdserver: request timed out, ${why}`);
@@ -28,68 +37,78 @@ const ROWS = {
   outOfMemory: {
     summary: "this member is out of memory",
     refusal: OUT_OF_MEMORY,
+    canFlush: true,
     countsForQuorum: false,
     check: "memory",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   rebuilding: {
     summary: "this member is replacing its data with a copy from the leader",
     refusal: errors.noLeader,
+    canFlush: true,
     countsForQuorum: false,
     check: "rebuild",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   filesLost: {
     summary: "files of this member were deleted, moved or replaced",
     timeoutError: timedOut("files of this member were deleted, moved or replaced"),
+    canFlush: false,
     countsForQuorum: false,
     check: "data_files",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   diskFull: {
     summary: "no space left on the device of this member's log",
     timeoutError: timedOut("no space left on the device of this member"),
+    canFlush: false,
     countsForQuorum: false,
     check: "disk_space",
     isAlarm: true,
-    isFitToLead: false,
+    leadership: "unfit",
   },
   diskStalled: {
     summary: "a disk write of this member is stalled",
     timeoutError: timedOut("a disk write of this member is stalled"),
+    canFlush: false,
     countsForQuorum: false,
     check: "disk_write",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   lagging: {
     summary: "this member cannot keep up, and serves no clients",
     refusal: CANNOT_KEEP_UP,
+    canFlush: true,
     countsForQuorum: false,
     check: "lag",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   applyBlocked: {
     summary: "this member cannot apply the next entry until damaged data is repaired",
+    canFlush: true,
     countsForQuorum: false,
     check: "apply",
-    isFitToLead: false,
+    leadership: "unfit",
   },
   commitStalled: {
     summary: "writes are not being committed, because no quorum stores them",
+    canFlush: true,
     countsForQuorum: true,
     check: "commit",
-    isFitToLead: true,
+    leadership: "fit",
   },
   degraded: {
     summary: "this member is much slower than a quorum of the others",
+    canFlush: true,
     countsForQuorum: true,
-    isFitToLead: false,
+    leadership: "lastResort",
   },
   // Its reads wait for the leader, and so do the probes. A report of this is soon outdated, so it does not affect ranking.
   starting: {
     summary: "this member has not caught up with the cluster since it started",
+    canFlush: true,
     countsForQuorum: false,
-    isFitToLead: true,
+    leadership: "fit",
   },
 } as const satisfies Record<string, Effects>;
 
@@ -97,9 +116,16 @@ export type ConditionName = keyof typeof ROWS;
 export const EFFECTS: Readonly<Record<ConditionName, Effects>> = ROWS;
 export const CONDITION_NAMES = Object.keys(ROWS) as readonly ConditionName[];
 
-/** Whether all of another member's conditions allow this. One that only a newer release knows does not. */
-export function allow(names: readonly string[], effect: "countsForQuorum" | "isFitToLead"): boolean {
-  return names.every((name) => EFFECTS[name as ConditionName]?.[effect] === true);
+/** Whether a member with these conditions counts for the quorum. With one that only a newer release knows, it does not. */
+export function countsForQuorumWith(names: readonly string[]): boolean {
+  return names.every((name) => EFFECTS[name as ConditionName]?.countsForQuorum);
+}
+
+/** The worst value among a member's conditions. One that only a newer release knows makes it unfit. */
+export function leadershipWith(names: readonly string[]): Leadership {
+  const values = names.map((name) => EFFECTS[name as ConditionName]?.leadership ?? "unfit");
+  if (values.includes("unfit")) return "unfit";
+  return values.includes("lastResort") ? "lastResort" : "fit";
 }
 
 export type Condition = Effects & { readonly name: ConditionName; readonly message: string };

@@ -8,14 +8,11 @@ import { rankSuccessors } from "../../core/cluster/successor.ts";
 import { conditionsOf, type PeerReports, type Report } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
-import { allow } from "./conditions.ts";
+import { leadershipWith } from "./conditions.ts";
 
-/** Whether a leader that cannot go on may hand over to this member. A degraded one is only ranked last. */
+/** Whether a leader that cannot go on may hand over to this member. */
 export function canLead(report: Report): boolean {
-  return allow(
-    conditionsOf(report).filter((name) => name !== "degraded"),
-    "isFitToLead",
-  );
+  return leadershipWith(conditionsOf(report)) !== "unfit";
 }
 
 type Leases = Pick<LeaseKeeper, "beforeTransfer">;
@@ -53,7 +50,7 @@ export class Succession {
       const since = id === localId ? undefined : network.transport.activeSince(id);
       if (since === undefined) return [];
       const { match = 0, arrival = since } = progress.get(id) ?? {};
-      return { id, isFit: allow(conditionsOf(this.#reports.latest(id)), "isFitToLead"), match, arrival };
+      return { id, isFit: leadershipWith(conditionsOf(this.#reports.latest(id))) === "fit", match, arrival };
     });
     return rankSuccessors(candidates)[0]?.id;
   }

@@ -10,7 +10,7 @@ import type { CairnTraits } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import { EtcdFault } from "../requests/fault.ts";
 import { LIST_ALARMS, RequestField } from "../requests/request.ts";
-import { allow } from "./conditions.ts";
+import { countsForQuorumWith } from "./conditions.ts";
 
 /** The pause between two requests to a member doubles up to this. */
 const PAUSE_MILLIS_MAX = 100;
@@ -62,7 +62,7 @@ export class WriteProbe implements Probe {
           await network.peers.downgradeEnabled(peerUrls, millisLeft());
           hasStored = true;
         }
-        if (hasStored && allow(report?.conditions ?? [], "countsForQuorum")) return "healthy";
+        if (hasStored && countsForQuorumWith(report?.conditions ?? [])) return "healthy";
         await sleep(clock, Math.min(pause, PAUSE_MILLIS_MAX));
       }
     } catch {

@@ -1,7 +1,7 @@
 // Turns the members' status and metrics into the values of the overview. If a member's status requires authentication,
 // the same values are taken from its metrics.
 
-import { allow } from "../../../member/health/conditions.ts";
+import { countsForQuorumWith } from "../../../member/health/conditions.ts";
 import { durabilityOf, troubleOf } from "../../doctor/facts/journal-facts.ts";
 import { writeRate } from "../../doctor/facts/load-facts.ts";
 import type { Metric } from "../../doctor/facts/metric-catalog.ts";
@@ -68,7 +68,7 @@ function toleranceOf(views: readonly MemberView[]): string {
   const counting = voters.filter(
     (view) =>
       ["leader", "follower"].includes(roleOf(view)) &&
-      allow(conditionsIn(view.metrics?.last), "countsForQuorum"),
+      countsForQuorumWith(conditionsIn(view.metrics?.last)),
   );
   const text = describeTolerance(counting.length, voters.length);
   return counting.every(isCairn)
@@ -166,7 +166,7 @@ function rowOf(view: MemberView, ofLeader: Figure): MemberRow {
     conditions: conditionsIn(metrics?.last).map((condition) => ({
       name: condition,
       text: describeCondition(condition, name || id),
-      tone: allow([condition], "countsForQuorum") ? "warning" : "critical",
+      tone: countsForQuorumWith([condition]) ? "warning" : "critical",
     })),
     program: metrics === undefined ? null : isCairn(view) ? "Cairn" : "etcd",
     release: cairnReleaseOf(view) ?? "",

@@ -3,7 +3,7 @@
 import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 
 import { quorumOf } from "../../../core/cluster/quorum.ts";
-import { allow } from "../../../member/health/conditions.ts";
+import { countsForQuorumWith } from "../../../member/health/conditions.ts";
 import { type Failure, failureOf } from "../../host/cluster/failure.ts";
 import { conditionsIn } from "../../host/cluster/health.ts";
 import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
@@ -129,5 +129,5 @@ export function clientCommand(
 
 /** The conditions that keep a member from counting towards the quorum. */
 export function impairmentsOf({ metrics, conditions = conditionsIn(metrics?.last) }: MemberView): string[] {
-  return conditions.filter((name) => !allow([name], "countsForQuorum"));
+  return conditions.filter((name) => !countsForQuorumWith([name]));
 }

@@ -3,7 +3,12 @@
 import { countOf } from "../../../base/count-of.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { rankSuccessors } from "../../../core/cluster/successor.ts";
-import { allow, type ConditionName, EFFECTS } from "../../../member/health/conditions.ts";
+import {
+  type ConditionName,
+  countsForQuorumWith,
+  EFFECTS,
+  leadershipWith,
+} from "../../../member/health/conditions.ts";
 import { nameOf, type Peer } from "./peer.ts";
 
 /** The active conditions in a reading of /metrics, including those that only a newer release knows. */
@@ -24,7 +29,7 @@ export function describeCondition(condition: string, member: string): string {
 export function impairmentOf(peer: Peer): string | undefined {
   const { conditions = [], flush, status, failure } = peer;
   const name = nameOf(peer);
-  const condition = conditions.find((one) => !allow([one], "countsForQuorum"));
+  const condition = conditions.find((one) => !countsForQuorumWith([one]));
   if (condition !== undefined) return describeCondition(condition, name);
   if (flush?.failure !== undefined && flush.failure.kind !== "login")
     return `${name} did not complete a test write (${flush.failure.text})`;
@@ -36,9 +41,7 @@ export function impairmentOf(peer: Peer): string | undefined {
 
 /** Whether another member may be stopped in reliance on this one. */
 export function countsForQuorum({ state, isLearner, flush, conditions = [] }: Peer): boolean {
-  return (
-    state === "serving" && !isLearner && flush?.failure === undefined && allow(conditions, "countsForQuorum")
-  );
+  return state === "serving" && !isLearner && flush?.failure === undefined && countsForQuorumWith(conditions);
 }
 
 /** A line for each member that an operator must know of before another one is stopped. */
@@ -48,7 +51,7 @@ export function healthWarnings(peers: readonly Peer[]): string[] {
     if (impairment !== undefined) return `Warning: ${impairment}.`;
     if (peer.flush?.failure !== undefined)
       return `Warning: it is unknown whether ${name} can write (${peer.flush.failure.text}).`;
-    const unfit = peer.conditions?.find((one) => !allow([one], "isFitToLead"));
+    const unfit = peer.conditions?.find((one) => leadershipWith([one]) !== "fit");
     if (unfit === undefined) return [];
     return `Warning: ${describeCondition(unfit, name)}. While another member is stopped, writes may wait for ${name}.`;
   });
@@ -70,7 +73,7 @@ export function describeTolerance(counting: number, voters: number): string {
 export function successorAmong(followers: readonly Peer[]): Peer | undefined {
   const candidates = followers.filter(countsForQuorum).map((peer) => ({
     peer,
-    isFit: allow(peer.conditions ?? [], "isFitToLead"),
+    isFit: leadershipWith(peer.conditions ?? []) === "fit",
     match: 0,
     arrival: peer.flush?.millis ?? 0,
   }));
@@ -89,7 +92,7 @@ export function isStoredElsewhere(own: Peer, peers: readonly Peer[]): boolean {
   );
 }
 
-/** Writes time out in the conditions in which a member cannot flush. It still applies what the others commit. */
+/** A member that cannot flush still applies what the others commit. */
 export function mayBeAheadOfDisk(conditions: readonly string[]): boolean {
-  return conditions.some((name) => EFFECTS[name as ConditionName]?.timeoutError !== undefined);
+  return conditions.some((name) => EFFECTS[name as ConditionName]?.canFlush === false);
 }
