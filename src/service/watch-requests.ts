@@ -41,7 +41,8 @@ export class WatchRequests {
 
   add(bytes: Uint8Array): void {
     const { engine, store } = this.#parts;
-    const index = trailsAnnounced(this.#parts) && startsNow(bytes) ? (engine.earlyCommit?.announced ?? 0) : 0;
+    const index =
+      trailsAnnounced(this.#parts) && startsNow(bytes) ? (engine.raft?.earlyCommit.announced ?? 0) : 0;
     if (index === 0 && this.#held.length === 0) {
       this.#serve(bytes, store.currentRevision);
       return;

@@ -72,6 +72,16 @@ export type ReplicationLag = {
   readonly followers: number;
 };
 
+/** What only a Raft engine has. */
+export interface RaftState {
+  /** True while there may be no leader only because a leadership transfer is under way. */
+  readonly isHandingOver: boolean;
+  readonly replication: ReplicationLag;
+  readonly applyState: ApplyState;
+  /** What a follower may have committed before this member (decision 384). */
+  readonly earlyCommit: Announcements;
+}
+
 export interface Engine {
   /**
    * Queues an entry for the end of this turn. An error means that the entry was not proposed. Success does not
@@ -92,17 +102,12 @@ export interface Engine {
   barrier(ready: () => void, failed: (error: EtcdError) => void): void;
   readonly leader: MemberId;
   readonly isLeader: boolean;
-  /** True while there may be no leader only because a leadership transfer is under way. */
-  readonly isHandingOver?: boolean;
-  /** Both are undefined on a journal. */
-  readonly replication?: ReplicationLag;
-  readonly applyState?: ApplyState;
+  /** Undefined on a journal. */
+  readonly raft?: RaftState;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */
   readonly isActive: boolean;
   readonly term: number;
   readonly committedIndex: number;
-  /** On Raft, what a follower may have committed before this member (decision 384). */
-  readonly earlyCommit?: Announcements;
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   /** How many members must be available for the cluster to work; undefined means a majority. */

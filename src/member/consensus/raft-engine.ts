@@ -43,6 +43,7 @@ import type {
   EngineEvents,
   MemberProgress,
   MemoryPressure,
+  RaftState,
   ReplicationLag,
 } from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
@@ -113,7 +114,8 @@ export type RaftEngineOptions = {
 /** etcd returns this raft error message to clients unchanged. */
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
-export class RaftEngine implements Engine {
+export class RaftEngine implements Engine, RaftState {
+  readonly raft: RaftState = this;
   readonly inbox: Inbox;
   readonly #applying: ApplyQueue;
   readonly #node: RawNode;

@@ -96,7 +96,7 @@ export class Degradation {
     const { clock, membership, options } = replica;
     const now = clock.now();
     if (clock.jumps !== true) this.#meter.ticked(now - due);
-    if (replica.engine.isHandingOver === true) this.#transferredAt = now;
+    if (replica.engine.raft?.isHandingOver === true) this.#transferredAt = now;
     if (now < this.#roundAt || this.#isAsking) return;
     this.#roundAt = now + ROUND_MILLIS - Math.min(options.heartbeatMillis, ROUND_MILLIS) / 2;
     const hasPeers = membership.voters.length > 1 && membership.local?.isLearner === false;
@@ -118,7 +118,7 @@ export class Degradation {
     const reports = await this.#ask(others);
     this.#isAsking = false;
     if (replica.stopped) return;
-    const replication = engine.replication!;
+    const replication = engine.raft!.replication;
     const limit = Math.max(ROUND_MILLIS, options.electionMillis);
     const isStalled = this.#flushingMillis >= limit;
     const isLagging = replication.lagMillis >= limit;

@@ -47,7 +47,7 @@ export class Health implements Job {
     const tick = (): void => {
       this.stalls.tick();
       this.memory.check();
-      if (replica.engine.applyState !== undefined) this.degradation.tick(timer.due);
+      if (replica.engine.raft !== undefined) this.degradation.tick(timer.due);
     };
     const timer = metronome.every(replica.options.heartbeatMillis, tick, (error) => replica.fatal(error));
     this.#timer = timer;
@@ -75,7 +75,8 @@ export class Health implements Job {
   get report(): Pick<CairnTraits, "conditions" | "memory" | "slowness" | "followers" | "storedIndex"> {
     const replica = this.#replica;
     const { memory } = replica.options;
-    const { replication, committedIndex } = replica.engine;
+    const { raft, committedIndex } = replica.engine;
+    const replication = raft?.replication;
     return {
       conditions: replica.conditions.active.map(({ name }) => name),
       followers: replication?.followers,

@@ -20,7 +20,7 @@ export function shownAlarms(replica: ReplicaHealth, type: number = AlarmType.Non
   // A member that does not apply entries would show a NOSPACE alarm long after it was cleared.
   const raised = applyContext.alarms
     .get(type)
-    .filter(({ alarm }) => engine.applyState !== "awaitingMemory" || alarm !== AlarmType.NoSpace);
+    .filter(({ alarm }) => engine.raft?.applyState !== "awaitingMemory" || alarm !== AlarmType.NoSpace);
   const own = [
     ...(conditions.active.some(({ isAlarm }) => isAlarm) ? [AlarmType.NoSpace] : []),
     ...(engine.problem?.isCorrupt ? [AlarmType.Corrupt] : []),

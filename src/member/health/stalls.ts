@@ -78,7 +78,7 @@ export class Stalls {
       millis >= this.#limitMillis &&
         `a disk write of this member has been stalled for ${Math.floor(millis / 1000)}s`,
     );
-    if (engine.applyState !== undefined) this.#checkCommits(running);
+    if (engine.raft !== undefined) this.#checkCommits(running);
     this.poll();
   }
 
@@ -107,7 +107,7 @@ export class Stalls {
     if (stopped || conditions.has(stall)) return false;
     // Another check reports these, and can be excluded.
     if (engine.leader === 0n || conditions.active.some(({ check }) => check !== undefined)) return true;
-    const { replication } = engine;
+    const replication = engine.raft?.replication;
     if (replication === undefined) return true;
     const reached = stall === "diskStalled" ? replication.flushedIndex : engine.committedIndex;
     if (reached >= Math.min(index, log.raft.lastIndex())) return true;

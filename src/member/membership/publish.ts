@@ -59,7 +59,7 @@ export function publish(
         logger.warn("stopped publish because server is stopping", { ...fields, ...timeout });
         return;
       }
-      if (replica.conditions.has("rebuilding") || replica.engine.applyState === "awaitingMemory") {
+      if (replica.conditions.has("rebuilding") || replica.engine.raft?.applyState === "awaitingMemory") {
         clock.after(RETRY_MILLIS, attempt);
         return;
       }

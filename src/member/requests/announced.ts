@@ -9,7 +9,7 @@ export type AnnouncedParts = {
   readonly engine: {
     readonly term: number;
     readonly appliedIndex: number;
-    readonly earlyCommit?: Announcements;
+    readonly raft?: { readonly earlyCommit: Announcements };
   };
   readonly appliedWaits: AppliedWaits;
   readonly clock: Clock;
@@ -18,8 +18,8 @@ export type AnnouncedParts = {
 
 /** False once a wait for these entries has timed out, because such requests must also work without a quorum. */
 export function trailsAnnounced({ engine, appliedWaits }: AnnouncedParts): boolean {
-  const { appliedIndex, earlyCommit } = engine;
-  if (earlyCommit === undefined || earlyCommit.announced <= appliedIndex) return false;
+  const { appliedIndex, raft } = engine;
+  if (raft === undefined || raft.earlyCommit.announced <= appliedIndex) return false;
   const { term, index } = appliedWaits.overdue;
   return term !== engine.term || index <= appliedIndex;
 }
@@ -30,7 +30,7 @@ export function afterAnnounced(replica: AnnouncedParts, then: () => void): void 
     then();
     return;
   }
-  atAnnounced(replica, replica.engine.earlyCommit?.announced ?? 0, () => replica.clock.endOfTurn(then));
+  atAnnounced(replica, replica.engine.raft?.earlyCommit.announced ?? 0, () => replica.clock.endOfTurn(then));
 }
 
 /**

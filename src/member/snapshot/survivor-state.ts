@@ -22,12 +22,12 @@ export function lastStrandedIndex({ engine, appliedWaits, conditions, log }: Par
   const lacksQuorum = engine.isLeader
     ? overdue.term === engine.term && overdue.index > engine.committedIndex
     : engine.leader === 0n;
-  if (!lacksQuorum || engine.earlyCommit === undefined) return undefined;
+  if (!lacksQuorum || engine.raft === undefined) return undefined;
   // A leader's snapshot is replacing the log.
   if (log.raft.firstIndex() > engine.appliedIndex + 1) return undefined;
   const last = log.raft.lastIndex();
   // Announcements are not stored, so after a restart any entry may have been announced.
-  const index = conditions.has("starting") ? last : Math.min(last, engine.earlyCommit.lastAnnounced);
+  const index = conditions.has("starting") ? last : Math.min(last, engine.raft.earlyCommit.lastAnnounced);
   return index > engine.appliedIndex ? (index as Index) : undefined;
 }
 

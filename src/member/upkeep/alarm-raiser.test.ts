@@ -15,7 +15,7 @@ function setup(version = "3.7.0") {
   const alarms = new Alarms();
   const store = { liveBytes: 0, rows: 0, keptTombstones: 0 };
   const replica = fakeReplica({
-    engine: { applyState: "running" },
+    engine: {},
     applyContext: { alarms },
     membership: { version, localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
     store,

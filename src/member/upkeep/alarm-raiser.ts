@@ -186,7 +186,7 @@ export class AlarmRaiser {
       used < 1 ||
       conditions.has("starting") ||
       engine.leader === 0n ||
-      engine.applyState === "awaitingMemory"
+      engine.raft?.applyState === "awaitingMemory"
     )
       return;
     this.#memoryExceeded();
@@ -245,7 +245,7 @@ export class AlarmRaiser {
     const { options, logger, engine } = this.#replica;
     const own = this.#own(AlarmType.NoSpace);
     const alarm = own ?? this.#ofRemovedMember();
-    if (alarm === undefined || engine.applyState === "awaitingMemory") return;
+    if (alarm === undefined || engine.raft?.applyState === "awaitingMemory") return;
     const clearAtBytes = own === undefined ? Number.POSITIVE_INFINITY : this.#clearAtBytes;
     if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, clearAtBytes)) return;
     if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#room() !== "quorum") return;

@@ -94,7 +94,7 @@ export class Housekeeping implements Job {
     // A checkpoint would hold back the compactions in the log that is being replayed, and their rows would pile up.
     if (conditions.has("starting") && engine.appliedIndex < engine.committedIndex) return this.#running;
     // The log grows, so a checkpoint would always be due, but it would have the same state.
-    if (engine.applyState === "awaitingMemory") return this.#running;
+    if (engine.raft?.applyState === "awaitingMemory") return this.#running;
     if (!this.#isCorrupt && log.reclaimDue(this.source))
       this.#running = this.#timed(this.#reclaim(false), timings.reclaim);
     else if (log.checkpointDue) this.#running = this.#timed(this.checkpointNow(), timings.checkpoint);

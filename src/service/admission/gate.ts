@@ -13,7 +13,7 @@ import type { Request, Rpc } from "../request.ts";
 
 /** The state of a member that the checks need. */
 export interface GateMember {
-  readonly engine: { readonly leader: bigint; readonly isHandingOver?: boolean };
+  readonly engine: { readonly leader: bigint; readonly raft?: { readonly isHandingOver: boolean } };
   readonly membership: {
     readonly version: string | undefined;
     readonly local: { readonly isLearner: boolean } | undefined;
@@ -57,8 +57,8 @@ export class Gate implements Stage {
 
   /** Requests wait for the end of a leadership transfer, which takes one round trip and one fsync. */
   get #isLeaderless(): boolean {
-    const { leader, isHandingOver } = this.#member.engine;
-    return leader === 0n && isHandingOver !== true;
+    const { leader, raft } = this.#member.engine;
+    return leader === 0n && raft?.isHandingOver !== true;
   }
 
   #isCapable(): boolean {

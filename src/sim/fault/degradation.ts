@@ -37,7 +37,7 @@ export const deathAhead: FaultKind = {
 
 function isAhead({ memberIfAny }: Machine): boolean {
   const engine = memberIfAny?.replica.engine;
-  return engine?.replication !== undefined && engine.appliedIndex > engine.replication.flushedIndex;
+  return engine?.raft !== undefined && engine.appliedIndex > engine.raft.replication.flushedIndex;
 }
 
 export const littleCpu: FaultKind = {

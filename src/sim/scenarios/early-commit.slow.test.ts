@@ -284,7 +284,7 @@ async function announceInVain({ cluster, leader }: Zones): Promise<void> {
   for (const { id } of others(cluster, leader)) cluster.network.cut(leader.id, id);
   for (let n = 0; n < 20; n++) beginPut(leader, "k", "lost");
   await cluster.pass(LINK_MILLIS + HOP_MILLIS);
-  assert.equal(leader.member.replica.engine.earlyCommit?.announced, committed(leader) + 20);
+  assert.equal(leader.member.replica.engine.raft?.earlyCommit.announced, committed(leader) + 20);
 }
 
 test("a read completes in an idle cluster although its read index is lost with the leader", async () => {
@@ -483,5 +483,5 @@ test("one member with EarlyCommit=false ends all announcements, as a follower an
   leader.member.replica.engine.transferLeader(third.id);
   await cluster.pass(SETTLE_MILLIS);
   for (const machine of [follower, leader]) assert.equal(await roundTripsOfPut(cluster, machine), 2);
-  assert.equal(third.member.replica.engine.earlyCommit?.lastAnnounced, 0);
+  assert.equal(third.member.replica.engine.raft?.earlyCommit.lastAnnounced, 0);
 });

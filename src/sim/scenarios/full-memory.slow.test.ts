@@ -74,7 +74,7 @@ async function overfilled(settings: Partial<MemberOptions> = {}): Promise<Three>
   await grantAll(made.cluster, made.a, 1, 100);
   await made.cluster.until(
     "it stops applying",
-    () => made.small.member.replica.engine.applyState === "awaitingMemory",
+    () => made.small.member.replica.engine.raft?.applyState === "awaitingMemory",
   );
   return made;
 }
