@@ -23,6 +23,7 @@ import { transferBeforeStop } from "./consensus/leadership.ts";
 import type { DirectoryGuard } from "./damage/repair/directory-guard.ts";
 import type { RepairHistory } from "./damage/repair/repair-history.ts";
 import { Repairer } from "./damage/repair/repairer.ts";
+import type { Recovery } from "./health/full-memory.ts";
 import { Health } from "./health/health.ts";
 import type { Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
@@ -37,7 +38,7 @@ import { PeerReports } from "./network/peer-reports.ts";
 import { Peers } from "./network/peers.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import { Callers } from "./requests/callers.ts";
-import { AlarmRaiser } from "./upkeep/alarm-raiser.ts";
+import { AlarmRaiser, type Headroom } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
 import { CorruptionCheck } from "./upkeep/corruption-check.ts";
@@ -50,6 +51,8 @@ import { WatchPacer } from "./watch/watch-pacer.ts";
 export type MemberParts = ReplicaParts & {
   /** Replaces all data of this member, when it cannot be repaired value by value. */
   readonly takeCopy: (why: string) => void;
+  /** Undefined on a journal. */
+  readonly recovery: Recovery | undefined;
   readonly metronome: Metronome;
   readonly hasJournal: boolean;
   readonly cpu: Cpu | undefined;
@@ -135,11 +138,13 @@ export class Member implements EngineEvents {
     this.departure = new Departure(replica);
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
-    this.alarms = new AlarmRaiser(replica, () => this.health.memory.room, new PrefixQuotas(replica));
+    const headroom = (): Headroom => this.health.memory?.headroom ?? "none";
+    this.alarms = new AlarmRaiser(replica, headroom, new PrefixQuotas(replica));
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     const reports = new PeerReports(replica);
-    this.health = new Health(replica, { alarms: this.alarms, leases: this.leases, reports, cpu: parts.cpu });
+    const { cpu, recovery } = parts;
+    this.health = new Health(replica, { alarms: this.alarms, leases: this.leases, reports, cpu, recovery });
     this.leaderWatch = new LeaderWatch(replica);
     this.#versions = new VersionMonitor(replica, reports);
     this.corruptionCheck = new CorruptionCheck(replica, {

@@ -27,8 +27,17 @@ export interface MemoryPressure {
   /** It takes no more entries. It does not respond to heartbeats either, or the leader would send snapshots. */
   readonly isCutOff: boolean;
   /** The member to which `leader` should transfer its leadership instead. */
-  standIn(leader: MemberId): MemberId | undefined;
+  alternativeSuccessor(leader: MemberId): MemberId | undefined;
 }
+
+/** For a member whose memory limit is unknown. */
+export const NO_MEMORY_PRESSURE: MemoryPressure = {
+  isOutOfMemory: false,
+  isHolding: false,
+  holdsEntries: false,
+  isCutOff: false,
+  alternativeSuccessor: () => undefined,
+};
 
 export interface EngineEvents {
   /**

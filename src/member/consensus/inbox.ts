@@ -56,7 +56,7 @@ export class Inbox {
     const { memory, node } = this.#parts;
     if (type !== MessageType.MsgTimeoutNow) return type === MessageType.MsgApp && memory.isCutOff;
     // The leader takes no proposals during its transfer, so it must not be left waiting.
-    const to = memory.standIn(from);
+    const to = memory.alternativeSuccessor(from);
     if (to !== undefined && term === node.term) node.transferLeader(to);
     return true;
   }

@@ -1,13 +1,12 @@
 // Detects that this member's disk, or the commits of its cluster, have stalled. Reads can succeed in both cases
 // (decision 381), whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is
-// never a stall.
+// never a stall. stall-policy.ts has the rules.
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
-import { LIST_ALARMS, RequestField } from "../requests/request.ts";
+import type { Perform } from "./actions.ts";
 import { stalledMillis } from "./problems.ts";
+import { decideCommits, diskStall, FIRST_COMMIT_STATE, judgeCheck, type Verdict } from "./stall-policy.ts";
 
-/** A write can wait for two fsyncs, so with longer ones it no longer fits into etcdctl's timeout of five seconds. */
-const STALLED_MILLIS = 2500;
 /** Further checks fail at once. */
 const WAITING_MAX = 10_000;
 
@@ -21,16 +20,14 @@ type Waiter = {
 
 export class Stalls {
   readonly #replica: Replica;
-  readonly #limitMillis: number;
+  readonly #perform: Perform;
   readonly #waiting = new Set<Waiter>();
   #lastFlushMillis = 0;
-  #committed = 0;
-  #uncommittedMillis = 0;
-  #testAt = 0;
+  #commits = FIRST_COMMIT_STATE;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, perform: Perform) {
     this.#replica = replica;
-    this.#limitMillis = Math.max(STALLED_MILLIS, replica.options.electionMillis);
+    this.#perform = perform;
   }
 
   /**
@@ -46,8 +43,8 @@ export class Stalls {
       done,
     };
     const verdict = this.#judge(waiter);
-    if (verdict === undefined && this.#waiting.size < WAITING_MAX) this.#waiting.add(waiter);
-    else done(verdict ?? false);
+    if (verdict === "waiting" && this.#waiting.size < WAITING_MAX) this.#waiting.add(waiter);
+    else done(verdict === "passed");
   }
 
   flushed(millis: number): void {
@@ -61,56 +58,55 @@ export class Stalls {
     if (this.#waiting.size === 0) return;
     for (const waiter of this.#waiting) {
       const verdict = this.#judge(waiter);
-      if (verdict !== undefined && this.#waiting.delete(waiter)) waiter.done(verdict);
+      if (verdict !== "waiting" && this.#waiting.delete(waiter)) waiter.done(verdict === "passed");
     }
   }
 
   /** Call once per heartbeat interval. */
   tick(): void {
-    const { engine, conditions, slowLog } = this.#replica;
+    const { engine, conditions, slowLog, options } = this.#replica;
     const running = stalledMillis(this.#replica);
     slowLog.stalled(running);
     if (engine.flushingSince === undefined) this.#lastFlushMillis = 0;
-    // The condition does not end between two fsyncs that both take too long.
-    const millis = Math.max(running, conditions.has("diskStalled") ? this.#lastFlushMillis : 0);
-    conditions.set(
-      "diskStalled",
-      millis >= this.#limitMillis &&
-        `a disk write of this member has been stalled for ${Math.floor(millis / 1000)}s`,
-    );
+    const stall = diskStall({
+      stalledMillis: running,
+      previousMillis: this.#lastFlushMillis,
+      wasStalled: conditions.has("diskStalled"),
+      electionMillis: options.electionMillis,
+    });
+    conditions.set("diskStalled", stall);
     if (engine.raft !== undefined) this.#checkCommits(running);
     this.poll();
   }
 
   #checkCommits(stalledMillis: number): void {
     const { engine, conditions, log, options, clock } = this.#replica;
-    const isPending = log.raft.lastIndex() > engine.committedIndex;
-    // A follower that stores nothing does not learn of commits either.
-    const isInformed =
-      engine.isLeader ||
-      (engine.leader !== 0n && engine.flushingSince === undefined && conditions.refusal === undefined);
-    const isWaiting = isPending && isInformed && engine.committedIndex === this.#committed;
-    this.#uncommittedMillis = isWaiting ? this.#uncommittedMillis + options.heartbeatMillis : 0;
-    this.#committed = engine.committedIndex;
-    conditions.set("commitStalled", this.#uncommittedMillis >= 2 * this.#limitMillis);
-    // This member still responds to heartbeats, so an idle cluster would not notice that it has lost its quorum.
-    const isUseless = stalledMillis >= 2 * this.#limitMillis || conditions.has("filesLost");
-    if (!isUseless || engine.leader === 0n || clock.now() < this.#testAt || (isPending && engine.isLeader))
-      return;
-    this.#testAt = clock.now() + this.#limitMillis;
-    this.#replica.proposeUnconfirmed(RequestField.Alarm, LIST_ALARMS);
+    const { state, actions } = decideCommits(this.#commits, {
+      now: clock.now(),
+      electionMillis: options.electionMillis,
+      heartbeatMillis: options.heartbeatMillis,
+      stalledMillis,
+      lastIndex: log.raft.lastIndex(),
+      committed: engine.committedIndex,
+      isLeader: engine.isLeader,
+      hasLeader: engine.leader !== 0n,
+      isFlushing: engine.flushingSince !== undefined,
+      refusesRequests: conditions.refusal !== undefined,
+      hasLostFiles: conditions.has("filesLost"),
+    });
+    this.#commits = state;
+    this.#perform(actions);
   }
 
-  /** Undefined while the check must wait. */
-  #judge({ stall, index, deadline }: Waiter): boolean | undefined {
+  #judge({ stall, index, deadline }: Waiter): Verdict {
     const { engine, conditions, log, clock, stopped } = this.#replica;
-    if (stopped || conditions.has(stall)) return false;
-    // Another check reports these, and can be excluded.
-    if (engine.leader === 0n || conditions.active.some(({ check }) => check !== undefined)) return true;
-    const replication = engine.raft?.replication;
-    if (replication === undefined) return true;
-    const reached = stall === "diskStalled" ? replication.flushedIndex : engine.committedIndex;
-    if (reached >= Math.min(index, log.raft.lastIndex())) return true;
-    return clock.now() < deadline ? undefined : false;
+    const { raft } = engine;
+    return judgeCheck({
+      hasFailed: stopped || conditions.has(stall),
+      hasOtherProblem: engine.leader === 0n || conditions.active.some(({ check }) => check !== undefined),
+      reached: raft && (stall === "diskStalled" ? raft.replication.flushedIndex : engine.committedIndex),
+      awaited: Math.min(index, log.raft.lastIndex()),
+      isOverdue: clock.now() >= deadline,
+    });
   }
 }

@@ -5,6 +5,7 @@ import { CAIRN_RELEASE } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { rankSuccessors } from "../../core/cluster/successor.ts";
+import type { MemberProgress } from "../consensus/engine.ts";
 import { conditionsOf, type PeerReports, type Report } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
@@ -13,6 +14,25 @@ import { leadershipWith } from "./conditions.ts";
 /** Whether a leader that cannot go on may hand over to this member. */
 export function canLead(report: Report): boolean {
   return leadershipWith(conditionsOf(report)) !== "unfit";
+}
+
+export type ConnectedVoter = {
+  readonly id: MemberId;
+  readonly activeSince: number;
+  /** Only a leader knows it. */
+  readonly progress: Omit<MemberProgress, "recentActive"> | undefined;
+  readonly report: Report | undefined;
+};
+
+/** Where acknowledgements are unknown, the oldest connection wins, as in etcd. */
+export function chooseSuccessor(voters: readonly ConnectedVoter[]): MemberId | undefined {
+  const candidates = voters.map(({ id, activeSince, progress, report }) => ({
+    id,
+    isFit: leadershipWith(conditionsOf(report)) === "fit",
+    match: progress?.match ?? 0,
+    arrival: progress?.arrival ?? activeSince,
+  }));
+  return rankSuccessors(candidates)[0]?.id;
 }
 
 type Leases = Pick<LeaseKeeper, "beforeTransfer">;
@@ -37,22 +57,16 @@ export class Succession {
       this.#vouched = membership.members().map(({ id }) => id);
   }
 
-  #runsThisRelease(id: MemberId): boolean {
-    const report = this.#reports.latest(id);
-    return report === undefined ? this.#vouched.includes(id) : report.cairn?.version === CAIRN_RELEASE;
-  }
-
-  /** The best of the connected `voters`. Where acknowledgements are unknown, the oldest connection wins, as in etcd. */
+  /** The best of the connected `voters`. */
   best(voters: readonly ClusterMember[] = this.#replica.membership.voters): MemberId | undefined {
     const { engine, network, localId } = this.#replica;
     const progress = engine.progress();
-    const candidates = voters.flatMap(({ id }) => {
-      const since = id === localId ? undefined : network.transport.activeSince(id);
-      if (since === undefined) return [];
-      const { match = 0, arrival = since } = progress.get(id) ?? {};
-      return { id, isFit: leadershipWith(conditionsOf(this.#reports.latest(id))) === "fit", match, arrival };
+    const connected = voters.flatMap(({ id }) => {
+      const activeSince = id === localId ? undefined : network.transport.activeSince(id);
+      if (activeSince === undefined) return [];
+      return { id, activeSince, progress: progress.get(id), report: this.#reports.latest(id) };
     });
-    return rankSuccessors(candidates)[0]?.id;
+    return chooseSuccessor(connected);
   }
 
   /** On a leader, transfers leadership to the best candidate. Call it again to retry a failed attempt. */
@@ -65,5 +79,10 @@ export class Succession {
       this.#leases.beforeTransfer();
     // The last entry may wait for a running fsync, and then for its own.
     engine.transferLeader(to, 2 * (this.#reports.latest(to)?.cairn?.slowness?.diskMillis ?? 0));
+  }
+
+  #runsThisRelease(id: MemberId): boolean {
+    const report = this.#reports.latest(id);
+    return report === undefined ? this.#vouched.includes(id) : report.cairn?.version === CAIRN_RELEASE;
   }
 }

@@ -78,7 +78,7 @@ export async function openOnLog(
   const log = await openLog(logOptions, () => claimFromEtcd(directory, options, world));
   try {
     const member = await build(log);
-    handlers.spaceChanged = (full) => member.health.device.changed(full);
+    handlers.spaceChanged = (full) => member.health.disk.changed(full);
     handlers.fatal = (error) => member.replica.fatal(error);
     return member;
   } catch (error) {
@@ -106,6 +106,7 @@ type GivenParts = Pick<
   | "firstRequestId"
   | "onFatal"
   | "takeCopy"
+  | "recovery"
   | "repairHistory"
 >;
 

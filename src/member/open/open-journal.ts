@@ -92,6 +92,7 @@ async function start(
     // both.
     firstRequestId: random64(random) >> 1n,
     takeCopy: (why) => onCorruption(new Error(why)),
+    recovery: undefined,
     repairHistory: await RepairHistory.read(options.dataDirectory, disk, world.clock),
     onFatal: (error) => {
       const cause = error.cause ?? error;

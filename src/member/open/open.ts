@@ -14,6 +14,7 @@ import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
 import { readSkipped } from "../apply/skipped-entries.ts";
+import { NO_MEMORY_PRESSURE } from "../consensus/engine.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
 import {
@@ -164,6 +165,11 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     firstRequestId,
     onFatal: world.onFatal,
     takeCopy: (why) => rebuilder.takeCopy(why),
+    recovery: {
+      beginsWithCopy: rebuilding !== undefined,
+      takeSmallerCopy: () => rebuilder.takeSmallerCopy(),
+      remember: (members) => rebuilder.remember(members),
+    },
     repairHistory,
   });
   const { replica } = member;
@@ -189,7 +195,6 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     disk: fenced.disk,
     holder,
   });
-  member.health.memory.enable(rebuilder);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(member, engine, directory, fenced);
   const receiver = newReceiver(replica, engine.inbox, snapshots, {
@@ -281,7 +286,7 @@ function newEngine(
       storage: log.raft,
       writer: log.writer,
       gate: guard,
-      memory: member.health.memory,
+      memory: member.health.memory ?? NO_MEMORY_PRESSURE,
       conditions: replica.conditions,
       counters,
       successor: () => member.health.succession.best(),
@@ -334,7 +339,7 @@ function newSnapshots(
     disk,
     digest,
     directory,
-    admit: (from, index) => health.memory.admitSnapshot(from, index),
+    admit: (from, index) => health.memory?.admitSnapshot(from, index) ?? Promise.resolve(),
     seed: () => random.below(2 ** 31),
     raft: {
       step(message) {

@@ -46,18 +46,18 @@ const ANNOUNCEMENTS_MAX = 100;
 
 /**
  * What the other voters have reported about their memory:
- * - quorum: a quorum of them has ample room, so this member's memory is no reason for an alarm
+ * - quorum: a quorum of them has ample headroom, so this member's memory is no reason for an alarm
  * - absent: they had, but some have stopped responding while this member is out of memory
- * - none: no quorum has room, or there are no other voters
+ * - none: no quorum has headroom, or there are no other voters
  * - unknown: they have not been asked yet
  */
-export type Room = "quorum" | "absent" | "none" | "unknown";
+export type Headroom = "quorum" | "absent" | "none" | "unknown";
 
 type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "largestFields" | "poll">;
 
 export class AlarmRaiser {
   readonly #replica: Replica;
-  readonly #room: () => Room;
+  readonly #headroom: () => Headroom;
   readonly #prefixes: Prefixes;
   #pending = false;
   #proposedInTerm = 0;
@@ -77,10 +77,10 @@ export class AlarmRaiser {
 
   #logged: readonly Alarm[];
 
-  constructor(replica: Replica, room: () => Room, prefixes: Prefixes) {
+  constructor(replica: Replica, headroom: () => Headroom, prefixes: Prefixes) {
     this.#prefixes = prefixes;
     this.#replica = replica;
-    this.#room = room;
+    this.#headroom = headroom;
     this.#logged = [...replica.applyContext.alarms.get(AlarmType.None)];
     this.#started = replica.clock.now();
   }
@@ -200,8 +200,8 @@ export class AlarmRaiser {
   get #memoryUsed(): number {
     const used = memoryQuotaUsed(this.#replica);
     if (used < 1) return used;
-    const room = this.#room();
-    return room === "none" || room === "absent" ? used : 0;
+    const headroom = this.#headroom();
+    return headroom === "none" || headroom === "absent" ? used : 0;
   }
 
   /** Raises or clears the alarm of a member that has stopped applying, and so does not know which alarms there are. */
@@ -248,7 +248,7 @@ export class AlarmRaiser {
     if (alarm === undefined || engine.raft?.applyState === "awaitingMemory") return;
     const clearAtBytes = own === undefined ? Number.POSITIVE_INFINITY : this.#clearAtBytes;
     if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, clearAtBytes)) return;
-    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#room() !== "quorum") return;
+    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#headroom() !== "quorum") return;
     logger.info(
       `space is available again; disarming the NOSPACE alarm of ${own ? "this" : "a removed"} member`,
     );

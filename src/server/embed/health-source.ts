@@ -68,7 +68,8 @@ export function healthSource(member: Member): HealthSource {
         memberId: hexId(memberId),
         name: alarmName(alarm),
       })),
-    hasLeader: () => member.replica.engine.leader !== 0n || member.replica.engine.raft?.isHandingOver === true,
+    hasLeader: () =>
+      member.replica.engine.leader !== 0n || member.replica.engine.raft?.isHandingOver === true,
     isLearner: () => membership.local?.isLearner ?? false,
     condition: (name, done) => {
       const message = () => conditions.active.find((each) => each.name === name)?.message;

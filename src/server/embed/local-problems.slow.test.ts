@@ -97,7 +97,7 @@ test("with too many full devices all members show the cluster's alarms, and each
   const leader = await cluster.leader();
   const [a, b] = others(cluster, leader) as [Machine, Machine];
   // The device is full, but the space reserved for that situation is still available.
-  for (const { member } of [a, b]) member.health.device.changed(true);
+  for (const { member } of [a, b]) member.health.disk.changed(true);
   const isNamed = (machine: Machine): boolean => healthSource(machine.member).alarms().length === 2;
   await cluster.until("all know of both", () => cluster.machines.every(isNamed));
   const own = "no space left on the device of this member's log";

@@ -96,7 +96,7 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
     );
   const degraded = "Whether this member is much slower than the others in this resource.";
   for (const resource of ["disk", "cpu"] as const) {
-    const isDegraded = (): number => Number(member.health.degradation.resources.includes(resource));
+    const isDegraded = (): number => Number(member.health.degradation?.resources.includes(resource) ?? false);
     metrics.observed("gauge", "cairn_member_degraded", degraded, isDegraded, { resource });
   }
 }
@@ -118,7 +118,7 @@ function registerMemory(
   metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));
   const needed =
     "The memory limit that this member needs while it is out of memory and serves no clients; else 0.";
-  metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => health.memory.neededBytes);
+  metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => health.memory?.neededBytes ?? 0);
   const held = "Seconds for which snapshots, hashes or unread lists have kept compaction from freeing space.";
   metrics.observed("gauge", "cairn_compaction_held_seconds", held, () => replica.longReads.heldMillis / 1000);
 }

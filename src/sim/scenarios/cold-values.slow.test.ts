@@ -127,7 +127,11 @@ test("a compare of more values than the member may hold is applied, and the lead
   });
   const { term } = leader.member.replica.engine;
   assert.equal(await cluster.errorOf(follower, "KV/Txn", request), undefined);
-  await cluster.until("the leader", () => leader.member.replica.engine.raft?.applyState !== "awaitingRead", 60_000);
+  await cluster.until(
+    "the leader",
+    () => leader.member.replica.engine.raft?.applyState !== "awaitingRead",
+    60_000,
+  );
   await cluster.hashes();
   assert.deepEqual([await cluster.get(leader, "all"), leader.leadsTerm], ["yes", term]);
   assertNeverWaited(leader);

@@ -196,9 +196,9 @@ for (const [name, inflict] of Object.entries(DEGRADATIONS)) {
     if (stays) await cluster.pass(10_000);
     else await cluster.until("another member leads", () => others(cluster, leader).some(leads), 5000);
     await cluster.pass(3000);
-    assert.deepEqual(leader.member.health.degradation.resources, [name.includes("disk") ? "disk" : "cpu"]);
+    assert.deepEqual(leader.member.health.degradation!.resources, [name.includes("disk") ? "disk" : "cpu"]);
     heal();
-    await cluster.until("it is well", () => leader.member.health.degradation.resources.length === 0);
+    await cluster.until("it is well", () => leader.member.health.degradation!.resources.length === 0);
     assert.deepEqual(
       [stops.flatMap((stop) => stop()), termOf(follower), logged(cluster, HIDING)],
       [[], stays ? term : term + 1, 1],
@@ -233,10 +233,10 @@ test("a degraded member stays degraded when another one stops", async () => {
   const { cluster, leader, follower, third } = await roles();
   const stop = load(cluster, leader, 300);
   follower.diskMillis.flush = 200;
-  await cluster.until("it is degraded", () => follower.member.health.degradation.resources.length > 0);
+  await cluster.until("it is degraded", () => follower.member.health.degradation!.resources.length > 0);
   third.kill();
   await cluster.pass(8000);
-  assert.deepEqual([stop(), follower.member.health.degradation.resources], [[], ["disk"]]);
+  assert.deepEqual([stop(), follower.member.health.degradation!.resources], [[], ["disk"]]);
 });
 
 for (const [leaderMillis, thirdMillis] of [
@@ -271,7 +271,7 @@ test("a leader with a frozen disk waits for the report of a distant voter if a n
   const cluster = await started(5);
   const leader = await cluster.leader();
   const [full, distant] = others(cluster, leader) as [Machine, Machine];
-  full.member.health.device.changed(true);
+  full.member.health.disk.changed(true);
   cluster.network.distances.set(distant.id, 100);
   leader.diskMillis.flush = FROZEN_MILLIS;
   beginPut(leader, "k", "v");

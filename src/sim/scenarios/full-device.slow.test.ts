@@ -72,14 +72,14 @@ test("without a quorum with free space the cluster is read-only until there is o
   const leader = await cluster.leader();
   const [a, b] = others(cluster, leader) as [Machine, Machine];
   // Reports the device as full before the reserved space is used up.
-  a.member.health.device.changed(true);
+  a.member.health.disk.changed(true);
   await cluster.pass(6000);
   assert.ok(!isReadOnly(leader));
-  b.member.health.device.changed(true);
+  b.member.health.disk.changed(true);
   await cluster.until("it is read-only", () => cluster.machines.every(isReadOnly));
-  a.member.health.device.changed(false);
+  a.member.health.disk.changed(false);
   await cluster.until("it is not", () => !cluster.machines.some(isReadOnly));
-  b.member.health.device.changed(false);
+  b.member.health.disk.changed(false);
   await cluster.put(await cluster.leader(), "k", "v");
 });
 
@@ -88,7 +88,7 @@ test("a full follower raises no alarm for a voter that only the leader reaches, 
   const leader = await cluster.leader();
   const [full, hidden] = others(cluster, leader) as [Machine, Machine];
   cluster.network.cut(hidden.id, full.id);
-  full.member.health.device.changed(true);
+  full.member.health.disk.changed(true);
   await cluster.pass(15_000);
   assert.ok(!isReadOnly(leader));
   hidden.kill();
@@ -99,7 +99,7 @@ test("a full follower that was cut off from the leader does not come back with a
   const cluster = await started();
   const leader = await cluster.leader();
   const full = others(cluster, leader)[0]!;
-  full.member.health.device.changed(true);
+  full.member.health.disk.changed(true);
   cluster.network.partition([[leader.id], [full.id]]);
   await cluster.pass(8500);
   cluster.network.heal();

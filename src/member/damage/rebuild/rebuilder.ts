@@ -158,7 +158,8 @@ export class Rebuilder implements Job {
     if (this.#probe === "applied") return true;
     const { appliedIndex, committedIndex } = this.#parts.engine;
     // The voting rule needs only the log, and a member that is out of memory serves no clients anyway.
-    const isApplied = appliedIndex >= committedIndex || this.#replica.engine.raft?.applyState === "awaitingMemory";
+    const isApplied =
+      appliedIndex >= committedIndex || this.#replica.engine.raft?.applyState === "awaitingMemory";
     return appliedIndex > 0 && isApplied && coversLostLog(logEndOf(this.#replica), lost);
   }
 

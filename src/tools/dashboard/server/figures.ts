@@ -67,8 +67,7 @@ function toleranceOf(views: readonly MemberView[]): string {
     return `Without the metrics of ${hidden.map(({ name, id }) => name || id).join(", ")}, it is unknown how many more members may fail.`;
   const counting = voters.filter(
     (view) =>
-      ["leader", "follower"].includes(roleOf(view)) &&
-      countsForQuorumWith(conditionsIn(view.metrics?.last)),
+      ["leader", "follower"].includes(roleOf(view)) && countsForQuorumWith(conditionsIn(view.metrics?.last)),
   );
   const text = describeTolerance(counting.length, voters.length);
   return counting.every(isCairn)
