@@ -133,6 +133,15 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     words: "above the limit",
   },
   {
+    guarantee: "A leader chooses a successor",
+    name: "a successor is chosen without regard to its conditions",
+    file: "src/member/health/succession.ts",
+    from: 'isFit: leadershipWith(conditionsOf(report)) === "fit",',
+    to: "isFit: true,",
+    test: "src/member/health/succession.test.ts",
+    words: "a fit member is preferred to an unfit one",
+  },
+  {
     guarantee: "One running replica is enough",
     name: "a leading replica serves reads without a new row",
     file: "src/member/journal/journal-engine.ts",
