@@ -114,8 +114,8 @@ export type RaftEngineOptions = {
 /** etcd returns this raft error message to clients unchanged. */
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
-export class RaftEngine implements Engine, RaftState {
-  readonly raft: RaftState = this;
+export class RaftEngine implements Engine {
+  readonly raft: RaftState;
   readonly inbox: Inbox;
   readonly #applying: ApplyQueue;
   readonly #node: RawNode;
@@ -257,6 +257,14 @@ export class RaftEngine implements Engine, RaftState {
       maxInflightBytes: INFLIGHT_BYTES_MAX,
     });
     this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
+    this.raft = new RaftView({
+      options,
+      node: this.#node,
+      applying: this.#applying,
+      electionTimer: this.#electionTimer,
+      reads: this.#reads,
+      followers: (millis) => this.#responses.countRecent(this.#confState.voters, millis),
+    });
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
     this.inbox = new Inbox({
@@ -383,24 +391,6 @@ export class RaftEngine implements Engine, RaftState {
     }
   }
 
-  get applyState(): ApplyState {
-    return this.#applying.state;
-  }
-
-  get isHandingOver(): boolean {
-    return this.#electionTimer.isTransferUnderWay;
-  }
-
-  get replication(): ReplicationLag {
-    const { electionTicks, heartbeatMillis } = this.#options;
-    return {
-      flushedIndex: this.#node.log.unstable.offset - 1,
-      isAtBound: this.#node.log.ahead === "at bound" && this.#options.lost?.end() === undefined,
-      lagMillis: this.#reads.lagMillis,
-      followers: this.#responses.countRecent(this.#confState.voters, electionTicks * heartbeatMillis),
-    };
-  }
-
   get leader(): MemberId {
     return this.#node.lead;
   }
@@ -415,10 +405,6 @@ export class RaftEngine implements Engine, RaftState {
 
   get committedIndex(): number {
     return this.#node.log.committed;
-  }
-
-  get earlyCommit(): Announcements {
-    return this.#node.earlyCommit;
   }
 
   get appliedIndex(): number {
@@ -638,4 +624,42 @@ export class RaftEngine implements Engine, RaftState {
 
 function isNormal({ type }: Entry): boolean {
   return type === EntryType.Normal;
+}
+
+type ViewParts = {
+  readonly options: RaftEngineOptions;
+  readonly node: RawNode;
+  readonly applying: ApplyQueue;
+  readonly electionTimer: ElectionTimer;
+  readonly reads: ReadRounds;
+  /** The number of other voters that have responded within this time. */
+  readonly followers: (millis: number) => number;
+};
+
+class RaftView implements RaftState {
+  readonly earlyCommit: Announcements;
+  readonly #parts: ViewParts;
+
+  constructor(parts: ViewParts) {
+    this.#parts = parts;
+    this.earlyCommit = parts.node.earlyCommit;
+  }
+
+  get applyState(): ApplyState {
+    return this.#parts.applying.state;
+  }
+
+  get isHandingOver(): boolean {
+    return this.#parts.electionTimer.isTransferUnderWay;
+  }
+
+  get replication(): ReplicationLag {
+    const { options, node, reads, followers } = this.#parts;
+    return {
+      flushedIndex: node.log.unstable.offset - 1,
+      isAtBound: node.log.ahead === "at bound" && options.lost?.end() === undefined,
+      lagMillis: reads.lagMillis,
+      followers: followers(options.electionTicks * options.heartbeatMillis),
+    };
+  }
 }
