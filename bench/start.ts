@@ -4,15 +4,15 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { errorText } from "../src/base/error-text.ts";
 import { makeCertificates } from "../test/framework/certificates.ts";
+import { whyNoCgroups } from "../test/framework/cgroup.ts";
 import { makeRunDir, removeRunDir } from "../test/framework/paths.ts";
 import { peer } from "../test/framework/peers/go-programs.ts";
 import { ownProgram } from "../test/framework/process/own-programs.ts";
 import { cpuMs } from "../test/framework/process/process-usage.ts";
 import { realEtcd, Server } from "../test/framework/server.ts";
 import type { Measures } from "./session.ts";
-import { type CpuLimit, tenthOfCore } from "./tenth.ts";
+import { tenthOfCore } from "./tenth.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";
 
 const RUNS = 7;
@@ -44,22 +44,20 @@ async function firstAnswer(server: Server): Promise<number> {
 
 /** Returns no measure if this user cannot create a cgroup. */
 async function withTenthOfCore(server: Server): Promise<Measures> {
-  let limit: CpuLimit;
-  try {
-    limit = tenthOfCore();
-  } catch (error) {
-    console.error(`firstAnswerTenth is not measured: ${errorText(error)}`);
+  const reason = whyNoCgroups();
+  if (reason !== undefined) {
+    console.error(`firstAnswerTenth is not measured: it ${reason}`);
     return {};
   }
+  const cgroup = tenthOfCore();
   const { command } = server;
   try {
-    const launcher = ["sh", "-c", `echo $$ > ${limit.members} && exec "$@"`, "sh"];
-    server.command = { ...command, argv: [...launcher, ...command.argv] };
+    server.command = { ...command, argv: [...cgroup.launcher, ...command.argv] };
     return { firstAnswerTenth: await firstAnswer(server) };
   } finally {
     server.command = command;
     await server.stop();
-    limit.remove();
+    await cgroup.remove();
     await server.restart();
   }
 }

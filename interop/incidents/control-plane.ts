@@ -222,7 +222,7 @@ export class ControlPlane {
     machine.write(`/etc/kubernetes/manifests/${name}.yaml`, stringify(manifest));
     const log = logPath(machine, name);
     machine.write(log, "");
-    const cgroup = this.site.cgroup(`${machine.name}/${name}`);
+    const [cgroup] = this.site.cgroup(`${machine.name}/${name}`).directories;
     await machine.start("container", { command: [program, ...args], cgroup, log, fsyncDelayFile });
   }
 }

@@ -1,6 +1,5 @@
 // The faults, each with the findings that name it. This table is the judge's answer key: it follows from what is
 // injected, and must never be adapted to what the doctor reports.
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
 import { type ControlPlane, FSYNC_DELAY_FILE, type Load } from "./control-plane.ts";
@@ -63,14 +62,15 @@ const disk: Variant = {
 const cpuLimit: Variant = {
   byHand: {
     action: /\b(raise|remove|increase)\b.*\blimit/i,
-    undo: ({ plane, machine }) =>
-      writeFileSync(join(plane.site.cgroup(`${machine.name}/etcd`), "cpu.cfs_quota_us"), "-1"),
+    undo: ({ plane, machine }) => plane.site.cgroup(`${machine.name}/etcd`).unthrottle(),
   },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The kernel's smallest quota is one millisecond, so the lowest limits need a longer period.
     const [quotaMillis, periodMillis] = [scale(3000, 1000) / 1000, scale(100, 200)];
-    limit(plane.site.cgroup(`${machine.name}/etcd`), quotaMillis, periodMillis);
+    plane.site
+      .cgroup(`${machine.name}/etcd`)
+      .setCpuQuota(Math.round(quotaMillis * 1000), periodMillis * 1000);
     return `limit of ${quotaMillis} ms in ${periodMillis} ms`;
   },
 };
@@ -78,26 +78,20 @@ const cpuLimit: Variant = {
 const busyNeighbours: Variant = {
   byHand: {
     action: /\b(stop|move|limit)\b.*\b(process|program|workload|neighbour)/i,
-    undo: ({ plane, machine }) =>
-      writeFileSync(join(plane.site.cgroup(`${machine.name}/neighbours`), "cpu.shares"), "2"),
+    undo: ({ plane, machine }) => plane.site.cgroup(`${machine.name}/neighbours`).setCpuWeight(0),
   },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The machine gets a quarter of a CPU, so that its neighbours do not also starve the other machines.
-    limit(plane.site.cgroup(machine.name), 25, 100);
+    plane.site.cgroup(machine.name).limitCpu(250);
     const cgroup = plane.site.cgroup(`${machine.name}/neighbours`);
     const weight = scale(8, 64);
-    writeFileSync(join(cgroup, "cpu.shares"), String(1024 * weight));
+    cgroup.setCpuWeight(weight);
     const command = ["sh", "-c", "for _ in 1 2 3 4; do while :; do :; done & done; wait"];
-    await machine.start("container", { command, cgroup, log: "/dev/null" });
+    await machine.start("container", { command, cgroup: cgroup.directories[0], log: "/dev/null" });
     return `busy neighbours with ${weight} times the member's weight`;
   },
 };
-
-function limit(cgroup: string, quotaMillis: number, periodMillis: number): void {
-  writeFileSync(join(cgroup, "cpu.cfs_period_us"), String(periodMillis * 1000));
-  writeFileSync(join(cgroup, "cpu.cfs_quota_us"), String(Math.round(quotaMillis * 1000)));
-}
 
 /** A fault of the link between a machine and the hub. */
 function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, object]): Variant {

@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createInterface } from "node:readline";
+import { Cgroup } from "../../test/framework/cgroup.ts";
 import { createLan, type Lan, Namespaces, RUNNER } from "../../test/framework/namespaces.ts";
-import { cgroupPaths } from "../../test/framework/nodes/cgroups.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
 import { type CommandResult, mustRun, runCommand } from "../../test/framework/process/command.ts";
 
@@ -84,17 +84,18 @@ export class Site {
   readonly directory: string;
   readonly #children: ChildProcess[] = [];
   readonly #machines: Namespaces[] = [];
-  readonly #cgroup: string;
+  readonly #cgroup: Cgroup;
 
   constructor(directory: string) {
     this.directory = directory;
-    const cgroup = cgroupPaths(basename(directory)).find((path) => /\/cpu[,/]/.test(path));
-    if (cgroup === undefined) throw new Error("the incidents need the CPU controller of cgroup v1");
-    this.#cgroup = cgroup;
+    this.#cgroup = Cgroup.named(basename(directory), ["cpu"]);
   }
 
   async addHub(): Promise<Machine> {
-    const pid = await this.spawn(["unshare", "--net", "sh", "-c", HUB, "hub", this.#cgroup], "");
+    const pid = await this.spawn(
+      ["unshare", "--net", "sh", "-c", HUB, "hub", ...this.#cgroup.directories],
+      "",
+    );
     const hub = new Machine(this, await createLan(["nsenter", `--target=${pid}`, "--net"]), RUNNER);
     await hub.ip("link set dev lo up");
     return hub;
@@ -107,11 +108,9 @@ export class Site {
     return new Machine(this, lan, number, namespaces);
   }
 
-  /** Returns the directory of the CPU cgroup `name`, such as "cp1" or "cp1/etcd", which is created if necessary. */
-  cgroup(name: string): string {
-    const path = join(this.#cgroup, name);
-    mkdirSync(path, { recursive: true });
-    return path;
+  /** Returns the CPU cgroup `name`, such as "cp1" or "cp1/etcd", which is created if necessary. It has one directory. */
+  cgroup(name: string): Cgroup {
+    return name.split("/").reduce((parent, each) => parent.child(each), this.#cgroup.create());
   }
 
   /** Starts a program that exits when its input closes, and returns its first line of output. */

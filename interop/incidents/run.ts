@@ -22,7 +22,7 @@ const USAGE = `npm run campaign -- incidents [SEED...] [options]   runs these se
   --out DIR      keeps each seed's report, logs and file for "cairn doctor --from" in DIR/SEED
   --list         prints what each seed picks
 
-It needs root, cgroup v1, /dev/net/tun and an otherwise idle machine.
+It needs root, cgroups, /dev/net/tun and an otherwise idle machine.
 CAIRN_PROGRAMS=DIR tests the programs of another build's bin/.`;
 
 const { values, positionals } = readCommandLine(USAGE, {

@@ -215,7 +215,12 @@ export class Cgroup {
 
   /** Kills the processes of the cgroup and of its descendants, and removes them all. Throws if one does not exit. */
   async remove(): Promise<void> {
-    await until(() => this.#tryRemove(), `the removal of ${this.directories[0]}`, REMOVAL_MILLIS_MAX, POLL_MILLIS);
+    await until(
+      () => this.#tryRemove(),
+      `the removal of ${this.directories[0]}`,
+      REMOVAL_MILLIS_MAX,
+      POLL_MILLIS,
+    );
     temporary.delete(this);
   }
 

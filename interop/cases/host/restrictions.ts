@@ -1,8 +1,8 @@
 // A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
 import { randomBytes } from "node:crypto";
-import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, statSync } from "node:fs";
 import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
-import { MEMORY_LIMIT_FILE, withCgroup } from "../../../test/framework/memory-limit.ts";
+import { withServerCgroup } from "../../../test/framework/memory-limit.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
@@ -56,11 +56,11 @@ async function oneWriter(): Promise<void> {
 }
 
 function noThread({ subject }: Settings): Promise<void> {
-  return withCgroup("pids", subject, (command, group) =>
+  return withServerCgroup("pids", subject, (command, cgroup) =>
     withServer(command, {}, async (server) => {
-      writeFileSync(`${group}/pids.max`, readFileSync(`${group}/pids.current`));
+      cgroup.limitTasks("current");
       check((await failedUses(server)).includes("password"), "a password was hashed without a thread");
-      writeFileSync(`${group}/pids.max`, "max");
+      cgroup.limitTasks("max");
       equal(await failedUses(server), [], "after the limit is gone");
     }),
   );
@@ -108,9 +108,9 @@ async function takesKeys(server: Server): Promise<boolean> {
 }
 
 function changingLimit({ subject }: Settings): Promise<void> {
-  return withCgroup("memory", subject, (command, group) =>
+  return withServerCgroup("memory", subject, (command, cgroup) =>
     withServer(command, {}, async (server) => {
-      writeFileSync(`${group}/${MEMORY_LIMIT_FILE}`, `${192 * MIB}`);
+      cgroup.limitMemory(192 * MIB);
       await until(
         async () => (await server.metrics())["cairn_memory_limit_bytes"] === 192 * MIB,
         "the new limit",
@@ -118,7 +118,7 @@ function changingLimit({ subject }: Settings): Promise<void> {
         200,
       );
       while (await takesKeys(server));
-      writeFileSync(`${group}/${MEMORY_LIMIT_FILE}`, `${1024 * MIB}`);
+      cgroup.limitMemory(1024 * MIB);
       await until(() => takesKeys(server), "writes to resume", 30_000, 200);
     }),
   );

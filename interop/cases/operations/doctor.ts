@@ -1,6 +1,6 @@
 // Tests the Kubernetes side of `cairn doctor` with a real kube-apiserver on a Cairn cluster, in four states: healthy,
 // slow API server, slow etcd, and etcd down. A doctor that is short of CPU must still tell a healthy cluster from a slow one.
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -8,6 +8,7 @@ import { type LinkRule, linkState } from "../../../src/tools/lab/engine/link-rul
 import { PortProxy } from "../../../src/tools/lab/engine/port-proxy.ts";
 import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
+import { withCgroup } from "../../../test/framework/cgroup.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
@@ -157,18 +158,11 @@ async function distinguishesCauses(cluster: Cluster, dir: string): Promise<void>
 }
 
 /** Runs the doctor in a cgroup of its own, like a pod with a CPU limit of 100m. Needs root. */
-async function withTenthOfCore(args: readonly string[]): ReturnType<typeof doctor> {
-  const isUnified = existsSync("/sys/fs/cgroup/cgroup.controllers");
-  const group = `/sys/fs/cgroup${isUnified ? "" : "/cpu"}/cairn-${crypto.randomUUID()}`;
-  mkdirSync(group);
-  try {
-    // The default period is 100,000 microseconds.
-    writeFileSync(join(group, isUnified ? "cpu.max" : "cpu.cfs_quota_us"), "10000");
-    const launcher = ["sh", "-c", `echo $$ > ${group}/cgroup.procs && exec "$@"`, "sh"];
-    return await doctor(args, { launcher, timeoutMs: 240_000 });
-  } finally {
-    rmdirSync(group);
-  }
+function withTenthOfCore(args: readonly string[]): ReturnType<typeof doctor> {
+  return withCgroup(["cpu"], (cgroup) => {
+    cgroup.limitCpu(100);
+    return doctor(args, { launcher: cgroup.launcher, timeoutMs: 240_000 });
+  });
 }
 
 async function excludesOwnDelay(cluster: Cluster, dir: string): Promise<void> {

@@ -9,13 +9,13 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
 import { moduleUrl } from "../../../src/node/process/module-url.ts";
+import { Cgroup } from "../cgroup.ts";
 import { documented } from "../documented.ts";
 import { projectRoot } from "../paths.ts";
 import { killOnExit } from "../process/children.ts";
 import { type CommandResult, mustRun, runCommand, tail } from "../process/command.ts";
 import { ARCHITECTURE } from "../process/release.ts";
 import { until } from "../until.ts";
-import { cgroupPaths, createCgroup, removeCgroups } from "./cgroups.ts";
 import { Registry } from "./images.ts";
 import {
   firstAddressOf,
@@ -30,8 +30,6 @@ import { addKubernetesImages, CAIRN_TAG, fetchSoftware, type Software } from "./
 
 const SOURCES = join(projectRoot, "test/framework/nodes");
 const CLEAN_ENVIRONMENT = ["env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"];
-/** Moves itself into the cgroups that the file $0 lists, and runs its arguments. */
-const JOIN_CGROUPS = 'while read -r path; do echo $$ > "$path/cgroup.procs"; done < "$0"; exec "$@"';
 const FILLER = "/var/filler";
 /** Only a command that hangs reaches this timeout. kubeadm waits up to four minutes for each component. */
 const COMMAND_SECONDS = 900;
@@ -124,7 +122,7 @@ export class Nodes {
   argv(node: NodeName, script: string, seconds = COMMAND_SECONDS): string[] {
     if (this.#pid(node) === "") throw new Error(`${node} is not running`);
     return [
-      ...[...CLEAN_ENVIRONMENT, "HOME=/root", "sh", "-ec", JOIN_CGROUPS, join(this.dir, node, "cgroups")],
+      ...[...CLEAN_ENVIRONMENT, "HOME=/root", ...this.#cgroup(node).launcher],
       ...[
         "nsenter",
         `--target=${this.#pid(node)}`,
@@ -176,7 +174,7 @@ export class Nodes {
   async boot(node: NodeName): Promise<void> {
     if (this.#pid(node) !== "") throw new Error(`${node} is already running`);
     const dir = join(this.dir, node);
-    for (const path of this.#cgroups(node)) createCgroup(path);
+    const cgroup = this.#cgroup(node).create();
     const start = [
       "unshare",
       "-mpnuiCf",
@@ -189,7 +187,7 @@ export class Nodes {
     await this.#inHub([
       ...["nsenter", `--target=${this.#pid("")}`, "--pid", ...CLEAN_ENVIRONMENT, "container=cairn-nodes"],
       ...["sh", "-ec", 'exec setsid --fork "$@" < /dev/null >> "$0" 2>&1', join(dir, "boot.log")],
-      ...["sh", "-ec", JOIN_CGROUPS, join(dir, "cgroups"), ...start],
+      ...[...cgroup.launcher, ...start],
     ]);
     const pid = await this.#started(node, "boot.log");
     // A fixed MAC address keeps the other nodes' ARP caches valid.
@@ -214,7 +212,7 @@ export class Nodes {
     await this.#ip(`link delete ${node}`);
     process.kill(Number(pid), "SIGKILL");
     fs.rmSync(join(this.dir, node, "pid"));
-    await removeCgroups(this.#cgroups(node));
+    await this.#cgroup(node).remove();
   }
 
   /** Silently drops all packets between the node and the rest of the rig. */
@@ -267,8 +265,8 @@ export class Nodes {
     const dir = join(this.dir, node);
     fs.mkdirSync(dir);
     fs.writeFileSync(join(dir, "address"), firstAddressOf(node));
-    const cgroups = cgroupPaths(`cairn-${node}-${randomBytes(4).toString("hex")}`);
-    fs.writeFileSync(join(dir, "cgroups"), `${cgroups.join("\n")}\n`);
+    const { directories } = Cgroup.named(`cairn-${node}-${randomBytes(4).toString("hex")}`, "all");
+    fs.writeFileSync(join(dir, "cgroups"), `${directories.join("\n")}\n`);
     const paths = [dir, join(SOURCES, "files"), kubernetes, containerd, crictl];
     await this.#inHub(["bash", join(SOURCES, "install.sh"), ...paths, `${diskGib}`]);
     const ipam = {
@@ -306,8 +304,8 @@ export class Nodes {
     return until(() => this.#pid(node), expected, 60_000);
   }
 
-  #cgroups(node: NodeName): string[] {
-    return this.#read(node, "cgroups").split("\n");
+  #cgroup(node: NodeName): Cgroup {
+    return new Cgroup(this.#read(node, "cgroups").split("\n"));
   }
 
   async #inHub(argv: readonly string[], input = ""): Promise<void> {

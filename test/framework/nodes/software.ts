@@ -1,8 +1,9 @@
 // What a rig needs from its host, and the pinned programs that its nodes run. These are kept in the cache and are never
 // installed on the host, where containerd's package would start a daemon.
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../../src/base/version.ts";
+import { whyNoCgroupV1 } from "../cgroup.ts";
 import { realPeer } from "../peers/go-programs.ts";
 import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
 import { mustRun } from "../process/command.ts";
@@ -41,21 +42,17 @@ const PACKAGES = {
   e2fsprogs: ["mkfs.ext4", "-V"],
   iproute2: ["ip", "-V"],
 };
-const CONTROLLERS = ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "pids", "systemd"];
 
 /** Implements `Case.cannotRun`: names everything that this host lacks to run nodes. */
 export async function needsNodes(): Promise<string | undefined> {
   if (process.platform !== "linux" || process.arch !== "x64") return "needs Linux on amd64";
   if (process.getuid!() !== 0) return "needs root";
+  const withoutCgroups = whyNoCgroupV1();
+  if (withoutCgroups !== undefined) return withoutCgroups;
   const missing: string[] = [];
   const need = async (what: string, ...argv: readonly string[]): Promise<void> => {
     if ((await missingTool({ needs: [argv] })) !== undefined) missing.push(what);
   };
-  if (existsSync("/sys/fs/cgroup/cgroup.controllers"))
-    missing.push("cgroup v1 (this host has only cgroup v2)");
-  else
-    for (const name of CONTROLLERS)
-      await need(`a writable cgroup v1 hierarchy ${name}`, "test", "-w", `/sys/fs/cgroup/${name}/tasks`);
   const filesystems = readFileSync("/proc/filesystems", "utf8");
   for (const name of ["overlay", "ext4"])
     if (!filesystems.includes(`\t${name}\n`)) missing.push(`the kernel's file system ${name}`);
