@@ -60,6 +60,7 @@ import { replacementCases } from "./cases/cluster/replacement.ts";
 import { smallMemberCases } from "./cases/cluster/small-member.ts";
 import { unsafeChangeCases } from "./cases/cluster/unsafe-changes.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
+import { cgroupCases } from "./cases/host/cgroups.ts";
 import { refusedCallCases } from "./cases/host/refused-calls.ts";
 import { restrictionCases } from "./cases/host/restrictions.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
@@ -208,6 +209,7 @@ const all: readonly Case[] = [
   ...realNetworkCases,
   ...memoryCases,
   ...memoryQuotaCases,
+  ...cgroupCases,
   ...restrictionCases,
   ...refusedCallCases,
   ...smallMemberCases,
