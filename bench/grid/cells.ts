@@ -1,4 +1,4 @@
-// The cells of the grid, their results and the verdict. A cell without a valid measurement of both servers must never pass.
+// The cells of the grid, and their results.
 
 export const RESOURCES = ["fsync", "reads", "cpu"] as const;
 export type Resource = (typeof RESOURCES)[number];
@@ -38,7 +38,13 @@ export type Times = {
   readonly degradedEventDelay: number;
 };
 
+/** What the cluster did after the fault had ended. `lostWrites` has a sentence for each member that lacks writes. */
+export type Recovery =
+  | { readonly seconds: number; readonly checkedWrites: number; readonly lostWrites: readonly string[] }
+  | { readonly error: string };
+
 export type Measurement = Times & {
+  readonly recovery: Recovery;
   readonly terms: number;
   readonly writes: number;
   readonly lists: number;
@@ -71,14 +77,4 @@ export function nameOf({ resource, degree, place, kills }: Cell): string {
 
 export function isMuchWorse(seconds: number, otherSeconds: number): boolean {
   return seconds >= 2 * otherSeconds && seconds >= otherSeconds + 3;
-}
-
-/** Returns an empty list if the cell passes. */
-export function problemsOf({ cairn, etcd }: Comparison): string[] {
-  if ("error" in cairn) return [`Cairn has no result: ${cairn.error}`];
-  if ("error" in etcd) return [`etcd has no result: ${etcd.error}`];
-  return TIMES.filter(([time]) => isMuchWorse(cairn[time], etcd[time])).map(
-    ([time, label]) =>
-      `The ${label} is ${cairn[time].toFixed(1)} s, and etcd's is ${etcd[time].toFixed(1)} s.`,
-  );
 }

@@ -3,11 +3,11 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { readText } from "../../src/node/read-text.ts";
+import type { Cgroup } from "../../test/framework/cgroup.ts";
 import { delayFsyncs } from "../../test/framework/degraded-disk.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import type { Server } from "../../test/framework/server.ts";
 import type { Degree, Resource } from "./cells.ts";
-import type { Cgroup } from "./cgroup.ts";
 
 export type Member = {
   readonly name: string;
@@ -19,7 +19,8 @@ export type Member = {
 };
 
 /** Describes the effect of a fault so far, and throws if the fault was not in effect, unless that `isOptional`. */
-export type Evidence = (isOptional?: boolean) => string;
+type Evidence = (isOptional?: boolean) => string;
+export type Fault = { readonly evidence: Evidence; readonly end: () => void };
 
 /** The store is small, so the usual read-ahead of 128 KiB would cache all of it within a few dozen reads. */
 const READ_AHEAD_KIB = 16;
@@ -78,23 +79,28 @@ function observeBlocking(
   };
 }
 
-function slowFsyncs(member: Member, millis: Degree): Evidence {
+function slowFsyncs(member: Member, millis: Degree): Fault {
   delayFsyncs(member.server, millis === "hung" ? "stall" : millis);
-  return observeBlocking(
-    member,
-    /seccomp/,
-    millis === "hung" ? HUNG_MILLIS : Math.min(HUNG_MILLIS, millis / 2),
-    "fsync",
-  );
+  const blockedMillis = millis === "hung" ? HUNG_MILLIS : Math.min(HUNG_MILLIS, millis / 2);
+  const evidence = observeBlocking(member, /seccomp/, blockedMillis, "fsync");
+  return { evidence, end: () => delayFsyncs(member.server, 0) };
 }
 
-function slowReads(member: Member, perSecond: Degree): Evidence {
-  member.cgroup.limitReads(member.device!, perSecond);
-  if (perSecond === "hung") return observeBlocking(member, /folio|page|buffer/, HUNG_MILLIS, "read");
-  setInterval(() => void member.cgroup.evictPageCache(), EVICTION_MILLIS);
+function slowReads(member: Member, perSecond: Degree): Fault {
+  const { cgroup } = member;
+  cgroup.limitReads(member.device!, perSecond);
+  if (perSecond === "hung") {
+    const evidence = observeBlocking(member, /folio|page|buffer/, HUNG_MILLIS, "read");
+    return { evidence, end: () => cgroup.unthrottle() };
+  }
+  const evictions = setInterval(() => void cgroup.evictPageCache(), EVICTION_MILLIS);
+  const end = (): void => {
+    clearInterval(evictions);
+    cgroup.unthrottle();
+  };
   const countReads = () => Number.parseInt(readFileSync(`/sys/dev/block/${member.device}/stat`, "utf8"), 10);
   const [before, began] = [countReads(), performance.now()];
-  return () => {
+  const evidence = (): string => {
     const rate = ((countReads() - before) * 1000) / (performance.now() - began);
     const seen = `the disk served ${rate.toFixed(1)} reads a second`;
     // Too few reads mean that the values were cached, and too many that the limit did not apply.
@@ -102,20 +108,22 @@ function slowReads(member: Member, perSecond: Degree): Evidence {
       throw new Error(`the fault had no effect: ${seen}`);
     return seen;
   };
+  return { evidence, end };
 }
 
-function limitCpu({ cgroup }: Member, thousandths: Degree): Evidence {
+function limitCpu({ cgroup }: Member, thousandths: Degree): Fault {
   cgroup.limitCpu(Number(thousandths));
-  return () => {
+  const evidence = (): string => {
     const { limited, throttled } = cgroup.cpuPeriods();
     // An empty cgroup counts two periods. A server that needs less than a mild limit is rightly never throttled.
     if (throttled === 0 && limited <= 2)
       throw new Error("the fault had no effect: nothing ran under the CPU limit");
     return `it was throttled in ${throttled} of ${limited} periods`;
   };
+  return { evidence, end: () => cgroup.unthrottle() };
 }
 
-export const FAULTS: Readonly<Record<Resource, (member: Member, degree: Degree) => Evidence>> = {
+export const FAULTS: Readonly<Record<Resource, (member: Member, degree: Degree) => Fault>> = {
   fsync: slowFsyncs,
   reads: slowReads,
   cpu: limitCpu,

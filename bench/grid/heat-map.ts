@@ -1,5 +1,5 @@
-// Draws the grid as a heat map. The colour of a cell follows the verdict, so an advantage in one figure must never hide a
-// failure in another.
+// Draws the grid as a heat map. The colour of a cell follows its worst figure, so an advantage in one figure must never
+// hide a failure in another.
 import {
   type Cell,
   type Comparison,
@@ -33,10 +33,10 @@ const SHADES = {
   better: { fill: "#bcdcef", ink: "#222", label: "better by 1.5× and 1 s" },
   similar: { fill: "#efefef", ink: "#222", label: "similar" },
   worse: { fill: "#f8d5b8", ink: "#222", label: "worse by 1.5× and 1 s" },
-  muchWorse: { fill: "#c44e00", ink: "#fff", label: "worse by 2× and 3 s (fails)" },
+  muchWorse: { fill: "#c44e00", ink: "#fff", label: "worse by 2× and 3 s" },
 };
 
-function text(x: number, y: number, content: string, ...attributes: string[]): string {
+export function text(x: number, y: number, content: string, ...attributes: string[]): string {
   return `<text ${[`x="${x}" y="${y}"`, ...attributes].join(" ")}>${content}</text>`;
 }
 
@@ -52,6 +52,10 @@ const DIFFERENCES: readonly (readonly [keyof typeof SHADES, (cairn: number, etcd
   ["better", (cairn, etcd) => isWorse(etcd, cairn)],
 ];
 
+export function formatSeconds(seconds: number): string {
+  return seconds.toFixed(seconds < 9.95 ? 1 : 0);
+}
+
 function tile(x: number, y: number, { cairn, etcd }: Comparison): string {
   const box = `<rect x="${x + 1}" y="${y + 1}" width="${CELL_WIDTH - 2}" height="${CELL_HEIGHT - 2}" rx="2"`;
   if ("error" in cairn || "error" in etcd)
@@ -64,10 +68,7 @@ function tile(x: number, y: number, { cairn, etcd }: Comparison): string {
   const decisive = TIMES.slice(1).findLast(([time]) => isBehind && differs!(cairn[time], etcd[time]))?.[0];
   const line = (side: Measurement, top: number, ...attributes: string[]): string => {
     const delay = decisive ? side[decisive] : Math.max(side.healthyEventDelay, side.degradedEventDelay);
-    const figures = [
-      ...[side.writeGap, delay].map((time) => time.toFixed(time < 9.95 ? 1 : 0)),
-      `${side.terms}`,
-    ];
+    const figures = [formatSeconds(side.writeGap), formatSeconds(delay), `${side.terms}`];
     return FIGURES.map(([, left], n) => text(x + left, y + top, figures[n]!, ...attributes)).join("");
   };
   return `${box} fill="${fill}"/><g fill="${ink}" font-size="11" ${CENTRED}>${line(cairn, 16, BOLD)}${line(etcd, 30)}</g>`;

@@ -5,6 +5,7 @@ import { setPriority } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
+import { Cgroup } from "../../test/framework/cgroup.ts";
 import { Cluster } from "../../test/framework/cluster.ts";
 import { serverPid } from "../../test/framework/degraded-disk.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
@@ -12,10 +13,10 @@ import { serveTask } from "../../test/framework/process/sandbox.ts";
 import type { ServerCommand } from "../../test/framework/server.ts";
 import { until } from "../../test/framework/until.ts";
 import { type Cell, type Measurement, type Outcome, PLACES, type Settings, type Victim } from "./cells.ts";
-import { Cgroup } from "./cgroup.ts";
 import { FAULTS, type Member, makeCold, mountDisk, NOT_BLOCKED } from "./faults.ts";
 import { Load } from "./load.ts";
 import { longestLag } from "./progress.ts";
+import { recover } from "./recovery.ts";
 
 export type Task = {
   readonly cell: Cell;
@@ -23,8 +24,9 @@ export type Task = {
   readonly command: ServerCommand;
   /** An empty directory, which serves as a mount point. */
   readonly dir: string;
-  /** The name of each member is appended to these. The caller removes the cgroups. */
-  readonly cgroupPrefix: string;
+  /** The directories of each member's cgroup, which the caller creates and removes. */
+  readonly cgroups: readonly (readonly string[])[];
+  /** The name of each member is appended to this. */
   readonly logPrefix: string;
 };
 
@@ -32,7 +34,7 @@ const NAMES = ["m1", "m2", "m3"];
 /** A cold store must be several times as large as the 4 MiB of recent writes that Cairn caches itself. */
 const [PODS, COLD_PODS] = [200, 4000];
 
-async function startMembers({ cell, command, dir, cgroupPrefix }: Task): Promise<Member[]> {
+async function startMembers({ cell, command, dir, cgroups }: Task): Promise<Member[]> {
   await mustRun(["mount", "-t", "tmpfs", "tmpfs", dir]);
   const devices: string[] = [];
   // The logs are beside the mount points, so a slow disk does not delay them.
@@ -45,7 +47,7 @@ async function startMembers({ cell, command, dir, cgroupPrefix }: Task): Promise
   );
   return cluster.members.map(({ name, server }, n) => {
     const pid = cell.resource === "fsync" ? serverPid(server) : server.pid;
-    const cgroup = new Cgroup(cgroupPrefix + name);
+    const cgroup = new Cgroup(cgroups[n]!);
     cgroup.add(pid);
     return { name, server, pid, cgroup, device: devices[n] };
   });
@@ -80,7 +82,7 @@ function highestTerm(members: readonly Member[]): number {
 
 async function kill({ server, cgroup }: Member): Promise<void> {
   const exited = server.kill();
-  cgroup.removeLimits();
+  cgroup.unthrottle();
   await exited;
 }
 
@@ -110,7 +112,7 @@ async function degrade(
   const leader = started.find(({ server }) => server === load.leader)!;
   const members = [leader, ...started.filter((member) => member !== leader)];
   const degraded = PLACES[cell.place].map((n) => members[n]!);
-  const effects = degraded.map((member) => FAULTS[cell.resource](member, cell.degree));
+  const faults = degraded.map((member) => FAULTS[cell.resource](member, cell.degree));
   const [began, firstTerm] = [performance.now(), highestTerm(members)];
   const end = began + 1000 * settings.seconds;
 
@@ -118,11 +120,13 @@ async function degrade(
   const victim = cell.kills ? chooseVictim(settings.victim, members, degraded, load) : undefined;
   // Once the leader hangs, the other members may have nothing left to read.
   const isHung = cell.degree === "hung";
-  const victimEvidence = victim && effects[degraded.indexOf(victim)]?.(isHung);
+  const victimEvidence = victim && faults[degraded.indexOf(victim)]?.evidence(isHung);
   if (victim !== undefined) await kill(victim);
   await delay(Math.max(0, end - performance.now()));
   const terms = highestTerm(members) - firstTerm;
-  const evidence = degraded.map((member, n) => (member === victim ? victimEvidence! : effects[n]!(isHung)));
+  const evidence = degraded.map((member, n) =>
+    member === victim ? victimEvidence! : faults[n]!.evidence(isHung),
+  );
   if (evidence.every((each) => each === NOT_BLOCKED))
     throw new Error(`the fault had no effect: ${NOT_BLOCKED}`);
 
@@ -134,7 +138,7 @@ async function degrade(
 
   const lagOf = ({ server }: Member): number => longestLag(load.events.get(server)!, began, end);
   const count = (times: readonly number[]): number => times.filter((at) => at > began && at <= end).length;
-  return {
+  const figures = {
     writeGap: longestLag(
       load.writes.map((at) => ({ at, upTo: at })),
       began,
@@ -150,6 +154,8 @@ async function degrade(
     endedWatches: members.map(({ server }) => load.endedWatches.filter((each) => each === server).length),
     evidence,
   };
+  for (const fault of faults) fault.end();
+  return { ...figures, recovery: await recover(members, victim, load) };
 }
 
 async function measure(task: Task): Promise<Outcome> {

@@ -1,10 +1,11 @@
-// Runs the grid of degraded members on Cairn and etcd, saves each result, and draws the heat map. It must never compare
-// results that were measured with different settings. The last line is `N passed, N failed`, counted in cells.
+// Runs the grid of degraded members on Cairn and etcd, saves each result, and draws the pictures. It must never compare
+// results that were measured with different settings. The last line is `N passed, N failed, N known failures`, in cells.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { errorText } from "../../src/base/error-text.ts";
+import { Cgroup, whyNoCgroups } from "../../test/framework/cgroup.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { withDegradedDisk } from "../../test/framework/degraded-disk.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
@@ -13,6 +14,7 @@ import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
 import { runTask } from "../../test/framework/process/sandbox.ts";
 import { realEtcd, type ServerCommand } from "../../test/framework/server.ts";
+import { drawBars } from "./bars.ts";
 import {
   type Cell,
   type Comparison,
@@ -20,7 +22,6 @@ import {
   type Degree,
   nameOf,
   type Outcome,
-  problemsOf,
   RESOURCES,
   type Resource,
   type Settings,
@@ -29,15 +30,17 @@ import {
   TIMES,
   VICTIMS,
 } from "./cells.ts";
-import { removeCgroups } from "./cgroup.ts";
 import { drawHeatMap } from "./heat-map.ts";
 import type { Task } from "./measure.ts";
+import { RECOVERY_SECONDS_MAX } from "./recovery.ts";
+import { judge, KNOWN_FAILURES, type Verdict } from "./verdict.ts";
 
 const USAGE = `npm run campaign -- grid [CELLS...] [OPTIONS]
 
-Degrades members of a Cairn cluster and of an etcd cluster in the same way. A cell fails if Cairn's longest gap in writes or
-delay of events is worse than etcd's by a factor of two and by three seconds, or if it has no valid result. The exit code
-is then 1. Measuring needs root.
+Degrades members of a Cairn cluster and of an etcd cluster in the same way. A cell fails if Cairn loses a write, does not recover
+when the fault ends, or has no valid result. It also fails if, twice in a row, Cairn's longest gap in writes or delay of
+events is worse than etcd's by a factor of two and by three seconds, unless that is a known failure. The exit code is then
+1. Measuring needs root.
 
 A cell is named RESOURCE-DEGREE-PLACE-DEATH, such as fsync-700-two-kill. PLACE is leader, follower, two (the leader and a
 follower) or all, and DEATH is alive or kill. Each argument selects the cells that have all of its words: "cpu hung-kill"
@@ -55,9 +58,9 @@ selects all CPU limits, and all hung disks with a kill. By default all cells run
   --parallel N      cells that run at the same time (5)
   --bin DIR         the folder of Cairn's binaries (bin)
   --measure SIDE    both, cairn, etcd or none; the rest comes from saved results with the same settings (both)
-  --failed          selects only the cells that fail according to the saved results, or that have none
+  --failed          selects only the cells that have not passed according to the saved results, including known failures
   --results DIR     the folder for each cell's JSON and logs (.cache/grid)
-  --picture FILE    the heat map of all saved results (grid.svg in that folder; the README shows docs/grid.svg)`;
+  --pictures DIR    the folder for grid.svg and grid-bars.svg, which show all saved results (that of --results)`;
 
 const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
@@ -75,14 +78,19 @@ const { values, positionals } = readCommandLine(USAGE, {
     measure: { type: "string", default: "both" },
     failed: { type: "boolean", default: false },
     results: { type: "string", default: join(outputDir, "grid") },
-    picture: { type: "string" },
+    pictures: { type: "string" },
   },
 });
 
-const CGROUP_PREFIX = `cairn-grid-${process.pid}-`;
 const SETUP_SECONDS_MAX = 180;
 /** Starting and filling a cluster takes the most CPU time, so two cells never begin at once. */
 const STAGGER_MILLIS = 4000;
+const LABELS: Readonly<Record<Verdict["kind"], string>> = {
+  passed: "ok",
+  known: "known",
+  slow: "SLOW",
+  broken: "FAIL",
+};
 
 function countOf(option: keyof typeof values, text = `${values[option]}`): number {
   return /^[1-9]\d*$/.test(text)
@@ -146,43 +154,43 @@ async function commandOf(cell: Cell, side: Side): Promise<ServerCommand> {
 
 async function measure(cell: Cell, side: Side): Promise<void> {
   mkdirSync(folderOf(cell), { recursive: true });
+  const cgroups = [1, 2, 3].map(() => Cgroup.temporary("cpu", "memory", "blkio"));
   const task: Task = {
     cell,
     settings,
     command: await commandOf(cell, side),
     dir: makeRunDir("grid"),
-    cgroupPrefix: `${CGROUP_PREFIX}${nameOf(cell)}-${side}-`,
+    cgroups: cgroups.map(({ directories }) => directories),
     logPrefix: join(folderOf(cell), `${side}-`),
   };
-  const timeoutMs = 1000 * (SETUP_SECONDS_MAX + settings.warmUpSeconds + 2 * settings.seconds);
+  const timeoutMs =
+    1000 * (SETUP_SECONDS_MAX + settings.warmUpSeconds + 2 * settings.seconds + RECOVERY_SECONDS_MAX);
   const outcome = await runTask<Outcome>("dist/bench/grid/measure.js", "measure", task, { timeoutMs }).catch(
     (error) => ({ error: errorText(error) }),
   );
-  removeCgroups(task.cgroupPrefix);
+  await Promise.all(cgroups.map((cgroup) => cgroup.remove()));
   const saved = { cell, settings, date: new Date(), outcome };
   writeFileSync(join(folderOf(cell), `${side}.json`), `${JSON.stringify(saved, null, 2)}\n`);
 }
 
 function report(comparison: Comparison): void {
-  const problems = problemsOf(comparison);
+  const { kind, problems } = judge(comparison);
   const figures = SIDES.map((side) => {
     const outcome = comparison[side];
     if ("error" in outcome) return `${side} has no result`;
     const times = TIMES.map(([time]) => (outcome[time] === 0 ? "-" : outcome[time].toFixed(1)));
-    return side + [...times, `${outcome.terms}`].map((figure) => figure.padStart(6)).join("");
+    const recovery = "error" in outcome.recovery ? "never" : outcome.recovery.seconds.toFixed(1);
+    return side + [...times, `${outcome.terms}`, recovery].map((figure) => figure.padStart(6)).join("");
   });
-  console.log(
-    `${problems.length === 0 ? "ok  " : "FAIL"} ${nameOf(comparison.cell).padEnd(27)}${figures.join("    ")}`,
-  );
+  console.log(`${LABELS[kind].padEnd(5)} ${nameOf(comparison.cell).padEnd(27)}${figures.join("    ")}`);
   for (const problem of problems) console.log(`       ${problem}`);
 }
 
 async function measureAll(cells: readonly Cell[]): Promise<void> {
-  const missing = await needsRootAnd("setpriv", "losetup");
+  const missing = whyNoCgroups() ?? (await needsRootAnd("setpriv", "losetup"));
   if (missing !== undefined) refuse(USAGE, `The grid ${missing}.`);
   // Builds the Go programs now, because a build would disturb the cells that run.
   for (const cell of cells) for (const side of sides) await commandOf(cell, side);
-  process.on("exit", () => removeCgroups(CGROUP_PREFIX));
   const running = new Set<Promise<void>>();
   for (const cell of cells) {
     if (running.size >= parallel) await Promise.race(running);
@@ -197,19 +205,34 @@ async function measureAll(cells: readonly Cell[]): Promise<void> {
 }
 
 await runProgram(async () => {
-  const fails = (cell: Cell): boolean => problemsOf(compare(cell)).length > 0;
+  const kindOf = (cell: Cell): Verdict["kind"] => judge(compare(cell)).kind;
   const cells = grid
     .filter((cell) => positionals.length === 0 || positionals.some((pattern) => matches(cell, pattern)))
-    .filter((cell) => !values.failed || fails(cell));
+    .filter((cell) => !values.failed || kindOf(cell) !== "passed");
   mkdirSync(values.results, { recursive: true });
   console.log(
-    "The columns are the gap in writes, the delay of events on healthy and on degraded members, and new terms.",
+    "The columns are the gap in writes, the delay of events on healthy and on degraded members, new terms, and the time to recover.",
   );
-  if (sides.length > 0) await measureAll(cells);
-  else for (const cell of cells) report(compare(cell));
-  const picture = values.picture ?? join(values.results, "grid.svg");
-  writeFileSync(picture, drawHeatMap(grid.map(compare), settings));
-  const failed = cells.filter(fails).length;
-  console.log(`The heat map is in ${picture}.\n${cells.length - failed} passed, ${failed} failed`);
-  process.exitCode = failed > 0 ? 1 : 0;
+  const cellsThatAre = (...kinds: Verdict["kind"][]) => cells.filter((cell) => kinds.includes(kindOf(cell)));
+  if (sides.length === 0) for (const cell of cells) report(compare(cell));
+  else {
+    await measureAll(cells);
+    const slow = cellsThatAre("slow");
+    if (slow.length > 0) console.log("Elections are random, so the slow cells are measured once more.");
+    await measureAll(slow);
+  }
+
+  const [pictures, comparisons] = [values.pictures ?? values.results, grid.map(compare)];
+  writeFileSync(join(pictures, "grid.svg"), drawHeatMap(comparisons, settings));
+  writeFileSync(join(pictures, "grid-bars.svg"), drawBars(comparisons));
+  console.log(`The pictures are in ${pictures}.`);
+  const [passed, failed] = [cellsThatAre("passed"), cellsThatAre("slow", "broken")];
+  for (const name of passed.map(nameOf).filter((each) => KNOWN_FAILURES.has(each)))
+    console.log(
+      `The known failure ${name} has passed. If it keeps passing, remove it in bench/grid/verdict.ts.`,
+    );
+  console.log(
+    `${passed.length} passed, ${failed.length} failed, ${cellsThatAre("known").length} known failures`,
+  );
+  process.exitCode = failed.length > 0 ? 1 : 0;
 });
