@@ -17,7 +17,8 @@ const CGROUP2_SUPER_MAGIC = 0x63677270;
 const MODULE = new URL("../../../test/framework/cgroup.js", import.meta.url);
 const DISK = realpathSync(process.argv[2]!);
 const DEVICE = readFileSync(`/sys/block/${basename(DISK)}/dev`, "utf8").trim();
-const SPIN = "while :; do :; done";
+/** It also ends if these tests are killed. */
+const SPIN = `while kill -0 ${process.pid}; do :; done`;
 const READ_30_PAGES = `exec dd if=${DISK} of=/dev/null iflag=direct bs=4k count=30`;
 
 /** Resolves when the script has joined the cgroup. */

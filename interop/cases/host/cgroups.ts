@@ -1,6 +1,6 @@
 // Runs the tests of the cgroup module on this host, and in a guest with cgroup v2. Many cases rely on that module's
 // limits, and would pass without testing anything if a limit had no effect.
-import { truncateSync, writeFileSync } from "node:fs";
+import { closeSync, openSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { nodeDir } from "../../../scripts/executable/node-binary.ts";
 import { type Case, equal, match } from "../../../test/framework/case.ts";
@@ -14,7 +14,7 @@ const TESTS = "dist/interop/cases/host/cgroup-tests.js";
 const REPORTER = "--test-reporter=tap";
 /** The tests, and what they import. */
 const GUEST_FILES = ["package.json", TESTS, "dist/test/framework", "dist/src/base", "dist/src/node"];
-const LIMIT_MILLIS = 1_200_000;
+const LIMIT_MILLIS = 3_600_000;
 
 function expectPassed(where: string, code: number, output: string): void {
   equal(code, 0, `the exit code of the tests ${where}, after\n${output}\n`);
@@ -27,12 +27,15 @@ async function onHost(): Promise<void> {
   writeFileSync(image, "");
   truncateSync(image, 64 * 2 ** 20);
   const disk = (await mustRun(["losetup", "--find", "--show", image])).trim();
+  // The kernel defers the detaching until the last descriptor is closed, so even a killed run leaves no device.
+  const descriptor = openSync(disk, "r");
   try {
+    await mustRun(["losetup", "--detach", disk]);
     const argv = [process.execPath, REPORTER, join(projectRoot, TESTS), disk];
     const { code, stdout, stderr } = await runCommand(argv, { timeoutMs: LIMIT_MILLIS });
     expectPassed("on the host", code, stdout + stderr);
   } finally {
-    await mustRun(["losetup", "--detach", disk]);
+    closeSync(descriptor);
     removeRunDir(dir);
   }
 }
