@@ -4,7 +4,7 @@
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { injectFault, PLANS, statesOf } from "../../cases/operations/plans.ts";
 import { ACCIDENTS, NEWEST } from "../../operator-errors/accidents.ts";
-import { initialCluster, type Site, succeed, wipe, write } from "../../operator-errors/site.ts";
+import { dataFiles, initialCluster, type Site, succeed, wipe, write } from "../../operator-errors/site.ts";
 import type { Remedy } from "../repair/operator.ts";
 
 export type DataFault = {
@@ -12,8 +12,8 @@ export type DataFault = {
   readonly size: number;
   /** The keys of which no intact copy is left. */
   readonly destroyed?: string;
-  /** The cluster works despite this fault, so only the remedy counts as a repair. */
-  readonly isBypassed?: "never";
+  /** The cluster may work despite this fault. It counts as repaired only after the remedy, or when this is true. */
+  readonly isBypassed?: ((site: Site) => boolean) | "never";
   readonly inject: (site: Site) => Promise<unknown>;
   readonly remedy?: (site: Site) => Remedy;
 };
@@ -109,7 +109,13 @@ export const DATA_FAULTS: readonly DataFault[] = [
   // etcd then serves different data as one cluster, whereas members of Cairn exit.
   state("one cluster from three snapshots", (site) => restore(site, [0, 1, 2], site.machines)),
   { ...state("two of five nodes restored", (site) => restore(site, [0, 1])), size: 5 },
-  state("the files of a running member deleted", (site) => succeed(site, 0, "rm -r /var/lib/etcd/member")),
+  {
+    ...state("the files of a running member deleted", (site) =>
+      succeed(site, 0, "rm -r /var/lib/etcd/member"),
+    ),
+    // etcd serves from its deleted files for about 30 s before it exits.
+    isBypassed: ({ machines }) => dataFiles(machines[0]!).length > 0,
+  },
   state("a stopped member", ({ machines }) => machines[2]!.stop("SIGKILL")),
   state("no quorum", ({ machines }) =>
     Promise.all(machines.slice(1).map((machine) => machine.stop("SIGKILL"))),

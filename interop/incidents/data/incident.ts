@@ -41,10 +41,11 @@ export function runDataIncident(fault: DataFault, server: string): Promise<Repai
     site.values.set("backup.db", "/var/backups/backup.db");
     await fault.inject(site);
     const left = site.machines.filter(({ isGone }) => !isGone);
+    const { isBypassed } = fault;
     return await repairAndJudge({
       terminals: left.map((machine) => terminalOf(site, machine)),
       remedy: fault.remedy?.(site),
-      ...(fault.isBypassed && { isBypassed: fault.isBypassed }),
+      ...(isBypassed && { isBypassed: isBypassed === "never" ? isBypassed : async () => isBypassed(site) }),
       settleMillis: SETTLE_MILLIS,
       works: () => isOneCluster(left),
       async missingKeys() {
