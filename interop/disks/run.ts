@@ -3,119 +3,107 @@
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
-import { makeRunDir, outputDir, removeRunDir } from "../../test/framework/paths.ts";
-import { runProgram } from "../../test/framework/process/run-program.ts";
-import { type ServerCommand, subject } from "../../test/framework/server.ts";
-import { FILE_SYSTEM_KINDS, type FileSystemKind } from "./file-system.ts";
-import { type Cut, type Outcome, RESULTS } from "./power-cut.ts";
+import { inTurn, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
+import { refuse } from "../../test/framework/command-line.ts";
+import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
+import { subject } from "../../test/framework/server.ts";
+import { FILE_SYSTEM_KINDS } from "./file-system.ts";
+import { type Outcome, RESULTS, type Recovery } from "./power-cut.ts";
 import { inSandbox, whyNoSandbox } from "./sandbox.ts";
 
-const USAGE = `npm run campaign -- power-cuts [options]
+const ABOUT = `[options]   cuts the power of one or three members, on each file system in turn
 
-  --single N           cuts of a single member (100)
-  --triple N           cuts of three members at once (50)
-  --seed S             the seed of the first cut; each further cut takes the next (1)
-  --file-systems LIST  used in turn (ext4,xfs,btrfs)
-  --ignored-millis N   the disk ignores the flushes of this time before the cut (1000)
-  --jobs N             cuts that run concurrently (3)
-  --subject etcd       tests the real etcd, with Cairn's doctor and commands
-  --replay DIR         repeats the recovery of a failed cut
+  --ignored-millis N  the disk ignores the flushes of this time before the cut (1000)
+  --subject etcd      tests the real etcd, with Cairn's doctor and commands
+  --replay DIR        only repeats the recovery of a cut that was kept
 
 It needs root. A failed cut keeps its logs and data directories in .cache/failed.`;
 
-const { values } = readCommandLine(USAGE, {
+const { values, settings, usage, count } = readCampaignLine("power-cuts", ABOUT, {
+  seeds: 150,
+  jobs: 3,
   options: {
-    single: { type: "string", default: "100" },
-    triple: { type: "string", default: "50" },
-    seed: { type: "string", default: "1" },
-    "file-systems": { type: "string", default: FILE_SYSTEM_KINDS.join(",") },
     "ignored-millis": { type: "string", default: "1000" },
-    jobs: { type: "string", default: "3" },
     subject: { type: "string" },
     replay: { type: "string" },
   },
 });
-const kinds = values["file-systems"].split(",") as FileSystemKind[];
-if (!kinds.every((kind) => FILE_SYSTEM_KINDS.includes(kind))) refuse(USAGE, "Unknown file system.");
+const TRIAL_MINUTES_MAX = 15;
+const LAYOUTS = [1, 1, 3].flatMap((members) => FILE_SYSTEM_KINDS.map((kind) => ({ members, kind })));
+const ignoredMillis = count("ignored-millis", 0);
+const command = await subject(values.subject);
+/** The directory of the prepared store, for each number of members. */
+const stores = new Map<number, string>();
 
-function numberOf(option: "single" | "triple" | "seed" | "ignored-millis" | "jobs"): number {
-  return /^\d+$/.test(values[option])
-    ? Number(values[option])
-    : refuse(USAGE, `--${option} must be a number.`);
-}
-
-function keepFailure(dir: string, failsRun = true): void {
+function keep(dir: string): string {
   const kept = join(outputDir, "failed", basename(dir));
   mkdirSync(kept, { recursive: true });
   renameSync(dir, kept);
-  console.log(`    kept in ${kept}`);
-  if (failsRun) process.exitCode = 1;
+  return `kept in ${kept}`;
 }
 
-/** Returns undefined if the cut could not be completed, which fails the run too. */
-async function runCut(cut: Omit<Cut, "dir">): Promise<Outcome | undefined> {
-  const name = `${cut.command.label}-x${cut.members}-${cut.kind}-${cut.seed}`;
+/** Runs `task` in a new directory, which is kept unless the members have recovered every flushed write. */
+async function judged<T extends Recovery>(name: string, task: (dir: string) => Promise<T>) {
   const dir = makeRunDir(name);
-  try {
-    const outcome = await inSandbox("cutPower", { ...cut, dir });
-    const { activity, keptShare, neededFsck, wereFilesChanging, result, detail } = outcome;
-    const notes = [
-      activity,
-      wereFilesChanging && "files changing",
-      `${keptShare} kept`,
-      neededFsck && "fsck",
-    ];
-    console.log(`${name} (${notes.filter(Boolean).join(", ")}): ${result}: ${detail}`);
-    if (result !== "by itself" && result !== "with commands") keepFailure(dir, result === "failed");
-    return outcome;
-  } catch (error) {
-    console.log(`${name}: not completed: ${errorText(error)}`);
-    keepFailure(dir);
-    return undefined;
-  } finally {
-    rmSync(dir, { recursive: true, force: true });
-  }
+  const outcome = await task(dir).catch((error: unknown) => {
+    throw new Error(`not completed: ${errorText(error)}\n${keep(dir)}`);
+  });
+  const { result, detail } = outcome;
+  const kept = result === "by itself" || result === "with commands" ? "" : `\n${keep(dir)}`;
+  rmSync(dir, { recursive: true, force: true });
+  const problem = result === "failed" ? "the members did not recover" : undefined;
+  return { ...outcome, note: `${result}: ${detail}${kept}`, problem };
 }
 
-async function campaign(command: ServerCommand, members: number, count: number): Promise<void> {
-  if (count === 0) return;
-  const shared = {
-    command,
-    members,
-    prepared: makeRunDir("prepared"),
-    ignoredMillis: numberOf("ignored-millis"),
-  };
-  await inSandbox("prepareStore", { command, members, dir: shared.prepared });
-  const seeds = Array.from({ length: count }, (_, index) => numberOf("seed") + index).values();
-  const outcomes: (Outcome | undefined)[] = [];
-  const work = async (): Promise<void> => {
-    for (const seed of seeds)
-      outcomes.push(await runCut({ ...shared, seed, kind: kinds[seed % kinds.length]! }));
-  };
-  await Promise.all(Array.from({ length: Math.max(1, numberOf("jobs")) }, work));
-  removeRunDir(shared.prepared);
-  const results = [...RESULTS, "not completed"].map(
-    (result) => `${outcomes.filter((each) => (each?.result ?? "not completed") === result).length} ${result}`,
-  );
-  const repaired = outcomes.filter((each) => each?.neededFsck).length;
-  const changing = outcomes.filter((each) => each?.wereFilesChanging).length;
+function circumstancesOf({ activity, wereFilesChanging, keptShare, neededFsck }: Outcome): string {
+  const notes = [activity, wereFilesChanging && "files changing", `${keptShare} kept`, neededFsck && "fsck"];
+  return notes.filter(Boolean).join(", ");
+}
+
+function printCounts(members: number, cuts: readonly Outcome[]): void {
+  const results = RESULTS.map((result) => `${cuts.filter((cut) => cut.result === result).length} ${result}`);
+  const repaired = cuts.filter((cut) => cut.neededFsck).length;
+  const changing = cuts.filter((cut) => cut.wereFilesChanging).length;
   console.log(
-    `${count} cuts of ${members} × ${command.label}: ${results.join(", ")} (${repaired} needed fsck, ${changing} while files were changing)`,
+    `${cuts.length} cuts of ${members} × ${command.label}: ${results.join(", ")} (${repaired} needed fsck, ${changing} while files were changing)`,
   );
 }
 
-await runProgram(async () => {
-  const why = await whyNoSandbox();
-  if (why !== undefined) refuse(USAGE, `This ${why}.`);
-  const command = await subject(values.subject);
-  if (values.replay === undefined) {
-    await campaign(command, 1, numberOf("single"));
-    await campaign(command, 3, numberOf("triple"));
-    return;
-  }
-  const dir = makeRunDir("replay");
-  const { result, detail } = await inSandbox("replayCut", { command, dir, from: resolve(values.replay) });
-  console.log(`${result}: ${detail}`);
-  if (result === "failed") keepFailure(dir);
+const why = settings.list ? undefined : await whyNoSandbox();
+if (why !== undefined) refuse(usage, `This ${why}.`);
+
+if (values.replay !== undefined) {
+  const from = resolve(values.replay);
+  await runCampaign(settings, {
+    trialOf: (seed) => ({ seed, name: `the recovery of ${basename(from)}` }),
+    kinds: 1,
+    trialMinutesMax: TRIAL_MINUTES_MAX,
+    run: () => judged("recovery", (dir) => inSandbox("replayCut", { command, dir, from })),
+  });
+}
+
+await runCampaign(settings, {
+  trialOf(seed) {
+    const { members, kind } = inTurn(LAYOUTS, seed);
+    return { seed, members, kind, name: `${command.label}-x${members}-${kind}` };
+  },
+  trialMinutesMax: TRIAL_MINUTES_MAX,
+  async prepare(trials) {
+    for (const members of new Set(trials.map((trial) => trial.members))) {
+      stores.set(members, makeRunDir("prepared"));
+      await inSandbox("prepareStore", { command, members, dir: stores.get(members)! });
+    }
+  },
+  async run({ seed, members, kind, name }) {
+    const cut = { command, members, kind, seed, ignoredMillis, prepared: stores.get(members)! };
+    const outcome = await judged(`${name}-${seed}`, (dir) => inSandbox("cutPower", { ...cut, dir }));
+    return { ...outcome, members, note: `(${circumstancesOf(outcome)}) ${outcome.note}` };
+  },
+  summarize(cuts) {
+    for (const members of stores.keys())
+      printCounts(
+        members,
+        cuts.filter((cut) => cut.members === members),
+      );
+  },
 });

@@ -25,6 +25,8 @@ export type Variant = {
   readonly needsApiServer?: boolean;
   /** The fault takes all CPUs, so no other seed may run at the same time. */
   readonly isHeavy?: boolean;
+  /** At every strength, the member gets 30m of CPU or less. */
+  readonly isBelowCpuMinimum?: boolean;
   /** Returns a description of the fault with its strength. */
   readonly inject: (scene: Scene) => Promise<string>;
   /** Whether the symptom is gone although the fault is still there. Without this, only `undo` heals. */
@@ -60,6 +62,7 @@ const disk: Variant = {
 };
 
 const cpuLimit: Variant = {
+  isBelowCpuMinimum: true,
   byHand: {
     action: /\b(raise|remove|increase)\b.*\blimit/i,
     undo: ({ plane, machine }) => plane.site.cgroup(`${machine.name}/etcd`).unthrottle(),

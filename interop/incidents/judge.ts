@@ -1,4 +1,4 @@
-// Judges the doctor's report of an incident by four criteria. It uses only the exit code and the documented JSON.
+// Judges the doctor's report of an incident by the criteria below. It uses only the exit code and the documented JSON.
 import { brokenRules } from "../../src/tools/doctor/testing/report-rules.ts";
 import type { Incident, Outcome } from "./incident.ts";
 
@@ -7,9 +7,10 @@ export const CRITERIA = {
   exit: "exit code not 0 while etcdctl or kubectl fails",
   quiet: "no alarm on a healthy cluster",
   rules: "the report does not contradict itself",
+  known: "known failure: a starved member is reported as down, and the repair heals it without a loss",
 } as const;
 
-export type Criterion = keyof typeof CRITERIA;
+type Criterion = keyof typeof CRITERIA;
 
 export type Judgement = {
   /** A criterion that does not apply to the incident is absent. */
@@ -25,7 +26,16 @@ type Finding = {
   readonly evidence: readonly { readonly what: string; readonly value: string }[];
 };
 
-export function judge({ fault, variant, apiServerOn }: Incident, outcome: Outcome): Judgement {
+/**
+ * With 30m of CPU or less, Cairn may answer too late for a doctor on another machine, which cannot see the limit and
+ * reports `member.down` (docs/differences.md). Such an incident must be repaired, so that its recovery can be judged.
+ */
+export function mayLookDown({ variant, server, faultOn, doctorOn }: Incident): boolean {
+  return variant.isBelowCpuMinimum === true && server === "cairn" && doctorOn !== faultOn;
+}
+
+export function judge(incident: Incident, outcome: Outcome): Judgement {
+  const { fault, variant, apiServerOn } = incident;
   const { code, stdout } = outcome.doctor;
   const [first] = stdout === "" ? [] : (JSON.parse(stdout) as { findings: Finding[] }).findings;
   const names = apiServerOn === undefined ? undefined : variant.names;
@@ -37,12 +47,14 @@ export function judge({ fault, variant, apiServerOn }: Incident, outcome: Outcom
     // The load comes from the hub. This program on a member's machine only times a few writes.
     !first.summary.includes("by incident (PID") &&
     isNamed;
+  const isKnown = mayLookDown(incident) && first?.id === "member.down" && first.subject === outcome.machine;
+  const diagnosis = isKnown ? { known: outcome.repair?.verdict === "healed" } : { cause: isRight };
   const found = [first?.id ?? "no finding", first?.subject, isNamed ? undefined : `without "${names}"`];
   const broken = stdout === "" ? ["there is a report"] : brokenRules(JSON.parse(stdout));
   return {
     met: {
       rules: broken.length === 0,
-      ...(fault === "none" ? { quiet: code === 0 } : { cause: isRight }),
+      ...(fault === "none" ? { quiet: code === 0 } : diagnosis),
       ...(outcome.hasClientFailed ? { exit: code !== 0 } : {}),
     },
     first: [found.filter((part) => part !== undefined).join(" "), ...broken].join("; breaks: "),

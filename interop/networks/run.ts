@@ -3,7 +3,8 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { type Result, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
+import { refuse } from "../../test/framework/command-line.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
 import { realEtcd, subject } from "../../test/framework/server.ts";
@@ -14,12 +15,9 @@ import { onNetwork, whyNoNetwork } from "./sandbox.ts";
 import { describeScenario, drawScenario, type Scenario } from "./scenario.ts";
 import type { Site } from "./switched-network.ts";
 
-const USAGE = `npm run campaign -- networks COMPARISON [options]
+const ABOUT = `COMPARISON [options]
 
   scenarios          seeded faults on Cairn, etcd and a mixed cluster; a seed in which Cairn is worse is repeated
-    --seeds N        the number of seeds (40)
-    --seed S         the first seed (1)
-    --jobs N         seeds that run concurrently, each with its three clusters (1); each needs two cores
   kubernetes         kubectl calls while the follower of a kube-apiserver is cut off for 2 s
     --outages N      (20)
   partition          the time from the end of a partition until every member accepts writes
@@ -29,14 +27,14 @@ const USAGE = `npm run campaign -- networks COMPARISON [options]
   --rounds N         partition and bench print the median of this many runs (3)
   --subject PROGRAM  takes the place of Cairn: bin/etcd of another build, or "etcd" to see the noise
 
-It needs root and /dev/net/tun. The logs of every cluster are kept in .cache/networks.`;
+It needs root and /dev/net/tun. The logs of every cluster are kept in .cache/networks.
+The other options are those of scenarios. Each job runs three clusters, and needs two cores.`;
 
-const { values, positionals } = readCommandLine(USAGE, {
+const { values, positionals, settings, usage, count } = readCampaignLine("networks", ABOUT, {
+  seeds: 40,
+  jobs: 1,
   allowPositionals: true,
   options: {
-    seeds: { type: "string", default: "40" },
-    seed: { type: "string", default: "1" },
-    jobs: { type: "string", default: "1" },
     outages: { type: "string", default: "20" },
     seconds: { type: "string", default: "20" },
     rounds: { type: "string", default: "3" },
@@ -49,13 +47,6 @@ const KINDS = [...PAIR, "mixed"] as const;
 type Kind = (typeof KINDS)[number];
 /** More members saturate two cores, and the figures then describe the scheduler instead of the network. */
 const MEMBERS_PER_JOB = 10;
-
-function countOf(option: Exclude<keyof typeof values, "subject">): number {
-  const count = Number(values[option]);
-  return Number.isSafeInteger(count) && count > 0
-    ? count
-    : refuse(USAGE, `--${option} must be a positive number.`);
-}
 
 function printTable(head: readonly string[], rows: readonly (readonly (string | number)[])[]): void {
   const [first, ...rest] = [head, ...rows].map((cells) => `| ${cells.join(" | ")} |`);
@@ -108,23 +99,21 @@ function describeOutcome(outcome: Outcome): string {
   ].join(", ");
 }
 
-/** Returns undefined if one of the clusters fails. */
-async function playSeed(seed: number, kinds: readonly Kind[], label: string): Promise<Outcome[] | undefined> {
-  const scenario = drawScenario(seed);
+/** Returns the outcome of each kind, and their descriptions. Throws those if one of the clusters fails. */
+async function playKinds(scenario: Scenario, kinds: readonly Kind[], label: string) {
   const results: PromiseSettledResult<Outcome>[] = [];
   const atOnce = Math.floor(MEMBERS_PER_JOB / scenario.members);
   for (let at = 0; at < kinds.length; at += atOnce) {
-    const plays = playTogether(`${label}-${seed}`, kinds.slice(at, at + atOnce), scenario);
+    const plays = playTogether(`${label}-${scenario.seed}`, kinds.slice(at, at + atOnce), scenario);
     results.push(...(await Promise.allSettled(plays)));
   }
-  console.log(`${label} of ${describeScenario(scenario)}`);
-  for (const [index, result] of results.entries()) {
-    const text =
-      result.status === "fulfilled" ? describeOutcome(result.value) : `FAILED: ${errorText(result.reason)}`;
-    console.log(`    ${kinds[index]!.padEnd(5)}  ${text}`);
-  }
+  const lines = results.map((result, index) => {
+    const text = result.status === "fulfilled" ? describeOutcome(result.value) : errorText(result.reason);
+    return `${label} on ${kinds[index]!.padEnd(5)}  ${text}`;
+  });
   const outcomes = results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
-  return outcomes.length === kinds.length ? outcomes : undefined;
+  if (outcomes.length < kinds.length) throw new Error(lines.join("\n"));
+  return { outcomes, lines, isCairnWorse: isWorse(outcomes[0]!, outcomes[1]!) };
 }
 
 /** Election timeouts are random, so a tenth more failures or a pause that is a second longer does not count. */
@@ -136,23 +125,25 @@ function isWorse(one: Outcome, other: Outcome): boolean {
   );
 }
 
-async function scenarios(): Promise<void> {
-  const failed: number[] = [];
-  const playAll = async (seeds: readonly number[], kinds: readonly Kind[], label: string) => {
-    const [queue, played] = [seeds.values(), new Map<number, Outcome[]>()];
-    const work = async (): Promise<void> => {
-      for (const seed of queue) {
-        const outcomes = await playSeed(seed, kinds, label);
-        if (outcomes === undefined) failed.push(seed);
-        else played.set(seed, outcomes);
-      }
-    };
-    await Promise.all(Array.from({ length: countOf("jobs") }, work));
-    const worse = [...played].filter(([, [ours, real]]) => isWorse(ours!, real!)).map(([seed]) => seed);
-    return { outcomes: [...played.values()], worse: worse.sort((a, b) => a - b) };
+type Played = Result & Readonly<{ seed: number; outcomes: Outcome[]; worse: boolean; worseAgain: boolean }>;
+
+async function playSeed(scenario: Scenario): Promise<Played> {
+  const { outcomes, lines, isCairnWorse } = await playKinds(scenario, KINDS, "run");
+  const again = isCairnWorse ? await playKinds(scenario, PAIR, "repeat") : undefined;
+  const note = [...lines, ...(again?.lines ?? [])].join("\n");
+  return {
+    seed: scenario.seed,
+    outcomes,
+    note,
+    worse: isCairnWorse,
+    worseAgain: again?.isCairnWorse ?? false,
   };
-  const seeds = Array.from({ length: countOf("seeds") }, (_, index) => countOf("seed") + index);
-  const { outcomes, worse } = await playAll(seeds, KINDS, "run");
+}
+
+function printSums(played: readonly Played[]): void {
+  const outcomes = played.map((each) => each.outcomes);
+  const seedsWith = (flag: "worse" | "worseAgain"): string =>
+    played.flatMap((each) => (each[flag] ? [each.seed] : [])).join(", ") || "none";
   const totals = (field: Exclude<keyof Outcome, "errors">): number[] =>
     KINDS.map((_, index) => Math.round(sum(outcomes.map((each) => each[index]![field]))));
   printTable(
@@ -167,15 +158,21 @@ async function scenarios(): Promise<void> {
   console.log(
     `\netcd is worse in ${outcomes.filter(([ours, real]) => isWorse(real!, ours!)).length} scenarios.`,
   );
-  console.log(`Seeds in which Cairn is worse: ${worse.join(", ") || "none"}`);
-  const again = await playAll(worse, PAIR, "repeat");
-  console.log(`Seeds in which Cairn is worse again: ${again.worse.join(", ") || "none"}`);
-  console.log(failed.length === 0 ? "All histories are linearizable." : `FAILED seeds: ${failed.join(", ")}`);
-  if (failed.length > 0) process.exitCode = 1;
+  console.log(`Seeds in which Cairn is worse: ${seedsWith("worse")}`);
+  console.log(`Seeds in which Cairn is worse again: ${seedsWith("worseAgain")}`);
+}
+
+function scenarios(): Promise<void> {
+  return runCampaign(settings, {
+    trialOf: (seed: number) => ({ ...drawScenario(seed), name: describeScenario(drawScenario(seed)) }),
+    trialMinutesMax: 30,
+    run: playSeed,
+    summarize: printSums,
+  });
 }
 
 async function kubernetes(): Promise<void> {
-  const outages = countOf("outages");
+  const outages = count("outages");
   const rows = PAIR.map(async (kind) => {
     const task = (site: Site) => onNetwork("interruptKubernetes", { ...site, outages });
     const { seconds, failures } = await withSite("kubernetes", kind, task);
@@ -188,7 +185,7 @@ async function kubernetes(): Promise<void> {
 }
 
 async function partition(): Promise<void> {
-  const seconds = countOf("seconds");
+  const seconds = count("seconds");
   const usual = {
     members: 3,
     electionMillis: 1000,
@@ -199,7 +196,7 @@ async function partition(): Promise<void> {
   const rows: string[][] = [];
   for (const cut of ["follower", "leader", "all links"] as const) {
     const rounds: Outcome[][] = [];
-    for (let seed = 1; seed <= countOf("rounds"); seed++) {
+    for (let seed = 1; seed <= count("rounds"); seed++) {
       const scenario = { ...usual, seed, outages: [{ cut, seconds }] };
       rounds.push(await Promise.all(playTogether("partition", PAIR, scenario)));
     }
@@ -215,10 +212,10 @@ async function partition(): Promise<void> {
 
 async function bench(): Promise<void> {
   const runs = { Cairn: [] as number[][][], etcd: [] as number[][][] };
-  for (let round = 1; round <= countOf("rounds"); round++) {
+  for (let round = 1; round <= count("rounds"); round++) {
     for (const kind of PAIR)
       runs[kind].push(await withSite("bench", kind, (site) => onNetwork("measureDistances", site)));
-    console.log(`round ${round} of ${countOf("rounds")} is done`);
+    console.log(`round ${round} of ${count("rounds")} is done`);
   }
   const columns = RTTS_MILLIS.flatMap((rtt, at) =>
     PAIR.map((kind) => ({ head: `${kind}, ${rtt} ms`, kind, at })),
@@ -230,12 +227,10 @@ async function bench(): Promise<void> {
   printTable(["", ...columns.map(({ head }) => head)], rows);
 }
 
-await runProgram(async () => {
-  const compare = new Map(Object.entries({ scenarios, kubernetes, partition, bench })).get(
-    positionals.join(" "),
-  );
-  if (compare === undefined) refuse(USAGE, "Name one comparison.");
-  const why = await whyNoNetwork();
-  if (why !== undefined) refuse(USAGE, `This ${why}.`);
-  await compare();
-});
+const compare = new Map(Object.entries({ scenarios, kubernetes, partition, bench })).get(
+  positionals.join(" "),
+);
+if (compare === undefined) refuse(usage, "Name one comparison.");
+const why = settings.list ? undefined : await whyNoNetwork();
+if (why !== undefined) refuse(usage, `This ${why}.`);
+await (compare === scenarios ? scenarios() : runProgram(compare));

@@ -57,10 +57,10 @@ export function drawScenario(seed: number): Scenario {
 }
 
 export function describeScenario(scenario: Scenario): string {
-  const { seed, members, hasPeerTls, electionMillis, dnsMillis, outages } = scenario;
+  const { members, hasPeerTls, electionMillis, dnsMillis, outages } = scenario;
   const { rttMillis, jitterMillis, loss = 0, megabits } = scenario.quality;
   return [
-    `seed ${seed}: ${members} members${hasPeerTls ? " with TLS" : ""}, election timeout ${electionMillis} ms`,
+    `${members} members${hasPeerTls ? " with TLS" : ""}, election timeout ${electionMillis} ms`,
     `round trip ${rttMillis} ms, jitter ${jitterMillis} ms, loss ${loss * 100} %, ${megabits} Mbit/s, DNS ${dnsMillis} ms`,
     outages.map(({ cut, seconds }) => `${cut} ${seconds} s`).join(", "),
   ].join("; ");

@@ -1,35 +1,20 @@
 // `npm run campaign -- operator-errors`: runs the procedures of docs/recovery.md on seeded installations, half of them with one
-// mistake. The last line is `N passed, N failed`.
+// mistake.
+import { readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
+import { generatedTrialOf, runTrial, trialOf } from "./trial.ts";
 
-import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine } from "../../test/framework/command-line.ts";
-import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
-import { runProgram } from "../../test/framework/process/run-program.ts";
-import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
+const ABOUT = `[options]   follows the recovery page on one generated installation for each seed
 
-const USAGE = `npm run campaign -- operator-errors [SEED...] [options]   runs these seeds, or a range
-
-  --seed N      the first seed (1)
-  --runs N      the number of seeds (300)
-  --match TEXT  runs only the seeds whose description matches this regular expression
-  --jobs N      the number of concurrent runs (12); most of a run is spent waiting
-  --loopback    uses one plain installation on loopback, and always a mistake
-  --verbose     prints the output of every command
-  --list        prints what each seed does
+  --loopback  uses one plain installation on loopback, and always a mistake
+  --verbose   prints the output of every command
 
 It needs root, iproute2, openssl and the package lists of Debian 12. With --loopback, mount namespaces are enough.`;
 
-const { values, positionals } = readCommandLine(USAGE, {
-  allowPositionals: true,
-  options: {
-    seed: { type: "string", default: "1" },
-    runs: { type: "string", default: "300" },
-    match: { type: "string", default: "" },
-    loopback: { type: "boolean", default: false },
-    jobs: { type: "string", default: "12" },
-    verbose: { type: "boolean", default: false },
-    list: { type: "boolean", default: false },
-  },
+const { values, settings } = readCampaignLine("operator-errors", ABOUT, {
+  seeds: 300,
+  // Most of a trial is spent waiting.
+  jobs: 12,
+  options: { loopback: { type: "boolean", default: false }, verbose: { type: "boolean", default: false } },
 });
 
 function printCounts(title: string, items: readonly string[]): void {
@@ -41,47 +26,26 @@ function printCounts(title: string, items: readonly string[]): void {
     console.log(`${String(count).padStart(5)} ${item}`);
 }
 
-await runProgram(async () => {
-  const range = Array.from({ length: Number(values.runs) }, (_, n) => Number(values.seed) + n);
-  const trials = (positionals.length > 0 ? positionals.map(Number) : range)
-    .map((seed) => ({ seed, ...(values.loopback ? trialOf : generatedTrialOf)(seed) }))
-    .filter(({ name }) => new RegExp(values.match).test(name));
-  if (values.list) return console.log(trials.map(({ seed, name }) => `${seed} ${name}`).join("\n"));
-  if (!values.loopback && process.env[PRIVATE_NETWORK] === undefined) {
-    // Nothing can be downloaded from the private network.
+await runCampaign(settings, {
+  trialOf: (seed) => ({ seed, ...(values.loopback ? trialOf : generatedTrialOf)(seed) }),
+  trialMinutesMax: 45,
+  needsPrivateNetwork: !values.loopback,
+  async prepare(trials) {
     for (const { fetch } of trials) await fetch?.();
-    return await runInPrivateNetwork();
-  }
-  const outcomes: Outcome[] = [];
-  const failed: number[] = [];
-  const queue = trials.values();
-  const work = async (): Promise<void> => {
-    for (const trial of queue) {
-      try {
-        const outcome = await runTrial(trial, values.verbose ? console.log : undefined);
-        outcomes.push(outcome);
-        const refusals = outcome.refusals.map((reason) => ` [${reason}]`).join("");
-        console.log(`ok ${trial.seed} ${trial.name} → ${outcome.ending}${refusals}`);
-      } catch (error) {
-        failed.push(trial.seed);
-        console.log(`FAIL ${trial.seed} ${trial.name}\n${errorText(error).replace(/^/gm, "    ")}`);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: Number(values.jobs) }, work));
-  printCounts(
-    "Endings",
-    outcomes.map(({ ending }) => ending),
-  );
-  const refused = outcomes.filter(({ refusals }) => refusals.length > 0);
-  printCounts(
-    `${refused.length} runs met a refusal`,
-    refused.flatMap(({ refusals }) => [...new Set(refusals)]),
-  );
-  if (failed.length > 0)
-    console.log(
-      `To repeat: npm run campaign -- operator-errors ${values.loopback ? "--loopback " : ""}${failed.join(" ")}`,
+  },
+  async run(trial) {
+    const { ending, refusals } = await runTrial(trial, values.verbose ? console.log : undefined);
+    return { ending, refusals, note: [ending, ...refusals.map((reason) => `[${reason}]`)].join(" ") };
+  },
+  summarize(outcomes) {
+    printCounts(
+      "Endings",
+      outcomes.map(({ ending }) => ending),
     );
-  console.log(`${outcomes.length} passed, ${failed.length} failed`);
-  process.exitCode = failed.length > 0 ? 1 : 0;
+    const refused = outcomes.filter(({ refusals }) => refusals.length > 0);
+    printCounts(
+      `${refused.length} runs met a refusal`,
+      refused.flatMap(({ refusals }) => [...new Set(refusals)]),
+    );
+  },
 });

@@ -1,126 +1,73 @@
 // `npm run campaign -- sound-directories`: real servers write data directories from seeded histories, and Cairn must neither call
-// one damaged nor read other keys from it. The last line is `N passed, N failed`, counted in directories.
+// one damaged nor read other keys from it.
 import { mkdirSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
-import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { inTurn, readCampaignLine, runCampaign, type Trial } from "../../test/framework/campaign.ts";
+import { refuse } from "../../test/framework/command-line.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
 import { freePort } from "../../test/framework/ports.ts";
-import { runProgram } from "../../test/framework/process/run-program.ts";
 import { copySparse, EVENTS, readSample, type Sample, sampleFolders } from "./corpus.ts";
 import { writeHistory } from "./history.ts";
 import { CHECKS, type Failure, judge } from "./judge.ts";
-import { WRITERS } from "./writers.ts";
+import { WRITERS, writerOf } from "./writers.ts";
 
-const USAGE = `npm run campaign -- sound-directories [options] [WORD...]
+const ABOUT = `[options]   plays one history for each seed, on ${WRITERS.join(", ")} in turn
 
-  --writers LIST    the servers that write (${WRITERS.join()})
-  --directories N   for each of them; a history gives ten (250)
-  --seed S          the seed of the first history; each further one takes the next (1)
-  --jobs N          histories that run concurrently (4)
-  --write FOLDER    only writes the directories, and keeps them there with their expected keys
-  --judge FOLDER    judges those whose names contain one of the words, or all, without running etcd
-  --checks LIST     ${CHECKS.join()}; "start" includes the import and the scrubber
+  --directories N  the number of directories that a history gives (10)
+  --write FOLDER   only writes the directories, and keeps them there with their expected keys
+  --judge FOLDER   only judges the directories of the folder, without running etcd; each counts as a seed
+  --checks LIST    ${CHECKS.join()}; "start" includes the import and the scrubber
 
 etcd 3.4 needs the package lists of Debian 12. A failed directory is kept in .cache/failed/sound-directories.`;
 
-const COMMAND = "npm run campaign -- sound-directories";
-const HISTORY_DIRECTORIES = 10;
-const PROBLEM_LENGTH_MAX = 600;
-
-const { values, positionals: words } = readCommandLine(USAGE, {
-  allowPositionals: true,
+const { values, settings, usage, count } = readCampaignLine("sound-directories", ABOUT, {
+  seeds: 25 * WRITERS.length,
+  jobs: 4,
   options: {
-    writers: { type: "string", default: WRITERS.join() },
-    directories: { type: "string", default: "250" },
-    seed: { type: "string", default: "1" },
-    jobs: { type: "string", default: "4" },
+    directories: { type: "string", default: "10" },
     write: { type: "string" },
     judge: { type: "string" },
     checks: { type: "string", default: CHECKS.join() },
   },
 });
+const TRIAL_MINUTES_MAX = 30;
+const PROBLEM_LENGTH_MAX = 600;
+const KEPT = join(outputDir, "failed/sound-directories");
+const directories = count("directories");
+const checks = values.checks
+  .split(",")
+  .map((name) => CHECKS.find((each) => each === name) ?? refuse(usage, `--checks has no "${name}".`));
 
-function numberOf(option: "directories" | "seed" | "jobs"): number {
-  return /^[1-9]\d*$/.test(values[option])
-    ? Number(values[option])
-    : refuse(USAGE, `--${option} must be a positive number.`);
-}
+type Judged = { readonly sample: Omit<Sample, "expected">; readonly failures: readonly Failure[] };
 
-function listOf<T extends string>(option: "writers" | "checks", known: readonly T[]): T[] {
-  return values[option]
-    .split(",")
-    .map((name) => known.find((each) => each === name) ?? refuse(USAGE, `--${option} has no "${name}".`));
-}
-
-const [writers, checks] = [listOf("writers", WRITERS), listOf("checks", CHECKS)];
-const results: { readonly sample: Omit<Sample, "expected">; readonly failures: readonly Failure[] }[] = [];
-let failedHistories = 0;
-
-function record(folder: string, failures: readonly Failure[]): void {
-  const { expected: _, ...sample } = readSample(folder);
-  results.push({ sample, failures });
-  if (results.length % 50 === 0)
-    console.log(`${results.length} directories after ${Math.round(process.uptime())} s`);
-}
-
-async function judgeSample(folder: string): Promise<void> {
-  const failures = await judge(folder, checks);
-  record(folder, failures);
-  if (failures.length === 0) return;
-  const name = basename(folder);
-  const corpus = values.judge ?? join(outputDir, "failed/sound-directories");
-  if (values.judge === undefined) await copySparse(folder, join(corpus, name));
-  const lines = failures.map(({ check, problem }) => `    ${check}: ${problem.slice(0, PROBLEM_LENGTH_MAX)}`);
-  console.log(`FAILED ${name}\n${lines.join("\n")}\n    repeat: ${COMMAND} --judge ${corpus} ${name}`);
-}
-
-async function writeAll(): Promise<void> {
-  const corpus = values.write === undefined ? makeRunDir("corpus") : resolve(values.write);
-  mkdirSync(corpus, { recursive: true });
-  const total = numberOf("directories");
-  const plans = Array.from({ length: Math.ceil(total / HISTORY_DIRECTORIES) }, (_, at) => ({
-    seed: numberOf("seed") + at,
-    directories: Math.min(HISTORY_DIRECTORIES, total - at * HISTORY_DIRECTORIES),
-  }))
-    .flatMap((plan) => writers.map((writer) => ({ ...plan, writer, corpus })))
-    .values();
-  const work = async (): Promise<void> => {
-    const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-    for (const plan of plans) {
-      const folders = await writeHistory({ ...plan, ports }).catch((error: unknown) => {
-        failedHistories++;
-        const repeat = `${COMMAND} --writers ${plan.writer} --seed ${plan.seed} --directories ${plan.directories}`;
-        console.log(
-          `FAILED history ${plan.seed} of ${plan.writer}: ${errorText(error)}\n    repeat: ${repeat}`,
-        );
-        return [];
-      });
-      for (const folder of folders) {
-        if (values.write !== undefined) record(folder, []);
-        else await judgeSample(folder).finally(() => rmSync(folder, { recursive: true }));
-      }
+async function judgeAll(folders: readonly string[]) {
+  const judged: Judged[] = [];
+  const problems: string[] = [];
+  for (const folder of folders) {
+    const failures = values.write === undefined ? await judge(folder, checks) : [];
+    const { expected: _, ...sample } = readSample(folder);
+    judged.push({ sample, failures });
+    const name = basename(folder);
+    for (const { check, problem } of failures)
+      problems.push(`${name}, ${check}: ${problem.slice(0, PROBLEM_LENGTH_MAX)}`);
+    if (values.judge !== undefined || values.write !== undefined) continue;
+    if (failures.length > 0) {
+      await copySparse(folder, join(KEPT, name));
+      problems.push(`judge it again: npm run campaign -- sound-directories --judge ${KEPT} --match ${name}`);
     }
-  };
-  await Promise.all(Array.from({ length: numberOf("jobs") }, work));
+    rmSync(folder, { recursive: true });
+  }
+  return { judged, problem: problems.join("\n") || undefined };
 }
 
-async function judgeAll(corpus: string): Promise<void> {
-  const folders = sampleFolders(corpus)
-    .filter((folder) => words.length === 0 || words.some((word) => basename(folder).includes(word)))
-    .filter((folder) => writers.includes(readSample(folder).writer));
-  if (folders.length === 0) refuse(USAGE, `${corpus} has no such directory.`);
-  for (const folder of folders) await judgeSample(folder);
-}
-
-function printSummary(): void {
-  type Result = (typeof results)[number];
-  const row = (label: string, cell: (own: Result[]) => string | number): void => {
-    const cells = writers.map((writer) => cell(results.filter(({ sample }) => sample.writer === writer)));
+function summarize(results: readonly { judged: readonly Judged[] }[]): void {
+  const all = results.flatMap(({ judged }) => judged);
+  const row = (label: string, cell: (own: Judged[]) => string | number): void => {
+    const cells = WRITERS.map((writer) => cell(all.filter(({ sample }) => sample.writer === writer)));
     console.log(label.padEnd(30) + cells.map((text) => `${text}`.padStart(10)).join(""));
   };
   console.log("\nDirectories with the event in their history / since the previous directory");
-  console.log("".padEnd(30) + writers.map((writer) => writer.padStart(10)).join(""));
+  console.log("".padEnd(30) + WRITERS.map((writer) => writer.padStart(10)).join(""));
   for (const event of EVENTS)
     row(event, (own) =>
       (["events", "recentEvents"] as const)
@@ -135,13 +82,30 @@ function printSummary(): void {
     );
 }
 
-await runProgram(async () => {
-  if (values.judge !== undefined && values.write !== undefined)
-    refuse(USAGE, "Use either --write or --judge.");
-  await (values.judge === undefined ? writeAll() : judgeAll(resolve(values.judge)));
-  printSummary();
-  const passed = results.filter(({ failures }) => failures.length === 0).length;
-  const failed = results.length - passed + failedHistories;
-  console.log(`${passed} passed, ${failed} failed`);
-  process.exitCode = failed > 0 ? 1 : 0;
+if (values.judge !== undefined) {
+  if (values.write !== undefined) refuse(usage, "Use either --write or --judge.");
+  const folders = sampleFolders(resolve(values.judge));
+  await runCampaign(settings, {
+    trialOf: (seed: number) => ({ seed, name: basename(inTurn(folders, seed)) }),
+    kinds: folders.length,
+    trialMinutesMax: TRIAL_MINUTES_MAX,
+    run: ({ seed }: Trial) => judgeAll([inTurn(folders, seed)]),
+    summarize,
+  });
+}
+
+const corpus = values.write === undefined ? makeRunDir("corpus") : resolve(values.write);
+await runCampaign(settings, {
+  trialOf: (seed: number) => ({ seed, name: inTurn(WRITERS, seed) }),
+  trialMinutesMax: TRIAL_MINUTES_MAX,
+  async prepare(trials) {
+    mkdirSync(corpus, { recursive: true });
+    for (const { seed } of trials) await writerOf(inTurn(WRITERS, seed), seed);
+  },
+  async run({ seed }: Trial) {
+    const writer = inTurn(WRITERS, seed);
+    const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
+    return await judgeAll(await writeHistory({ writer, seed, directories, corpus, ports }));
+  },
+  summarize,
 });

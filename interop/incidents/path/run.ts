@@ -3,51 +3,41 @@
 // so the logs of cured faults are there to mislead the doctor.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { errorText } from "../../../src/base/error-text.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { brokenRules } from "../../../src/tools/doctor/testing/report-rules.ts";
-import { readCommandLine } from "../../../test/framework/command-line.ts";
+import { inTurn, readCampaignLine, runCampaign } from "../../../test/framework/campaign.ts";
 import { INSTALLATIONS, type Installation, install } from "../../../test/framework/nodes/installations.ts";
-import { Nodes } from "../../../test/framework/nodes/nodes.ts";
+import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
 import { needsNodes } from "../../../test/framework/nodes/software.ts";
-import { makeUnmanagedRunDir } from "../../../test/framework/paths.ts";
 import type { CommandResult } from "../../../test/framework/process/command.ts";
 import { linuxReleaseDir } from "../../../test/framework/process/release.ts";
-import { runProgram } from "../../../test/framework/process/run-program.ts";
-import { type Repair, repairAndJudge, tally } from "../repair/outcome.ts";
+import { type Repair, repairAndJudge } from "../repair/outcome.ts";
+import { checkRepairs, type Judged, printCriteria, resultOf } from "../results.ts";
 import { MANIFEST, PATH_FAULTS, type PathFault, prelude } from "./faults.ts";
+import { Rig } from "./rig.ts";
 
-const USAGE = `npm run campaign -- request-path [SEED...] [options]   runs these seeds, or a range
+const ABOUT = `[options]   breaks one hop for each seed; each job has one node
 
-  --first N    the first seed (1)
-  --seeds N    the number of seeds (60)
-  --each       runs every fault once instead, on one of its installations without Cairn
+  --each       runs every fault once, on one of its installations without Cairn
   --prefer I   lets --each take the installation I for every fault that it can have
   --cairn      runs kubeadm on Cairn instead of etcd; --each then takes only the installations with Cairn
   --repair     follows the doctor's repair before the cure, and judges its outcome instead of the report after the cure
-  --only WORD  skips the seeds whose line in --list lacks the word
-  --jobs N     the number of nodes that run at once (2)
   --out DIR    keeps each seed's reports in DIR/SEED, and without --repair its file for "cairn doctor --from"
   --release D  uses the files of an earlier \`npm run release\` instead of building them
-  --list       prints what each seed picks
 
 It needs what the kubeadm nodes need (interop/README.md), and libsqlite3-dev to build k3s.`;
 
-const { values, positionals } = readCommandLine(USAGE, {
-  allowPositionals: true,
+const { values, settings } = readCampaignLine("request-path", ABOUT, {
+  seeds: 60,
+  jobs: 2,
   options: {
-    first: { type: "string", default: "1" },
-    seeds: { type: "string", default: "60" },
     each: { type: "boolean", default: false },
     prefer: { type: "string" },
     cairn: { type: "boolean", default: false },
     repair: { type: "boolean", default: false },
-    only: { type: "string", multiple: true },
-    jobs: { type: "string", default: "2" },
     out: { type: "string" },
     release: { type: "string" },
-    list: { type: "boolean", default: false },
   },
 });
 
@@ -60,7 +50,7 @@ const CRITERIA = {
 type Met = Partial<Record<keyof typeof CRITERIA, boolean>>;
 type Incident = {
   readonly seed: number;
-  readonly hop: Hop;
+  readonly name: string;
   readonly fault: PathFault;
   readonly installation: Installation;
 };
@@ -76,9 +66,16 @@ const QUOTE_CHARACTERS = 25;
 const OBJECTS = "admin get namespaces,nodes,configmaps,serviceaccounts,clusterroles -A -o name";
 const PUT_BACK = `if [ -d /run/kept ]; then env -C /run/kept find . -type f -exec cp -a {} /{} ';'; rm -r /run/kept; fi`;
 
-const repairs: Repair[] = [];
+const KINDS = HOPS.flatMap((hop) => (PATH_FAULTS[hop] ?? []).map((fault) => ({ hop, fault })));
+/** The node of each job. */
+const rigs: Rig[] = [];
+let release = "";
 
-function incidentOf(seed: number): Incident {
+function incidentOf(seed: number, installation: Installation, hop: Hop, fault: PathFault): Incident {
+  return { seed, installation, fault, name: `${installation} ${hop}: ${fault.name}` };
+}
+
+function drawIncident(seed: number): Incident {
   const random = new SeededRandom(seed);
   const installation = random.once(2) ? "kubeadm" : random.pick(INSTALLATIONS.slice(1));
   const fitting = (hop: Hop): PathFault[] =>
@@ -87,27 +84,14 @@ function incidentOf(seed: number): Incident {
   const hop = random.pick(
     [...HOPS, "process" as const, "process" as const].filter((one) => fitting(one).length > 0),
   );
-  return { seed, hop, fault: random.pick(fitting(hop)), installation };
+  return incidentOf(seed, installation, hop, random.pick(fitting(hop)));
 }
 
-function chosenIncidents(): Incident[] {
-  const first = Number(values.first);
-  const range = Array.from({ length: Number(values.seeds) }, (_, n) => first + n);
-  const each = HOPS.flatMap((hop) => (PATH_FAULTS[hop] ?? []).map((fault) => ({ hop, fault }))).flatMap(
-    ({ hop, fault }, n) => {
-      const on = fault.on.filter((one) => one === "kubeadm" || (one === "k3s-cairn") === values.cairn);
-      const seed = first + n;
-      const installation = on.find((one) => one === values.prefer) ?? on[seed % on.length];
-      const isWanted = positionals.length === 0 || positionals.includes(String(seed));
-      return installation !== undefined && isWanted ? [{ seed, hop, fault, installation }] : [];
-    },
-  );
-  const all = values.each ? each : (positionals.length > 0 ? positionals.map(Number) : range).map(incidentOf);
-  return all.filter((incident) => values.only?.some((word) => title(incident).includes(word)) ?? true);
-}
-
-function title({ seed, hop, fault, installation }: Incident): string {
-  return `${seed} ${installation} ${hop}: ${fault.name}`;
+function nextKind(seed: number): Incident | undefined {
+  const { hop, fault } = inTurn(KINDS, seed);
+  const on = fault.on.filter((one) => one === "kubeadm" || (one === "k3s-cairn") === values.cairn);
+  const installation = on.find((one) => one === values.prefer) ?? on[seed % on.length];
+  return installation && incidentOf(seed, installation, hop, fault);
 }
 
 type Report = {
@@ -140,7 +124,7 @@ function judge({ fault }: Incident, json: string, error: string): { met: Met; fi
   };
 }
 
-async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line: string }> {
+async function play(nodes: Nodes, incident: Incident): Promise<Judged> {
   const { seed, fault } = incident;
   const run = (script: string): Promise<string> => nodes.on("cp1", prelude(seed) + script, { seconds: 300 });
   const until = (script: string, millis?: number): Promise<string> =>
@@ -158,7 +142,6 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   const doctor =
     repair?.doctor ?? (await nodes.try("cp1", `cairn doctor --output json -- ${fault.probe ?? WRITE}`));
   const { met, first } = judge(incident, doctor.stdout, error);
-  const line = `${chosen && ` (${chosen})`} | ${first}`;
   keep(seed, { "report.json": doctor.stdout, "error.txt": error });
   if (repair === undefined && values.out !== undefined)
     keep(seed, { "collected.json.gz": await collect(nodes) });
@@ -169,7 +152,7 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   // The repair may have done a part of the cure, which then fails.
   await run(repair === undefined ? cure : `set +e; ${cure}\ntrue`);
   await until(`timeout ${SLOW_SECONDS} ${WRITE}; sleep 3; ${WRITE}; kubectl get --raw /readyz`);
-  if (repair !== undefined) return { met, line: `${line} | ${repair.summary}` };
+  if (repair !== undefined) return resultOf(met, [chosen, first], repair);
   const began = performance.now();
   let after = await nodes.try("cp1", "cairn doctor");
   while (after.code !== 0 && performance.now() - began < CURED_MS)
@@ -178,15 +161,15 @@ async function play(nodes: Nodes, incident: Incident): Promise<{ met: Met; line:
   const cured = after.code === 0 && seconds * 1000 <= CURED_MS;
   const end =
     after.code === 0 ? `exit 0 after ${seconds.toFixed(0)} s` : `then: ${after.stdout.split("\n")[0]}`;
-  return { met: { ...met, cured: cured && doctor.code === 1 }, line: `${line} | ${end}` };
+  return resultOf({ ...met, cured: cured && doctor.code === 1 }, [chosen, first, end]);
 }
 
-/** Returns the outcome in words, and the doctor's first run. `objects` is the output of OBJECTS before the fault. */
+/** Returns the outcome, and the doctor's first run. `objects` is the output of OBJECTS before the fault. */
 async function followRepair(
   nodes: Nodes,
   { seed, fault }: Incident,
   objects: string,
-): Promise<{ summary: string; doctor: CommandResult }> {
+): Promise<Repair & { doctor: CommandResult }> {
   const {
     probe = WRITE,
     byHand: [action, object, script = `if [ -d /run/kept ]; then ${PUT_BACK}; else ${fault.cure ?? ":"}; fi`],
@@ -215,9 +198,8 @@ async function followRepair(
         .map((key) => ({ key }));
     },
   });
-  repairs.push(repair);
   keep(seed, { "repair.log": `${repair.transcript}\n${repair.summary}\n` });
-  return { summary: repair.summary, doctor: doctor! };
+  return { ...repair, doctor: doctor! };
 }
 
 function keep(seed: number, files: Readonly<Record<string, string | Buffer>>): void {
@@ -236,64 +218,52 @@ async function collect(nodes: Nodes): Promise<Buffer> {
   return Buffer.from(stdout, "base64");
 }
 
-/** Plays the incidents of `queue` on one node, until it is empty or a fault cannot be set up or cured. */
-async function playOnNewNode(queue: Incident[], results: Map<number, Met | undefined>): Promise<void> {
-  let current = queue.shift();
-  const { installation } = current!;
-  const rig = {
-    release: values.release ?? (await linuxReleaseDir()),
-    count: 1,
-    dir: makeUnmanagedRunDir("path"),
+/** A job keeps its node while incidents wait for it, and then turns to the installation with the longest backlog. */
+function choose(waiting: readonly Incident[], job: number): Incident | undefined {
+  const own = waiting.find(({ installation }) => installation === rigs[job]?.installation);
+  const backlog = ({ installation }: Incident): number => {
+    const isSame = (other: Incident | Rig): boolean => other.installation === installation;
+    return waiting.filter(isSame).length / (rigs.filter(isSame).length + 1);
   };
-  const playAll = async (nodes: Nodes): Promise<void> => {
-    await install(nodes, installation, values.cairn ? "cairn" : "etcd");
-    await nodes.until("cp1", values.repair ? WRITE : "cairn doctor");
-    for (; current !== undefined; current = queue.shift()) {
-      const { met, line } = await play(nodes, current);
-      const missed = Object.entries(met).flatMap(([criterion, isMet]) => (isMet ? [] : [criterion]));
-      console.log(`${missed.length === 0 ? "ok" : `FAIL (${missed.join(", ")})`} ${title(current)}${line}`);
-      results.set(current.seed, met);
-    }
-  };
-  await Nodes.run(rig, playAll).catch((error: unknown) => {
-    if (current === undefined) throw error;
-    console.log(`FAIL (setup) ${title(current)}\n${errorText(error).replace(/^/gm, "    ")}`);
-    results.set(current.seed, undefined);
-  });
+  const longest = waiting.reduce((best, one) => (backlog(one) > backlog(best) ? one : best));
+  // A node that runs finishes a short queue before another could be installed.
+  return own ?? (backlog(longest) < 1 ? undefined : longest);
 }
 
-await runProgram(async () => {
-  const incidents = chosenIncidents();
-  if (values.list) return console.log(incidents.map(title).join("\n"));
-  const missing = await needsNodes();
-  if (missing !== undefined) throw new Error(`the rig ${missing}`);
-  const results = new Map<number, Met | undefined>();
-  const queues = INSTALLATIONS.map((name) => ({
-    waiting: incidents.filter(({ installation }) => installation === name),
-    nodes: 0,
-  }));
-  const backlog = ({ waiting, nodes }: (typeof queues)[number]): number => waiting.length / (nodes + 1);
-  const work = async (): Promise<void> => {
-    for (;;) {
-      const queue = queues.reduce((longest, one) => (backlog(one) > backlog(longest) ? one : longest));
-      // A node that runs finishes a short queue before another could be installed.
-      if (backlog(queue) < 1) return;
-      queue.nodes++;
-      await playOnNewNode(queue.waiting, results);
-      queue.nodes--;
-    }
-  };
-  await Promise.all(Array.from({ length: Number(values.jobs) }, work));
-  for (const [criterion, text] of Object.entries(CRITERIA)) {
-    if (values.repair && criterion === "cured") continue;
-    const count = [...results.values()].filter((met) => met?.[criterion as keyof Met]).length;
-    console.log(`${text}: ${count} of ${results.size}`);
+/** The job's node is replaced if it has another installation, or if its last fault could not be set up or cured. */
+async function playOnRig(incident: Incident, job: number): Promise<Judged> {
+  const { installation } = incident;
+  const old = rigs[job];
+  let nodes = old?.installation === installation ? old.idleNodes : undefined;
+  const rig = nodes === undefined ? new Rig(installation) : old!;
+  rigs[job] = rig;
+  rig.idleNodes = undefined;
+  if (nodes === undefined) {
+    await old?.remove();
+    nodes = await rig.boot(release);
+    await install(nodes, installation, values.cairn ? "cairn" : "etcd");
+    await nodes.until("cp1", values.repair ? WRITE : "cairn doctor");
   }
-  const { text, isMet } = tally(repairs);
-  if (values.repair) console.log(text);
-  const failed = [...results.values()].filter(
-    (met) => met === undefined || Object.values(met).includes(false),
-  );
-  console.log(`${results.size - failed.length} passed, ${failed.length} failed`);
-  process.exitCode = failed.length > 0 || !isMet ? 1 : 0;
+  const result = await play(nodes, incident);
+  rig.idleNodes = nodes;
+  return result;
+}
+
+await runCampaign(settings, {
+  trialOf: values.each ? nextKind : drawIncident,
+  kinds: values.each ? KINDS.length : undefined,
+  // The first trial on k3s may have to build it.
+  trialMinutesMax: 60,
+  async prepare() {
+    const missing = await needsNodes();
+    if (missing !== undefined) throw new Error(`the rig ${missing}`);
+    release = values.release ?? (await linuxReleaseDir());
+  },
+  choose,
+  run: playOnRig,
+  async summarize(results) {
+    printCriteria(CRITERIA, results);
+    await Promise.all(rigs.map((rig) => rig.remove()));
+    if (values.repair) checkRepairs(results);
+  },
 });
