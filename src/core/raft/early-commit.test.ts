@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY } from "../../base/bytes.ts";
 import { ConfChangeType } from "./conf-change.ts";
-import { type Message, newMessage, newSnapshot, MessageType as T } from "./message.ts";
+import { LOCAL_APPEND_THREAD, type Message, newMessage, newSnapshot, MessageType as T } from "./message.ts";
 import { confState, id, LoneNode, type LoneOptions, logOf } from "./testing/lone-node.ts";
 
 const earlyCommit = { isOffered: () => true, isDistant: () => true };
@@ -128,4 +128,97 @@ test("a follower commits an announced entry that it has flushed together with a 
     leaderFlushed: 3,
   });
   assert.equal(node.raw.log.committed, 3);
+});
+
+test("each flush is announced once, and not if its entries are committed or the member is being probed", () => {
+  const node = leader([2, 3]);
+  node.raw.reportUnreachable(id(3));
+  assert.deepEqual(announcements(node.propose("a")), ["2 to 2"]);
+  const offer = { term: 1, earlyCommitVersion: 1 };
+  for (const from of [2, 3]) assert.deepEqual(announcements(node.step(T.MsgHeartbeatResp, from, offer)), []);
+  node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
+  node.step(T.MsgAppResp, 3, { term: 1, index: 1 });
+  assert.deepEqual(announcements(node.step(T.MsgHeartbeatResp, 3, offer)), []);
+  assert.equal(node.raw.earlyCommit.announced, 2);
+});
+
+test("a learner need not offer the rule, and an offer of another version is none", () => {
+  const node = leader([2, 3], { learners: [4] });
+  assert.deepEqual(announcements(node.propose("a")), ["2 to 2", "2 to 3"]);
+  node.step(T.MsgHeartbeatResp, 2, { term: 1, earlyCommitVersion: 2 });
+  assert.deepEqual(announcements(node.propose("b")), []);
+});
+
+test("a new term forgets the offers and announcements, and announces nothing before its first commit", () => {
+  const node = leader([2, 3]);
+  node.propose("a");
+  node.raw.stepDown();
+  node.raw.campaign();
+  node.pump();
+  node.step(T.MsgVoteResp, 2, { term: 2 });
+  const { earlyCommit: state } = node.raw;
+  assert.deepEqual([state.announced, state.lastAnnounced], [0, 2]);
+  for (const from of [2, 3]) node.step(T.MsgAppResp, from, { term: 2, index: 3 });
+  assert.deepEqual(announcements(node.propose("b")), []);
+
+  const fresh = new LoneNode(1, { voters: [1, 2], earlyCommit });
+  fresh.raw.campaign();
+  fresh.pump();
+  fresh.step(T.MsgVoteResp, 2, { term: 1 });
+  const report = { term: 1, earlyCommitVersion: 1, receivedIndex: 1 };
+  assert.deepEqual(announcements([...fresh.step(T.MsgHeartbeatResp, 2, report), ...fresh.propose("a")]), []);
+});
+
+test("a follower keeps the highest announcement, and its flush of an earlier term commits nothing", () => {
+  const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
+  node.step(T.MsgApp, 1, { term: 1, leaderFlushed: 2 });
+  node.step(T.MsgApp, 1, { term: 1, entries: logOf(1, 1, 1), leaderFlushed: 1 });
+  assert.equal(node.raw.log.committed, 2);
+  node.step(T.MsgApp, 3, { term: 2, index: 2, logTerm: 1, leaderFlushed: 3 });
+  assert.equal(node.raw.log.committed, 2);
+});
+
+test("without a policy, or if it declines, a node neither offers nor announces", () => {
+  for (const policy of [undefined, { isOffered: () => false, isDistant: () => false }]) {
+    const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit: policy });
+    assert.equal(node.step(T.MsgHeartbeat, 1, { term: 1 })[0]?.earlyCommitVersion, 0);
+    assert.deepEqual(announcements(leader([2, 3], { earlyCommit: policy }).propose("a")), []);
+  }
+});
+
+test("a follower that has committed an entry early gets no notice after its late acknowledgement", () => {
+  const node = leader([2, 3]);
+  node.propose("a");
+  node.raw.reportUnreachable(id(3));
+  node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
+  assert.deepEqual(node.step(T.MsgAppResp, 3, { term: 1, index: 2 }), []);
+});
+
+test("announcements resume as soon as a membership change is applied", () => {
+  const node = leader([2, 3], { learners: [4] });
+  const removal = {
+    version: 1,
+    id: 0n,
+    type: ConfChangeType.RemoveNode,
+    nodeId: id(4),
+    context: EMPTY,
+  } as const;
+  node.raw.proposeConfChange(removal);
+  node.pump();
+  node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
+  assert.deepEqual(announcements(node.propose("a")), ["3 to 2", "3 to 3"]);
+});
+
+test("a follower counts no write that began in an earlier term", () => {
+  const { raw, storage } = new LoneNode(2, { voters: [1, 2, 3], earlyCommit, asyncStorageWrites: true });
+  const receive = (type: T, fields: Partial<Message>): void =>
+    void raw.step({ ...newMessage(type, id(2)), from: id(1), ...fields });
+  receive(T.MsgApp, { term: 2, entries: logOf(2), leaderFlushed: 1 });
+  storage.append(raw.ready().entries);
+  const stored = (term: number): number[] => {
+    receive(T.MsgStorageAppendResp, { from: LOCAL_APPEND_THREAD, term, index: 1, logTerm: 2 });
+    return [raw.log.unstable.offset, raw.log.committed];
+  };
+  assert.deepEqual(stored(1), [1, 0]);
+  assert.deepEqual(stored(2), [2, 1]);
 });

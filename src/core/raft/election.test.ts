@@ -6,7 +6,7 @@ import { EMPTY, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { PROPOSAL_DROPPED } from "./errors.ts";
 import { LOCAL_APPEND_THREAD, newMessage, MessageType as T } from "./message.ts";
 import { StateType } from "./raft.ts";
-import { id, LoneNode, logOf, newLeader } from "./testing/lone-node.ts";
+import { id, LoneNode, type LoneOptions, logOf, newLeader } from "./testing/lone-node.ts";
 
 test("pre-vote: an isolated member keeps its term, and campaigns only after a successful pre-vote", () => {
   const node = new LoneNode(1, { voters: [1, 2, 3], preVote: true });
@@ -184,4 +184,110 @@ test("a request for votes waits for the flush of the entries that it names", () 
   const [write, ...sent] = raw.ready().messages;
   assert.deepEqual([write?.type, sent], [T.MsgStorageAppend, []]);
   assert.equal(write!.responses.filter(({ type }) => type === T.MsgVote).length, 2);
+});
+
+/** A candidate of term 1 among five voters, whose election has timed out after member 2 has voted for it. */
+function timedOut(options: Partial<LoneOptions> = {}): LoneNode {
+  const node = new LoneNode(1, { voters: [1, 2, 3, 4, 5], preVote: true, ...options });
+  node.ticks(10);
+  for (const from of [2, 3]) node.step(T.MsgPreVoteResp, from, { term: 1 });
+  node.step(T.MsgVoteResp, 2, { term: 1 });
+  node.ticks(10);
+  assert.equal(node.state, StateType.PreCandidate);
+  return node;
+}
+
+test("late votes: the votes from before and after the timeout elect a candidate, even after further pre-votes", () => {
+  const node = timedOut();
+  node.step(T.MsgVoteResp, 2, { term: 1 });
+  node.ticks(10);
+  node.step(T.MsgVoteResp, 3, { term: 1, reject: true });
+  assert.equal(node.state, StateType.PreCandidate);
+  const sent = node.step(T.MsgVoteResp, 4, { term: 1 });
+  assert.deepEqual([node.state, node.raw.term, sent.length], [StateType.Leader, 1, 4]);
+});
+
+test("late votes: a granted pre-vote is no vote", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], preVote: true, term: 1 });
+  node.ticks(20);
+  node.step(T.MsgVoteResp, 2, { term: 1 });
+  assert.equal(node.state, StateType.PreCandidate);
+});
+
+test("late votes: none counts once the term has a leader, or the member may not lead", () => {
+  const following = timedOut();
+  following.step(T.MsgHeartbeat, 5, { term: 1 });
+  following.ticks(10);
+  let isLost = false;
+  const rebuilding = timedOut({ lostLog: () => (isLost ? { term: 1, index: 1 } : undefined) });
+  isLost = true;
+  for (const node of [following, rebuilding]) {
+    for (const from of [3, 4]) node.step(T.MsgVoteResp, from, { term: 1 });
+    assert.equal(node.state, StateType.PreCandidate);
+  }
+});
+
+test("late votes: a rejection from before the timeout is no vote, and the candidate's own vote must be on disk", () => {
+  const { raw } = new LoneNode(1, { voters: [1, 2, 3, 4, 5], preVote: true });
+  const stateAfter = (type: T, from: number, reject = false): StateType => {
+    raw.step({ ...newMessage(type, id(1)), from: id(from), term: raw.term, reject });
+    return raw.state;
+  };
+  stateAfter(T.MsgTimeoutNow, 5);
+  for (const from of [2, 3, 4]) stateAfter(T.MsgVoteResp, from);
+  raw.campaign();
+  assert.equal(stateAfter(T.MsgVoteResp, 5), StateType.PreCandidate);
+  assert.equal(stateAfter(T.MsgVoteResp, 1), StateType.Leader);
+  raw.stepDown();
+  stateAfter(T.MsgTimeoutNow, 5);
+  stateAfter(T.MsgVoteResp, 2, true);
+  stateAfter(T.MsgVoteResp, 1);
+  raw.campaign();
+  assert.equal(stateAfter(T.MsgVoteResp, 3), StateType.PreCandidate);
+});
+
+test("a member that avoids leadership waits for two more timeouts after it has led, too", () => {
+  const node = newLeader({ avoidsLeadership: () => true });
+  node.ticks(50);
+  node.raw.stepDown();
+  assert.deepEqual([node.ticks(29).length, node.ticks(1).length], [0, 2]);
+});
+
+test("the election timeout is extended only under a leader, and extensions neither add up nor shorten it", () => {
+  const ticksUntilCampaign = (hasLeader: boolean, extensions: readonly number[]): number => {
+    const node = new LoneNode(1, { voters: [1, 2, 3] });
+    if (hasLeader) node.step(T.MsgHeartbeat, 2, { term: 1 });
+    for (const ticks of extensions) node.raw.extendElectionTimeout(ticks);
+    let ticks = 1;
+    while (node.ticks(1).length === 0) ticks++;
+    return ticks;
+  };
+  assert.deepEqual([ticksUntilCampaign(true, [5, 5, 2]), ticksUntilCampaign(false, [5])], [15, 10]);
+});
+
+test("a leader counts as active for one election timeout after its last message", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], random: () => 9 });
+  assert.equal(node.raw.hasActiveLeader, false);
+  node.step(T.MsgHeartbeat, 2, { term: 1 });
+  node.ticks(9);
+  assert.equal(node.raw.hasActiveLeader, true);
+  node.ticks(1);
+  assert.equal(node.raw.hasActiveLeader, false);
+});
+
+test("with nothing to flush, a request for votes leaves at once, also if requests are not applied yet", () => {
+  const { raw } = new LoneNode(1, { voters: [1, 2, 3], log: logOf(1), commit: 1, asyncStorageWrites: true });
+  raw.campaign();
+  assert.equal(raw.ready().messages.filter(({ type }) => type === T.MsgVote).length, 2);
+});
+
+test("a rejected pre-vote does not shorten the wait for the next campaign", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], preVote: true, electionDelay: { from: 1, below: 6 } });
+  node.ticks(11);
+  node.step(T.MsgPreVoteResp, 2, { term: 0, reject: true });
+  assert.deepEqual([node.ticks(10).length, node.ticks(1).length], [0, 2]);
+});
+
+test("a member outside the configuration never campaigns", () => {
+  assert.deepEqual(new LoneNode(1, { voters: [2, 3] }).ticks(30), []);
 });

@@ -199,3 +199,45 @@ test("readIndexCountsAsAck: a read before the first commit of the term waits for
   const sent = node.step(T.MsgAppResp, 2, { term: 1, index: 1 });
   assert.equal(heartbeats(sent).length, 2);
 });
+
+test("a read request or response without exactly its context is ignored", () => {
+  const node = leader(true, { ...three, readIndexCountsAsAck: true });
+  assert.deepEqual(node.step(T.MsgReadIndex, 2, {}), []);
+  const follower = new LoneNode(1, three);
+  const context = newEntry(0, 0, EntryType.Normal, EMPTY);
+  for (const entries of [[], [context, context]]) follower.step(T.MsgReadIndexResp, 2, { term: 1, entries });
+  assert.deepEqual(readStates(follower), []);
+});
+
+test("65,536 reads may wait for a quorum, and further ones are dropped", () => {
+  const node = leader(false);
+  node.lines.length = 0;
+  for (let count = 0; count < 65_537; count++) node.raw.readIndex(EMPTY);
+  assert.deepEqual(node.lines, ["1 too many reads are waiting for a quorum; dropping index reading msg"]);
+});
+
+test("heartbeats confirm no read before the first commit, and only that commit sends heartbeats for waiting reads", () => {
+  const node = leader(false);
+  read(node, "a");
+  confirm(node, 2, heartbeats(node.ticks(1))[0]!);
+  assert.deepEqual(readStates(node), []);
+  const heartbeatsAfter = (each: LoneNode, index: number): number =>
+    heartbeats(each.step(T.MsgAppResp, 2, { term: 1, index })).length;
+  node.propose("x");
+  assert.deepEqual([heartbeatsAfter(node, 1), heartbeatsAfter(node, 2)], [2, 0]);
+  assert.equal(heartbeatsAfter(leader(false), 1), 0);
+});
+
+test("with lease-based reads, the first commit releases the waiting reads", () => {
+  const node = leader(false, { ...three, checkQuorum: true, readOnlyOption: ReadOnlyOption.LeaseBased });
+  read(node, "a");
+  node.step(T.MsgAppResp, 2, { term: 1, index: 1 });
+  assert.deepEqual(readStates(node), ["a@1"]);
+});
+
+test("a leader's own read that a follower has sent back needs heartbeats, and is served locally", () => {
+  const node = leader(true, { ...three, readIndexCountsAsAck: true });
+  const entries = [newEntry(0, 0, EntryType.Normal, utf8ToBytes("a"))];
+  confirm(node, 2, heartbeats(node.step(T.MsgReadIndex, 1, { entries }))[0]!);
+  assert.deepEqual(readStates(node), ["a@1"]);
+});
