@@ -3,12 +3,10 @@
 import type { MemberId } from "../../base/brand.ts";
 import { ConfChangeType } from "../../core/raft/conf-change.ts";
 import { decodeConfChangeEntry } from "../../core/raft/conf-change-codec.ts";
-import { EntryType } from "../../core/raft/message.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 
 export function removes(id: MemberId, entries: readonly Pick<Entry, "type" | "data">[]): boolean {
   for (const { type, data } of entries) {
-    if (type === EntryType.Normal) continue;
     const change = decodeConfChangeEntry(type, data);
     if (change === undefined) continue;
     const parts = "changes" in change ? change.changes : [change];
