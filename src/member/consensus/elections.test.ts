@@ -2,11 +2,14 @@
 // pre-vote, election timing is the same as in etcd until campaigns fail repeatedly.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { utf8ToBytes } from "../../base/bytes.ts";
 import { configProblem } from "../../core/raft/config.ts";
 import { MessageType, newMessage } from "../../core/raft/message.ts";
+import type { RawNode } from "../../core/raft/raw-node.ts";
 import { id, LoneNode } from "../../core/raft/testing/lone-node.ts";
 import { SimClock } from "../../sim/clock.ts";
 import { ElectionTimer, elections } from "./elections.ts";
+import { manualClock, message } from "./testing/fixtures.ts";
 
 test("elections start one tick after the election timeout, and are spread over half a timeout", () => {
   assert.deepEqual(elections(10, true).electionDelay, { from: 1, below: 6 });
@@ -53,4 +56,59 @@ test("without pre-vote, each answered campaign adds a timeout, until there is a 
   assert.deepEqual(campaigns(3), [1, 1, 2]);
   for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat]) receive(type, 2);
   assert.deepEqual(campaigns(3), [1, 1, 2]);
+});
+
+/** The timer of a member in term 2 that has no leader. */
+function fixture(preVote = true) {
+  const calls: string[] = [];
+  const log = { retryUnreadable: (): void => void calls.push("retry") } as RawNode["log"];
+  const node = { term: 2, lead: id(0), log, tick: (): void => void calls.push("tick") };
+  const [clock, disk] = [manualClock(5000), { isStoringVote: false }];
+  const timing = { clock, electionTicks: 10, heartbeatMillis: 100, preVote };
+  return { timer: new ElectionTimer(node as RawNode, disk, timing), node, disk, clock, calls };
+}
+
+test("a transfer is under way for one election timeout after its MsgTimeoutNow or its request for votes", () => {
+  const context = utf8ToBytes("CampaignTransfer");
+  for (const [received, isTransfer] of [
+    [message(MessageType.MsgTimeoutNow), true],
+    [message(MessageType.MsgVote, { term: 3, context }), true],
+    [message(MessageType.MsgTimeoutNow, { term: 1 }), false],
+    [message(MessageType.MsgVote, { term: 3 }), false],
+    [message(MessageType.MsgHeartbeat, { context }), false],
+  ] as const) {
+    const { timer, clock } = fixture();
+    timer.admits(received);
+    clock.time += 999;
+    assert.equal(timer.isTransferUnderWay, isTransfer);
+    clock.time += 1;
+    assert.equal(timer.isTransferUnderWay, false);
+  }
+});
+
+test("while its vote waits for the disk, a member ignores pre-votes, and stops its timer unless it has a leader", () => {
+  const { timer, node, disk, calls } = fixture();
+  const admitted = (): boolean[] =>
+    [MessageType.MsgPreVote, MessageType.MsgVote].map((type) => timer.admits(message(type)));
+  assert.deepEqual(admitted(), [true, true]);
+  disk.isStoringVote = true;
+  assert.deepEqual(admitted(), [false, true]);
+  timer.tick();
+  node.lead = id(2);
+  timer.tick();
+  assert.deepEqual(calls, ["retry", "tick"]);
+});
+
+test("only responses to votes slow the timer down, once for each term, and only without pre-vote", () => {
+  for (const [preVote, type, terms, expected] of [
+    [false, MessageType.MsgVoteResp, [2, 2, 3, 3], ["retry", "tick"]],
+    [false, MessageType.MsgVote, [2, 3], ["tick", "tick"]],
+    [true, MessageType.MsgVoteResp, [2, 3], ["tick", "tick"]],
+  ] as const) {
+    const { timer, calls } = fixture(preVote);
+    for (const term of terms) timer.admits(message(type, { term }));
+    timer.tick();
+    timer.tick();
+    assert.deepEqual(calls, expected);
+  }
 });

@@ -90,3 +90,74 @@ test("up to 256 MiB of forwarded proposals are held; sent and expired ones free 
   raft.batch.flush(true, 4 + TIMEOUT);
   assert.equal(raft.proposed.length, 4);
 });
+
+test("a message is filled up to exactly one mebibyte, and only a refused message is held", () => {
+  const sizes: number[][] = [];
+  let refusals = 1;
+  const batch = new ProposalBatch((entries) => {
+    sizes.push(entries.map(({ data }) => data.length));
+    return refusals-- <= 0;
+  }, TIMEOUT);
+  for (const size of [1_048_575, 1, 1, 2]) batch.add(EntryType.Normal, new Uint8Array(size));
+  for (const now of [0, 1, 2]) batch.flush(true, now);
+  assert.deepEqual(sizes, [
+    [1_048_575, 1],
+    [1, 2],
+    [1_048_575, 1],
+  ]);
+});
+
+test("a held proposal is dropped if its caller has withdrawn it, and nothing is offered without a leader", () => {
+  const raft = new Raft();
+  raft.batch.add(EntryType.Normal, utf8ToBytes("withdrawn"), () => true);
+  raft.batch.add(EntryType.Normal, utf8ToBytes("wanted"), () => false);
+  raft.batch.flush(false, 0);
+  raft.batch.flush(false, 1);
+  assert.deepEqual(raft.proposed, []);
+  raft.batch.flush(true, 2);
+  assert.deepEqual(raft.proposed, [["wanted"]]);
+});
+
+test("own and forwarded proposals are held until exactly their timeout", () => {
+  for (const [now, proposed] of [
+    [1499, [["own"], ["forwarded"]]],
+    [1500, []],
+  ] as const) {
+    const raft = new Raft();
+    raft.add("own");
+    raft.batch.flush(false, 500);
+    raft.batch.holdForwarded([normal("forwarded")], 500);
+    raft.batch.expire(now);
+    raft.batch.flush(true, now);
+    assert.deepEqual(raft.proposed, proposed);
+  }
+});
+
+test("each limit of forwarded proposals is reported, and is free again when they are sent or expire", () => {
+  const mebibyte = newEntry(0, 0, EntryType.Normal, new Uint8Array(1 << 20));
+  for (const full of [new Array<Entry>(10_000).fill(normal("")), new Array<Entry>(256).fill(mebibyte)]) {
+    const limits: string[] = [];
+    const batch = new ProposalBatch(
+      () => true,
+      TIMEOUT,
+      (limit) => limits.push(limit),
+    );
+    batch.holdForwarded(full, 0);
+    batch.flush(true, 0);
+    batch.holdForwarded(full, 0);
+    batch.expire(TIMEOUT);
+    batch.holdForwarded(full, TIMEOUT);
+    assert.equal(limits.length, 0);
+    batch.holdForwarded([normal("x")], TIMEOUT);
+    assert.deepEqual(limits, ["peer-entries"]);
+  }
+});
+
+test("when older proposals expire, younger ones stay", () => {
+  const raft = new Raft();
+  raft.batch.holdForwarded([normal("old")], 0);
+  raft.batch.holdForwarded([normal("young")], 1);
+  raft.batch.expire(TIMEOUT);
+  raft.batch.flush(true, TIMEOUT);
+  assert.deepEqual(raft.proposed, [["young"]]);
+});

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type MemberId, memberId } from "../../base/brand.ts";
+import { errors } from "../../base/errors.ts";
 import { NONE } from "../../core/raft/message.ts";
-import { silentLogger } from "../../ports/logger.ts";
 import { SimClock } from "../../sim/clock.ts";
 import { ReadRounds } from "./read-rounds.ts";
+import { RecordingLogger } from "./testing/fixtures.ts";
 
 const A: MemberId = memberId(1n);
 const B: MemberId = memberId(2n);
@@ -18,15 +19,18 @@ function rounds(): {
   results: string[];
   add: (name: string) => void;
   counts: { slow: number; failed: number };
+  logger: RecordingLogger;
 } {
   const clock = new SimClock();
   const asked: Uint8Array[] = [];
   const results: string[] = [];
   const counts = { slow: 0, failed: 0 };
+  const logger = new RecordingLogger();
   let id = 0x0102_0304_0506_0700n;
   const reads = new ReadRounds({
     clock,
-    logger: silentLogger,
+    logger,
+    onLimit: (limit) => results.push(`limit ${limit}`),
     nextId: () => ++id,
     timeoutMillis: 7000,
     ask: (context) => asked.push(context),
@@ -42,7 +46,7 @@ function rounds(): {
       () => results.push(name),
       (error) => results.push(`${name}: ${error.message}`),
     );
-  return { clock, reads, asked, results, add, counts };
+  return { clock, reads, asked, results, add, counts, logger };
 }
 
 function pass(clock: SimClock, millis: number): void {
@@ -105,7 +109,7 @@ test("a round is repeated when the leader changes, and counted as failed unless 
   assert.equal(asked.length, 2);
   reads.leaderKnown(NONE);
   reads.leaderKnown(A);
-  assert.deepEqual(results, []);
+  assert.deepEqual([results, counts.failed], [[], 0]);
   reads.leaderKnown(B);
   assert.deepEqual([results, asked.length], [[], 4]);
   reads.received({ index: 1, requestContext: asked[3]! }, 1);
@@ -136,8 +140,127 @@ test("two hundred thousand reads may wait, and the next one fails with etcd's er
       (error) => assert.fail(error.message),
     );
   add("late");
-  assert.deepEqual(results, ["late: etcdserver: too many requests"]);
+  assert.deepEqual(results, ["limit pending-reads", "late: etcdserver: too many requests"]);
   reads.releaseAll();
   add("next");
-  assert.equal(results.length, 1);
+  assert.equal(results.length, 2);
+});
+
+test("failed reads no longer count towards that limit", () => {
+  const { reads, results, add } = rounds();
+  const ignore = (): void => {};
+  for (let i = 0; i < 200_000; i++) reads.add(ignore, ignore);
+  reads.failAll(errors.stopped);
+  add("next");
+  assert.deepEqual(results, []);
+});
+
+/** One read in each stage: "confirmed" began at 0 and has index 5, "asked" began at 100, and "waiting" at 200. */
+function inEachStage(): ReturnType<typeof rounds> {
+  const all = rounds();
+  const { clock, reads, asked, add } = all;
+  add("confirmed");
+  reads.begin(A);
+  pass(clock, 100);
+  reads.received({ index: 5, requestContext: asked[0]! }, 4);
+  add("asked");
+  reads.begin(A);
+  pass(clock, 100);
+  add("waiting");
+  return all;
+}
+
+test("releasing and failing reach the reads of every stage, once", () => {
+  const names = ["confirmed", "asked", "waiting"];
+  const [released, failed] = [inEachStage(), inEachStage()];
+  for (let count = 0; count < 2; count++) {
+    released.reads.releaseAll();
+    failed.reads.failAll(errors.stopped);
+  }
+  assert.deepEqual(released.results, names);
+  assert.deepEqual(
+    failed.results,
+    names.map((name) => `${name}: etcdserver: server stopped`),
+  );
+});
+
+test("a read fails at its deadline in every stage, and is then forgotten", () => {
+  const { clock, reads, asked, results, add, counts, logger } = inEachStage();
+  pass(clock, 1);
+  add("younger");
+  const failuresAt = (time: number): string[] => {
+    pass(clock, time - clock.now());
+    reads.tick();
+    return results.splice(0).map((result) => result.replace(": etcdserver: request timed out", " failed"));
+  };
+  assert.deepEqual([6999, 7000, 7100, 7200].map(failuresAt), [
+    [],
+    ["confirmed failed"],
+    ["asked failed"],
+    ["waiting failed"],
+  ]);
+  assert.deepEqual([reads.lagMillis, counts.slow], [0, 1]);
+  assert.deepEqual(logger.fields, [
+    { "sent-request-id": 0x0102_0304_0506_0702n, "retry-timeout": "500ms" },
+    ...new Array(3).fill({ timeout: "7s" }),
+  ]);
+  assert.deepEqual(logger.lines.slice(0, 2), [
+    "warn: waiting for ReadIndex response took too long, retrying",
+    "warn: timed out waiting for read index response (local node might have slow network)",
+  ]);
+  reads.begin(A);
+  reads.received({ index: 5, requestContext: asked.at(-1)! }, 5);
+  assert.deepEqual(results, ["younger"]);
+});
+
+test("a round goes on for its younger reads when the oldest one times out", () => {
+  const { clock, reads, asked, results, add } = rounds();
+  add("old");
+  pass(clock, 1);
+  add("young");
+  reads.begin(A);
+  pass(clock, 6999);
+  reads.tick();
+  reads.received({ index: 1, requestContext: asked[0]! }, 1);
+  assert.deepEqual(results, ["old: etcdserver: request timed out", "young"]);
+});
+
+test("the lag is the time since the oldest unapplied read index arrived", () => {
+  const { reads } = inEachStage();
+  assert.equal(reads.lagMillis, 100);
+  reads.applied(5);
+  assert.equal(reads.lagMillis, 0);
+});
+
+test("in a new term, a read begins again if its index is not committed, and keeps its deadline", () => {
+  const { clock, reads, results } = inEachStage();
+  assert.equal(reads.repeatInNewTerm(2, 5), false);
+  assert.equal(reads.repeatInNewTerm(2, 4), false, "the term is not new");
+  assert.equal(reads.lagMillis, 100);
+  assert.equal(reads.repeatInNewTerm(3, 4), true);
+  reads.applied(5);
+  assert.deepEqual(results, []);
+  pass(clock, 6800);
+  reads.tick();
+  assert.deepEqual(results, ["confirmed: etcdserver: request timed out"]);
+});
+
+test("a repeated read times out before younger reads that were confirmed ahead of it", () => {
+  const { clock, reads, asked, results } = inEachStage();
+  reads.repeatInNewTerm(2, 4);
+  reads.received({ index: 6, requestContext: asked[1]! }, 4);
+  reads.repeatInNewTerm(3, 4);
+  pass(clock, 6800);
+  reads.tick();
+  assert.deepEqual(results, ["confirmed: etcdserver: request timed out"]);
+});
+
+test("nothing is requested without reads, and a response without a round is logged as in etcd", () => {
+  const { reads, asked, logger } = rounds();
+  reads.begin(A);
+  reads.leaderKnown(B);
+  assert.equal(asked.length, 0);
+  reads.received({ index: 1, requestContext: Uint8Array.of(9, 0, 0, 0, 0, 0, 0, 0, 7).subarray(1) }, 1);
+  assert.match(logger.lines.join(), /^warn: ignored out-of-date read index response; /);
+  assert.deepEqual(logger.fields, [{ "received-request-id": 7n }]);
 });

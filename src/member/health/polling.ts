@@ -1,6 +1,5 @@
 // One round of requests to the other voters, which is the only way in which a detector learns of them. Each detector
 // decides when it needs a round, so a healthy member asks nobody.
-import type { Millis } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { PeerReports, Report } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
@@ -48,7 +47,7 @@ export class Polling {
       const onReport = (report: Report): void => {
         options.onReport?.(report);
         if (arrived.push(report) < members.length && isEnough(arrived))
-          clock.after(this.#host.options.heartbeatMillis as Millis, () => resolve([...arrived]));
+          clock.after(this.#host.options.heartbeatMillis, () => resolve([...arrived]));
       };
       this.#reports.refresh(members, { ...options, onReport }).then(resolve, reject);
     });

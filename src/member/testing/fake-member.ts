@@ -1,7 +1,7 @@
 // A member that has only its Health. A test sets the fields that the detectors observe, lets simulated time pass, and reads
 // what they did, and when. At first it is an idle follower of member 2, in a cluster of three.
 import { setImmediate as turn } from "node:timers/promises";
-import type { MemberId, Millis } from "../../base/brand.ts";
+import type { MemberId } from "../../base/brand.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import type { ProcessMemory } from "../../core/apply/memory-quota.ts";
 import { Alarms } from "../../core/cluster/alarms.ts";
@@ -192,8 +192,7 @@ export class FakeMember {
     const report = this.reports.find(({ peerUrls }) => peerUrls[0] === url);
     if (report === undefined) throw new Error("connection refused");
     const delay = this.delays.get(report.id) ?? 0;
-    if (delay > 0)
-      await new Promise<void>((end) => this.clock.after(Math.min(delay, timeoutMillis) as Millis, end));
+    if (delay > 0) await new Promise<void>((end) => this.clock.after(Math.min(delay, timeoutMillis), end));
     if (delay > timeoutMillis) throw new Error("timed out");
     return report;
   }
