@@ -215,12 +215,7 @@ await runProgram(async () => {
   );
   const cellsThatAre = (...kinds: Verdict["kind"][]) => cells.filter((cell) => kinds.includes(kindOf(cell)));
   if (sides.length === 0) for (const cell of cells) report(compare(cell));
-  else {
-    await measureAll(cells);
-    const slow = cellsThatAre("slow");
-    if (slow.length > 0) console.log("Elections are random, so the slow cells are measured once more.");
-    await measureAll(slow);
-  }
+  else await measureAll(cells);
 
   const [pictures, comparisons] = [values.pictures ?? values.results, grid.map(compare)];
   writeFileSync(join(pictures, "grid.svg"), drawHeatMap(comparisons, settings));
