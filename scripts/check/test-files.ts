@@ -5,6 +5,7 @@ import { isAbsolute, join, relative, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { LEAST_UPPER_BOUND, originalPositionFor, TraceMap } from "@jridgewell/trace-mapping";
 import { packageRoot } from "../../src/node/process/package-root.ts";
+import { withImports } from "../../test/framework/imports.ts";
 
 const ROOT = packageRoot();
 const DIST = join(ROOT, "dist");
@@ -30,9 +31,15 @@ export function sourceOf(file: string): string {
  * word matches no test.
  */
 export function selectTests(words: readonly string[], isEligible = (_file: string) => true): string[] {
-  const files = readdirSync(DIST, { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".test.js"))
-    .map((name) => join(DIST, name))
+  // The sources decide, because dist may lack a test that is not compiled yet, or still have one that was deleted.
+  const files = ["src", "test"]
+    .flatMap((folder) =>
+      readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((name) =>
+        join(folder, name),
+      ),
+    )
+    .filter((name) => name.endsWith(".test.ts"))
+    .map((name) => join(DIST, name.replace(/ts$/, "js")))
     .filter(isEligible)
     .sort();
   const selected = words.flatMap((word) => {
@@ -55,6 +62,22 @@ function patternOf(word: string): string {
   const path = resolve(process.env["INIT_CWD"] ?? ".", word);
   const isPath = (isAbsolute(word) || /^\.|\.[jt]s$/.test(word)) && existsSync(path);
   return (isPath ? sourceOf(path) : word).replace(/(\.test)?\.ts$/, ".test.ts");
+}
+
+/** The tests of these folders are in tsconfig.server.json. */
+const OF_SERVER = /^src\/(base|wire|ports|core|storage|member|service|sim)\//;
+
+/** The smallest build with which these compiled tests can run, beyond that of tsconfig.server.json. */
+export function buildFor(files: readonly string[]): string | undefined {
+  const sources = files.map(sourceOf);
+  if (sources.every((path) => OF_SERVER.test(path))) return undefined;
+  // A slow test may start a program of bin/ through the code that it tests.
+  const needsAll = sources.some((path) => !path.startsWith("src/") || path.endsWith(".slow.test.ts"));
+  if (needsAll) return "npm run --silent build";
+  const texts = withImports(sources, (path) => !path.endsWith("/project-files.ts")).values();
+  return [...texts].some((text) => /\b(builtFile|requireBuild)\(/.test(text))
+    ? "npm run --silent build"
+    : "tsc -b tsconfig.tools.json";
 }
 
 /** The test's name and position, and the stack of its error and of each cause. */

@@ -1,11 +1,12 @@
 // `npm test`: runs the compiled tests with Node's test runner, and shows its progress. The last line is
 // `N passed, N failed`.
+import { spawnSync } from "node:child_process";
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "node:test";
 import { readCommandLine } from "../../test/framework/command-line.ts";
-import { failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
+import { buildFor, failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
 import { entryOf, groupTests } from "./test-groups.ts";
 
 const USAGE = `npm test -- [WORD...] [options]   runs the test files whose source path contains one of the words, or the quick ones
@@ -14,6 +15,7 @@ const USAGE = `npm test -- [WORD...] [options]   runs the test files whose sourc
   --quick      leaves those out even if a word selects them
   --all        runs both kinds
   --isolate    gives each file its own process; by default, most files of a folder share one
+  --build      first builds what these tests need, and no more; npm test always passes it
   --slowest N  how many of the slowest files to list (5)
 
 For example: npm test -- mvcc src/core/lease/lessor.test.ts
@@ -30,6 +32,7 @@ const CLEAR_LINE = isTerminal ? "\r\u001b[K" : "";
 const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
+    build: { type: "boolean", default: false },
     slow: { type: "boolean", default: false },
     quick: { type: "boolean", default: false },
     all: { type: "boolean", default: false },
@@ -40,6 +43,8 @@ const { values, positionals } = readCommandLine(USAGE, {
 const selected = selectTests(positionals);
 const takesAll = values.all || (positionals.length > 0 && !values.slow && !values.quick);
 const files = selected.filter((file) => takesAll || file.endsWith(".slow.test.js") === values.slow);
+const build = values.build ? buildFor(files) : undefined;
+if (build !== undefined && spawnSync(build, { shell: true, stdio: "inherit" }).status !== 0) process.exit(1);
 const waiting = values.isolate ? files.map((file) => [file]) : groupTests(files);
 const isCi = Boolean(process.env["CI"]);
 const counts = { passed: 0, failed: 0, skipped: 0 };

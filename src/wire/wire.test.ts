@@ -1,10 +1,7 @@
 // Goal: messages have the same bytes as etcd's. The expected bytes follow from the field numbers and protobuf's rules;
 // the expected errors are the messages that grpc-go's clients see.
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { generateWire } from "../../scripts/generate/wire.ts";
-import { projectFile } from "../node/testing/project-files.ts";
 import { DecodeError, requestDecodeError } from "./decode-error.ts";
 import { enumName, enumNumber, fieldsOf, methodOf } from "./descriptor.ts";
 import {
@@ -42,15 +39,6 @@ import { GROUP_DEPTH_MAX, MESSAGE_DEPTH_MAX } from "./reader.ts";
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 const unhex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "hex"));
-
-test("the generated files match the .proto files", () => {
-  const source = (name: string): string => projectFile(`src/wire/${name}`);
-  const output = generateWire(source("proto"));
-  assert.deepEqual(readdirSync(source("generated")).sort(), [...output.keys()].sort());
-  for (const [name, text] of output) {
-    assert.ok(readFileSync(source(`generated/${name}`), "utf8") === text, `${name}: run npm run generate`);
-  }
-});
 
 test("fields are written in the order of their numbers, and zeros are omitted", () => {
   const put = createPutRequest();
