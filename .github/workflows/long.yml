@@ -1,4 +1,4 @@
-# Runs each part of `npm run long` as a job, on its schedule. The parts are defined in scripts/check/long-parts.ts.
+# Runs each part of `npm run long` as a job, on its schedule. scripts/check/long-parts.ts derives the parts.
 # These workflows have never run on GitHub.
 name: long
 
@@ -36,7 +36,7 @@ jobs:
       fail-fast: false
       matrix:
         include: ${{ fromJSON(needs.plan.outputs.parts) }}
-    # GitHub's runners have only cgroup v2. Without a runner of your own, the parts that need cgroup v1 fail and say why.
+    # GitHub's runners have only cgroup v2. Without a runner of your own, the parts that need cgroup v1 are skipped.
     runs-on: ${{ matrix.needsNodes && vars.NODES_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 150
     container:

@@ -5,11 +5,11 @@ import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { errorText } from "../../src/base/error-text.ts";
-import { Cgroup, whyNoCgroups } from "../../test/framework/cgroup.ts";
+import { Cgroup } from "../../test/framework/cgroup.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { withDegradedDisk } from "../../test/framework/degraded-disk.ts";
+import { CGROUPS, LOOP_DEVICES, programs, ROOT, requireNeeds } from "../../test/framework/needs.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
-import { needsRootAnd } from "../../test/framework/process/client-program.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
 import { runTask } from "../../test/framework/process/sandbox.ts";
@@ -187,8 +187,7 @@ function report(comparison: Comparison): void {
 }
 
 async function measureAll(cells: readonly Cell[]): Promise<void> {
-  const missing = whyNoCgroups() ?? (await needsRootAnd("setpriv", "losetup"));
-  if (missing !== undefined) refuse(USAGE, `The grid ${missing}.`);
+  await requireNeeds([ROOT, CGROUPS, LOOP_DEVICES, ...programs("setpriv")]);
   // Builds the Go programs now, because a build would disturb the cells that run.
   for (const cell of cells) for (const side of sides) await commandOf(cell, side);
   const running = new Set<Promise<void>>();

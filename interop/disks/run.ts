@@ -4,12 +4,12 @@ import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
 import { inTurn, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
-import { refuse } from "../../test/framework/command-line.ts";
+import { REAL_DISKS, requireNeeds } from "../../test/framework/needs.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
 import { subject } from "../../test/framework/server.ts";
 import { FILE_SYSTEM_KINDS } from "./file-system.ts";
 import { type Outcome, RESULTS, type Recovery } from "./power-cut.ts";
-import { inSandbox, whyNoSandbox } from "./sandbox.ts";
+import { inSandbox } from "./sandbox.ts";
 
 const ABOUT = `[options]   cuts the power of one or three members, on each file system in turn
 
@@ -19,7 +19,7 @@ const ABOUT = `[options]   cuts the power of one or three members, on each file 
 
 It needs root. A failed cut keeps its logs and data directories in .cache/failed.`;
 
-const { values, settings, usage, count } = readCampaignLine("power-cuts", ABOUT, {
+const { values, settings, count } = readCampaignLine("power-cuts", ABOUT, {
   seeds: 150,
   jobs: 3,
   options: {
@@ -69,8 +69,7 @@ function printCounts(members: number, cuts: readonly Outcome[]): void {
   );
 }
 
-const why = settings.list ? undefined : await whyNoSandbox();
-if (why !== undefined) refuse(usage, `This ${why}.`);
+if (!settings.list) await requireNeeds(REAL_DISKS);
 
 if (values.replay !== undefined) {
   const from = resolve(values.replay);

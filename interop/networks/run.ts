@@ -5,13 +5,14 @@ import { basename, join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
 import { type Result, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
 import { refuse } from "../../test/framework/command-line.ts";
+import { PACKET_SWITCH, requireNeeds } from "../../test/framework/needs.ts";
 import { makeRunDir, outputDir } from "../../test/framework/paths.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
 import { realEtcd, subject } from "../../test/framework/server.ts";
 import { median, sum } from "../../test/framework/statistics.ts";
 import { RTTS_MILLIS, WORKLOADS } from "./distances.ts";
 import type { Outcome } from "./play.ts";
-import { onNetwork, whyNoNetwork } from "./sandbox.ts";
+import { onNetwork } from "./sandbox.ts";
 import { describeScenario, drawScenario, type Scenario } from "./scenario.ts";
 import type { Site } from "./switched-network.ts";
 
@@ -231,6 +232,5 @@ const compare = new Map(Object.entries({ scenarios, kubernetes, partition, bench
   positionals.join(" "),
 );
 if (compare === undefined) refuse(usage, "Name one comparison.");
-const why = settings.list ? undefined : await whyNoNetwork();
-if (why !== undefined) refuse(usage, `This ${why}.`);
+if (!settings.list) await requireNeeds(PACKET_SWITCH);
 await (compare === scenarios ? scenarios() : runProgram(compare));

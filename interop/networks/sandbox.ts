@@ -1,7 +1,5 @@
 // Starts the tasks of the network rig, each in a sandbox that no packet can leave.
-import { existsSync } from "node:fs";
 import { type PeerName, peer } from "../../test/framework/peers/go-programs.ts";
-import { needsRootAnd } from "../../test/framework/process/client-program.ts";
 import { runTask } from "../../test/framework/process/sandbox.ts";
 import type { Tasks } from "./tasks.ts";
 
@@ -20,8 +18,4 @@ export async function onNetwork<Name extends keyof Tasks>(
   return runTask<Awaited<ReturnType<Tasks[Name]>>>("dist/interop/networks/tasks.js", name, argument, {
     env: { NO_PROXY: "*", no_proxy: "*" },
   });
-}
-
-export async function whyNoNetwork(): Promise<string | undefined> {
-  return existsSync("/dev/net/tun") ? needsRootAnd("setpriv", "nsenter") : "needs /dev/net/tun";
 }

@@ -48,7 +48,7 @@ function copyPages(target: string): void {
 
 async function buildPages(out: string, base: string): Promise<void> {
   console.log("building the pages with VitePress, which is installed on first use");
-  const modules = await tool("vitepress", "");
+  const modules = await tool("vitepress", "", "scripts/site");
   const root = makeRunDir("site");
   copyPages(root);
   symlinkSync(modules, join(root, "node_modules"));
@@ -63,7 +63,7 @@ async function buildPages(out: string, base: string): Promise<void> {
 async function buildApiReference(out: string): Promise<void> {
   console.log("building the API reference with TypeDoc, which is installed on first use");
   const argv = [
-    await tool("typedoc", "typedoc/bin/typedoc"),
+    await tool("typedoc", "typedoc/bin/typedoc", "scripts/site"),
     "--tsconfig",
     "tsconfig.docs.json",
     "--out",

@@ -1,124 +1,214 @@
-// The checks that take too long for each commit, in parts with a schedule. A part should end within 45 minutes on two
-// cores; split it when it does not. Every interop case must belong to exactly one part.
+// The parts of `npm run long`: the checks that take too long for each commit. Interop cases name their part themselves, so
+// only the campaigns are listed here. A part should end within 45 minutes on two cores; split it when it does not.
+import { allCases, type DeclaredCase } from "../../interop/catalog.ts";
+import type { Suite } from "../../test/framework/case.ts";
+import * as needs from "../../test/framework/needs.ts";
 
-export type Part = {
+export interface Part {
   readonly name: string;
-  readonly schedule: "nightly" | "weekly";
+  readonly schedule: string;
+  readonly needs: readonly needs.Need[];
   /** Shell commands, which find the first seed in $SEED. */
   readonly steps: readonly string[];
-  /** It needs a host with cgroup v1. */
-  readonly needsNodes?: boolean;
-};
+  /** A command that runs only one case or seed of the part. */
+  readonly sample: string;
+}
+
+type Campaign = Omit<Suite, "longOptions"> & Pick<Part, "steps" | "sample">;
 
 const TEST = "dist/scripts/check/test.js";
 const BENCH = "node dist/bench/run.js --pairs 1 --only";
+const INTEROP = "node dist/interop/run.js --seed $SEED";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
+const seeded = (words: string): string => campaign(`${words} --seed $SEED`);
 const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
-/** Runs the interop cases whose names begin with a match of `pattern`, in their full form. */
-const cases = (pattern: string, options = "--jobs 3"): string =>
-  `node dist/interop/run.js '^(${pattern})' ${options} --seed $SEED`;
-const nodes = (pattern: string): string => cases(`nodes: (${pattern})`, "--jobs 1");
-/** The cases of the runbook that mostly replace and move members. The others restore clusters. */
-const OF_MEMBERS = "runbook: (a restart|changed addresses)";
+const DOCTOR = ["src/tools/doctor/", "interop/incidents/", "interop/go/incident/"];
+const INCIDENTS = { covers: DOCTOR, needs: [...needs.PACKET_SWITCH, needs.CGROUPS] };
+const REQUEST_PATH = { covers: DOCTOR, needs: needs.NODES };
 
-const nightly = (name: string, ...steps: string[]): Part => ({ name, schedule: "nightly", steps });
-const weekly = (name: string, ...steps: string[]): Part => ({ name, schedule: "weekly", steps });
-const onNodes = (name: string, ...steps: string[]): Part => ({ ...weekly(name, ...steps), needsNodes: true });
-
-export const PARTS: readonly Part[] = [
-  nightly("unit", `node ${TEST}`, `npx --yes node@20 ${TEST} --slow`, `npx --yes node@26 ${TEST} --all`),
-  nightly(
-    "simulation",
-    sim("--minutes 20"),
-    sim("--journal --minutes 10"),
-    campaign("model --large"),
-    campaign("elections"),
-  ),
-  nightly("upgrades", cases("upgrade:"), cases("import:|rollback:|snapshot:|bodies:")),
-  weekly(
-    "seeded",
-    "node dist/scripts/fuzz/seeded.js --minutes 10 --seed $SEED",
-    `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
-    `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
-    `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
-  ),
-  weekly(
-    "simulated-faults",
-    sim("--damage --minutes 12"),
-    sim("--damage --together --minutes 4"),
-    sim("--degraded --minutes 4"),
-    sim("--liveness --minutes 15"),
-  ),
-  weekly(
-    "fuzzers",
-    campaign("edge --minutes 5 --seed $SEED"),
-    campaign("calls --minutes 5 --seed $SEED"),
-    campaign("calls --minutes 5 --members 3 --seed $SEED"),
-    campaign("cost --minutes 20 --seed $SEED"),
-  ),
-  weekly("year", "node dist/src/sim/scenarios/year.slow.test.js --long"),
-  weekly("planted", campaign("planted"), "node dist/bench/budget/run.js --planted"),
-  weekly(
-    "api",
-    cases("differential:|configuration:|gateway:|auth:|metrics:|health:|h2spec|accepted:|raft traces:"),
-    cases("etcdctl|input:|completion:|client|other clients|proxies:"),
-    cases("certificates:|cairn cert:"),
-  ),
-  weekly("limits", cases("cost:|overload:|quota:|memory|disk:"), cases("small member:|host:|refused calls:")),
-  weekly("cluster", cases("cluster:|peer:|discovery:"), cases("replacement:", "--rounds 100")),
-  weekly("failover", cases("failover:"), cases("degraded member:|conditions:|slow disk:|real networks:")),
-  weekly(
-    "storage",
-    cases("storage |real disks:"),
-    cases("inspect:|salvage:|self-repair:|whole copy:|member recovery:"),
-  ),
-  weekly("backup", cases("backup"), cases("restore|copies:")),
-  weekly("procedures", cases("membership:|operator errors:")),
-  weekly("plans", cases("plans:")),
-  weekly("accidents", campaign("accidents --minutes 35 --seed $SEED")),
-  weekly("doctor", cases("doctor:"), cases("dashboard:|monitoring:")),
-  weekly("lab", cases("lab:"), "bin/cairn lab run --all"),
-  weekly("kubernetes", cases("kube-apiserver:|chart:"), cases("node ramp:")),
-  weekly("runaway", cases("runaway controller:", "--jobs 1")),
-  weekly("postgres", cases("journal|from kine")),
-  weekly("postgres-faults", cases("database faults:"), cases("patroni:")),
-  weekly("release", cases("package:|platforms:|site:"), cases("release:|shipped:|executable:|install:")),
-  weekly("guest", cases("guest:")),
-  weekly("etcd-suites", "node dist/interop/conformance/run.js"),
-  weekly(
-    "power-cuts",
-    campaign("power-cuts --seed $SEED"),
-    campaign("power-cuts --ignored-millis 0 --seeds 45 --seed $SEED"),
-  ),
-  weekly("sound-directories", campaign("sound-directories --seed $SEED")),
-  weekly(
-    "networks",
-    campaign("networks scenarios --seeds 15 --seed $SEED"),
-    ...["kubernetes", "partition", "bench"].map((comparison) => campaign(`networks ${comparison}`)),
-  ),
-  weekly(
-    "operator-errors",
-    campaign("operator-errors --loopback --seeds 40 --seed $SEED"),
-    campaign("operator-errors --seeds 60 --seed $SEED"),
-  ),
-  weekly("benchmark-days", `${BENCH} idle,day,postgres`),
-  weekly("benchmarks", `${BENCH} put,txn,stm,kubernetes,range,list,watch,lease,million,cluster,start`),
-  onNodes("grid", campaign("grid")),
-  onNodes("incidents", campaign("incidents --seed $SEED")),
-  onNodes("request-path", campaign("request-path --seeds 20 --seed $SEED")),
-  onNodes("incident-repairs", campaign("incidents --each --repair --seed $SEED")),
-  onNodes(
-    "path-repairs",
-    ...["", " --cairn"].map((flag) => campaign(`request-path --repair --seeds 5 --seed $SEED${flag}`)),
-  ),
-  onNodes("kubeadm", nodes("the rig|kubeadm"), nodes("the doctor, ")),
-  onNodes("runbook-etcd", nodes(`${OF_MEMBERS}.* on etcd$`)),
-  onNodes("runbook-cairn", nodes(`${OF_MEMBERS}.* on cairn$`)),
-  onNodes("restores-etcd", nodes(`(?!${OF_MEMBERS})runbook:.* on etcd$`)),
-  onNodes("restores-cairn", nodes(`(?!${OF_MEMBERS})runbook:(?!.* on etcd$)`)),
-  onNodes("distributions", nodes("the page|the doctor finds"), nodes("k3s|the chart")),
-  onNodes("first-year", nodes("the first year")),
-  onNodes("migration", nodes("from etcd|a switch")),
-  // Slow growth shows only in one long run, so this part takes twice as long as the others.
-  weekly("soak", cases("control plane:", "--executable --minutes 90 --fault-seconds 200")),
+export const CAMPAIGNS: readonly Campaign[] = [
+  {
+    schedule: "nightly/unit",
+    covers: [],
+    steps: [`node ${TEST}`, `npx --yes node@20 ${TEST} --slow`, `npx --yes node@26 ${TEST} --all`],
+    sample: `npx --yes node@26 ${TEST} lessor`,
+  },
+  {
+    schedule: "nightly/simulation",
+    covers: ["src/member/", "src/core/raft/", "scripts/check/model.ts", "scripts/check/raft.pml"],
+    needs: needs.programs("spin", "gcc"),
+    steps: [
+      sim("--minutes 20"),
+      sim("--journal --minutes 10"),
+      campaign("model --large"),
+      campaign("elections"),
+    ],
+    sample: sim("--seeds 1"),
+  },
+  {
+    schedule: "weekly/seeded",
+    covers: [],
+    steps: [
+      "node dist/scripts/fuzz/seeded.js --minutes 10 --seed $SEED",
+      `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
+      `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
+      `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
+    ],
+    sample: "node dist/scripts/fuzz/seeded.js --minutes 0 --seed $SEED store.fuzz",
+  },
+  {
+    schedule: "weekly/simulated-faults",
+    covers: ["src/member/health/", "src/member/damage/", "src/sim/"],
+    steps: [
+      "--damage --minutes 12",
+      "--damage --together --minutes 4",
+      "--degraded --minutes 4",
+      "--liveness --minutes 15",
+    ].map(sim),
+    sample: sim("--liveness --seeds 1"),
+  },
+  {
+    schedule: "weekly/fuzzers",
+    covers: ["scripts/fuzz/"],
+    steps: [
+      "edge --minutes 5",
+      "calls --minutes 5",
+      "calls --minutes 5 --members 3",
+      "cost --minutes 20",
+    ].map(seeded),
+    sample: seeded("calls --minutes 0 --conversations 1"),
+  },
+  {
+    schedule: "weekly/year",
+    covers: [],
+    steps: ["node dist/src/sim/scenarios/year.slow.test.js --long"],
+    sample: `node ${TEST} src/sim/scenarios/year`,
+  },
+  {
+    schedule: "weekly/planted",
+    covers: ["src/sim/"],
+    steps: [campaign("planted"), "node dist/bench/budget/run.js --planted"],
+    sample: campaign("planted --only 'a compare of a value'"),
+  },
+  {
+    schedule: "weekly/lab",
+    covers: ["src/tools/lab/", "src/tools/lab-state/"],
+    steps: ["bin/cairn lab run --all"],
+    sample: "bin/cairn lab run disk-slow",
+  },
+  {
+    schedule: "weekly/etcd-suites",
+    covers: ["interop/conformance/"],
+    steps: ["node dist/interop/conformance/run.js"],
+    sample: "node dist/interop/conformance/run.js --quick TestKVPut",
+  },
+  {
+    schedule: "weekly/power-cuts",
+    covers: ["interop/disks/", "interop/go/disk/"],
+    needs: needs.REAL_DISKS,
+    steps: [seeded("power-cuts"), seeded("power-cuts --ignored-millis 0 --seeds 45")],
+    sample: seeded("power-cuts --seeds 1"),
+  },
+  {
+    schedule: "weekly/sound-directories",
+    covers: ["interop/sound-directories/"],
+    steps: [seeded("sound-directories")],
+    sample: seeded("sound-directories --match cairn --seeds 1 --directories 1"),
+  },
+  {
+    schedule: "weekly/networks",
+    covers: ["interop/networks/", "interop/go/network/", "src/server/peer/"],
+    needs: needs.PACKET_SWITCH,
+    steps: [
+      seeded("networks scenarios --seeds 15"),
+      ...["kubernetes", "partition", "bench"].map((comparison) => campaign(`networks ${comparison}`)),
+    ],
+    sample: seeded("networks scenarios --seeds 1"),
+  },
+  {
+    schedule: "weekly/operator-errors",
+    covers: ["interop/operator-errors/"],
+    needs: needs.NETWORK,
+    steps: [seeded("operator-errors --loopback --seeds 40"), seeded("operator-errors --seeds 60")],
+    sample: seeded("operator-errors --loopback --seeds 1"),
+  },
+  {
+    schedule: "weekly/benchmark-days",
+    covers: [],
+    steps: [`${BENCH} idle,day,postgres`],
+    sample: `${BENCH} day-small --quick`,
+  },
+  {
+    schedule: "weekly/benchmarks",
+    covers: [],
+    steps: [`${BENCH} put,txn,stm,kubernetes,range,list,watch,lease,million,cluster,start`],
+    sample: `${BENCH} put-1000 --quick`,
+  },
+  {
+    schedule: "weekly/grid",
+    covers: ["src/member/health/", "bench/grid/"],
+    needs: [needs.ROOT, needs.CGROUPS, needs.LOOP_DEVICES],
+    steps: [campaign("grid")],
+    sample: campaign("grid reads-hung-two-kill"),
+  },
+  {
+    schedule: "weekly/accidents",
+    covers: DOCTOR,
+    needs: needs.NETWORK,
+    steps: [seeded("accidents --minutes 35")],
+    sample: seeded("accidents --seeds 1"),
+  },
+  {
+    schedule: "weekly/incidents",
+    ...INCIDENTS,
+    steps: [seeded("incidents")],
+    sample: seeded("incidents --seeds 1"),
+  },
+  {
+    schedule: "weekly/incident-repairs",
+    ...INCIDENTS,
+    steps: [seeded("incidents --each --repair")],
+    sample: seeded("incidents --repair --match disk --seeds 1"),
+  },
+  {
+    schedule: "weekly/request-path",
+    ...REQUEST_PATH,
+    steps: [seeded("request-path --seeds 20")],
+    sample: seeded("request-path --match kubeadm --seeds 1"),
+  },
+  {
+    schedule: "weekly/path-repairs",
+    ...REQUEST_PATH,
+    steps: [seeded("request-path --repair --seeds 5"), seeded("request-path --repair --seeds 5 --cairn")],
+    sample: seeded("request-path --repair --match kubeadm --seeds 1"),
+  },
 ];
+
+/** One step for each set of options, so that cases with the same options can run at the same time. */
+function stepsOf(cases: readonly DeclaredCase[]): string[] {
+  const sets = [...new Set(cases.map(({ longOptions }) => longOptions))];
+  return sets.map((options) => {
+    const files = cases.filter(({ longOptions }) => longOptions === options).map(({ file }) => file);
+    const selection = sets.length > 1 ? new Set(files) : [];
+    return [INTEROP, "--jobs 3 --part", cases[0]!.schedule, ...selection, options].join(" ").trim();
+  });
+}
+
+/** The parts that the cases and campaigns name, the nightly ones first. */
+export async function allParts(): Promise<Part[]> {
+  const all = await allCases();
+  const schedules = [...new Set([...all, ...CAMPAIGNS].map(({ schedule }) => schedule))].sort();
+  return schedules.map((path) => {
+    const [schedule, name] = path.split("/") as [string, string];
+    const cases = all.filter((one) => one.schedule === path);
+    const other = CAMPAIGNS.find((one) => one.schedule === path);
+    const sample = cases.find((one) => one.isSample) ?? cases.find((one) => !one.longOnly) ?? cases[0];
+    return {
+      name,
+      schedule,
+      needs: [...new Set([...cases.flatMap((one) => one.needs), ...(other?.needs ?? [])])],
+      steps: [...stepsOf(cases), ...(other?.steps ?? [])],
+      sample: other?.sample ?? `${INTEROP} --quick ${sample!.id}`,
+    };
+  });
+}

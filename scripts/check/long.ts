@@ -1,101 +1,115 @@
 // `npm run long`: runs the parts of long-parts.ts, and keeps each step's result and output outside the repository. A
 // failed step must not keep the others from running, and a result of other code must never spare a step.
-import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
-import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
-import { PARTS, type Part } from "./long-parts.ts";
+import { CGROUP_V1, lackOf } from "../../test/framework/needs.ts";
+import { projectRoot } from "../../test/framework/paths.ts";
+import { allParts, type Part } from "./long-parts.ts";
+import { REPORT, RESULTS_DIR, Results, reportOf } from "./results.ts";
 
+const parts = await allParts();
 const USAGE = `npm run long -- [PART...] [options]   runs these parts, those that are "nightly" or "weekly", or all
 
-  --list         prints the steps of the parts
+  --sample       runs only one case or seed of each part, to see that it starts
+  --list         prints the steps of the parts, and what they need
   --json         prints the parts, for a workflow
-  --report       prints a table of their latest results
+  --report       writes ${REPORT}, from the results of .ci/run and of the parts on this commit
   --again        also runs the steps that have passed on this commit; by default, a run resumes
   --seed N       the first seed of the random steps (derived from the commit)
-  --results DIR  where results and output are kept (${join(cacheDir, "long")})
+  --results DIR  where results and output are kept (${RESULTS_DIR})
 
-The parts are: ${PARTS.map(({ name }) => name).join(", ")}.
+The parts are: ${parts.map(({ name }) => name).join(", ")}.
 
-All of them take most of a day, on the Node that the executable ships. Nothing may be skipped:
-".ci/tools long" installs what they need. The last line is "N passed, N failed", counted in steps.`;
+All of them take most of a day, on the Node that the executable ships. ".ci/tools long" installs what they need. Only
+what needs cgroup v1 is skipped, on a host without it. The last line is "N passed, N failed", counted in steps.`;
 
-type Result = { step: string; commit: string; seed: string; hasPassed: boolean; seconds: number };
-
+const flag = { type: "boolean" } as const;
 const { values, positionals: names } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
-    list: { type: "boolean" },
-    json: { type: "boolean" },
-    report: { type: "boolean" },
-    again: { type: "boolean" },
+    ...{ sample: flag, list: flag, json: flag, report: flag, again: flag },
     seed: { type: "string" },
-    results: { type: "string", default: join(cacheDir, "long") },
+    results: { type: "string", default: RESULTS_DIR },
   },
 });
 if (!/^\d+$/.test(values.seed ?? "1")) refuse(USAGE, "--seed must be a number.");
-const results = resolve(values.results);
-const pathOf = ({ name }: Part, at: number): string => join(results, `${name}-${at + 1}`);
 
-function resultOf(part: Part, at: number): Result | undefined {
-  const path = `${pathOf(part, at)}.json`;
-  const result: Result | undefined = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : undefined;
-  return result?.step === part.steps[at] ? result : undefined;
-}
-
-function rowOf(part: Part): string {
-  const { name, schedule, steps } = part;
-  const known = steps.flatMap((_, at) => resultOf(part, at) ?? []);
-  if (known.length === 0) return `| \`${name}\` | ${schedule} | | not run | |`;
-  const minutes = Math.ceil(known.reduce((sum, { seconds }) => sum + seconds, 0) / 60);
-  const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps run`;
-  const outcome = known.every(({ hasPassed }) => hasPassed) ? passed : "**failed**";
-  const commits = [...new Set(known.map(({ commit }) => `\`${commit}\``))].join(", ");
-  return `| \`${name}\` | ${schedule} | ${minutes} min | ${outcome} | ${commits} |`;
-}
-
-function passes(part: Part, at: number, commit: string): boolean {
-  const [step, path, before] = [part.steps[at]!, pathOf(part, at), resultOf(part, at)];
+function passes(results: Results, name: string, step: string): boolean {
+  const [before, log] = [results.get(name), join(results.directory, `${name}.log`)];
   // A failed step gets the same seed again.
-  const seed = values.seed ?? `${1 + Number.parseInt(commit.slice(0, 5), 16)}`;
-  console.log(`\n== ${part.name}: ${step.replaceAll("$SEED", seed)}`);
-  const isSame = before?.commit === commit && before.seed === seed && !commit.endsWith("-dirty");
-  if (isSame && before.hasPassed && !values.again) {
+  const seed = values.seed ?? `${1 + Number.parseInt(results.commit.slice(0, 5), 16)}`;
+  console.log(`\n== ${name}: ${step.replaceAll("$SEED", seed)}`);
+  if (
+    before?.outcome === "passed" &&
+    before.seed === seed &&
+    !results.commit.endsWith("-dirty") &&
+    !values.again
+  ) {
     console.log("This step has already passed on this commit.");
     return true;
   }
   const began = performance.now();
-  const { status } = spawnSync("bash", ["-o", "pipefail", "-c", `${step} 2>&1 | tee "$0.log"`, path], {
+  const { status } = spawnSync("bash", ["-o", "pipefail", "-c", `${step} 2>&1 | tee "$0"`, log], {
     stdio: "inherit",
     cwd: projectRoot,
     env: { ...process.env, CI: "true", SEED: seed },
   });
   const seconds = Math.round((performance.now() - began) / 1000);
-  const result: Result = { step, commit, seed, hasPassed: status === 0, seconds };
-  writeFileSync(`${path}.json`, JSON.stringify(result));
-  return result.hasPassed;
+  const passed = Number(
+    readFileSync(log, "utf8")
+      .match(/^\d+(?= passed, \d+ failed)/gm)
+      ?.at(-1) ?? 0,
+  );
+  results.set(name, { step, seed, outcome: status === 0 ? "passed" : "FAILED", seconds, passed });
+  return status === 0;
 }
 
-function run(parts: readonly Part[]): void {
-  mkdirSync(results, { recursive: true });
-  const describe = ["describe", "--always", "--dirty", "--exclude=*"];
-  const commit = execFileSync("git", describe, { cwd: projectRoot, encoding: "utf8" }).trim();
-  const steps = parts.flatMap((part) => part.steps.map((_, at) => [part, at] as const));
-  const failed = steps.filter(([part, at]) => !passes(part, at, commit));
-  for (const [part, at] of failed) console.log(`FAILED: see ${pathOf(part, at)}.log`);
-  console.log(`${steps.length - failed.length} passed, ${failed.length} failed`);
+async function run(chosen: readonly Part[], results: Results): Promise<void> {
+  const failed: string[] = [];
+  let [passed, skipped] = [0, 0];
+  for (const part of chosen) {
+    const steps = values.sample ? [part.sample] : part.steps;
+    const lack = await lackOf(part.needs.filter(({ remedy }) => remedy === undefined));
+    if (lack !== undefined) {
+      console.log(`\n== ${part.name}: skipped, because it ${lack.message}`);
+      skipped += steps.length;
+      continue;
+    }
+    for (const [at, step] of steps.entries()) {
+      const name = `${part.name}-${values.sample ? "sample" : at + 1}`;
+      if (passes(results, name, step)) passed++;
+      else failed.push(name);
+    }
+  }
+  for (const name of failed) console.log(`FAILED: see ${join(results.directory, name)}.log`);
+  console.log(`${passed} passed, ${failed.length} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`);
   process.exitCode = failed.length > 0 ? 1 : 0;
 }
 
+async function writeReport(results: Results): Promise<void> {
+  const { stages } = await import(pathToFileURL(join(projectRoot, "scripts/ci/stages.mjs")).href);
+  const names = stages(1).map(({ name }: { name: string }) => name);
+  writeFileSync(join(projectRoot, REPORT), reportOf(results, names, parts));
+  console.log(`Wrote ${REPORT} for ${results.commit}.`);
+}
+
 function partsNamed(word: string): Part[] {
-  const found = PARTS.filter(({ name, schedule }) => word === name || word === schedule);
+  const found = parts.filter(({ name, schedule }) => word === name || word === schedule);
   return found.length > 0 ? found : refuse(USAGE, `There is no part "${word}".`);
 }
 
-const HEAD = "| Part | Schedule | Duration | Result | Commit |\n|---|---|---|---|---|";
-const chosen = names.length === 0 ? PARTS : names.flatMap(partsNamed);
-if (values.json) console.log(JSON.stringify(chosen.map(({ name, needsNodes }) => ({ name, needsNodes }))));
-else if (values.report) console.log([HEAD, ...chosen.map(rowOf)].join("\n"));
-else if (values.list) for (const { name, steps } of chosen) console.log([name, ...steps].join("\n  "));
-else run(chosen);
+const chosen = names.length === 0 ? parts : names.flatMap(partsNamed);
+if (values.json)
+  console.log(
+    JSON.stringify(chosen.map(({ name, needs }) => ({ name, needsNodes: needs.includes(CGROUP_V1) }))),
+  );
+else if (values.list)
+  for (const { name, schedule, needs, steps } of chosen) {
+    const needed = [...new Set(needs.map((need) => need.name))].join(", ");
+    console.log([`${name} (${schedule}${needed && `; needs ${needed}`})`, ...steps].join("\n  "));
+  }
+else if (values.report) await writeReport(new Results(resolve(values.results)));
+else await run(chosen, new Results(resolve(values.results)));

@@ -1,11 +1,10 @@
 // `.ci/run`: installs the npm packages, builds, and runs the named stages or all of them. It is JavaScript because it
-// runs before the build, and it may import only from Node and from this folder.
+// runs before the build, and until then it may import only from Node and from this folder.
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { rmSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { changedPaths, planFor } from "./changed.mjs";
 import { runStage, stopSteps, summary } from "./runner.mjs";
 import { casesStage, stages } from "./stages.mjs";
 
@@ -55,7 +54,9 @@ function install() {
 }
 
 /** Returns the stages that the changed paths need, and those that are named. */
-function stagesOfChange() {
+async function stagesOfChange() {
+  const { changedPaths, planFor } = await import("../../dist/scripts/ci/changed.js");
+  const { allCases } = await import("../../dist/interop/catalog.js");
   const hasUpstream = spawnSync("git", ["rev-parse", "@{upstream}"]).status === 0;
   const base = values.base ?? (hasUpstream ? "@{upstream}" : "main");
   let paths;
@@ -64,14 +65,11 @@ function stagesOfChange() {
   } catch (error) {
     refuse(`${error.message.trim()}\nName a commit to compare with in --base.`);
   }
-  const plan = planFor(
-    paths,
-    all.map(({ name }) => name),
-  );
+  const plan = planFor(paths, all, await allCases());
   console.log(`paths changed since ${base}: ${paths.length}`);
   for (const command of plan.byHand) console.log(`not included, because it takes long: ${command}`);
   const chosen = all.filter(({ name }) => plan.stages.includes(name) || names.includes(name));
-  return plan.words.length === 0 ? chosen : [...chosen, casesStage(plan.words, seed)];
+  return plan.files.length === 0 ? chosen : [...chosen, casesStage(plan.files, seed)];
 }
 
 const { values, positionals: names } = readCommandLine();
@@ -88,21 +86,27 @@ if (values.base !== undefined && !values.changed) refuse("--base needs --changed
 
 process.chdir(fileURLToPath(new URL("../..", import.meta.url)));
 if (seed !== 1) console.log(`seed ${seed}`);
+// The cases declare what they cover, so even a dry run of --changed needs the build.
+if (values.changed || !values["dry-run"]) install();
 const chosen = values.changed
-  ? stagesOfChange()
+  ? await stagesOfChange()
   : all.filter(({ name }) => names.length === 0 || names.includes(name));
 if (values["dry-run"]) {
   for (const { name, steps } of chosen)
     for (const step of steps.flat()) console.log(`${name.padEnd(13)}${step}`);
   process.exit(0);
 }
-install();
 // The stages of one run share one build of the release; see test/framework/process/release.ts.
 process.env.CAIRN_RELEASE_DIR = `${process.cwd()}/.cache/release-${process.pid}`;
 process.on("exit", () => rmSync(process.env.CAIRN_RELEASE_DIR, { recursive: true, force: true }));
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => stopSteps(signal));
 const results = [];
-for (const stage of chosen) results.push(await runStage(stage, console.log));
+const kept = new (await import("../../dist/scripts/check/results.js")).Results();
+for (const stage of chosen) {
+  const result = await runStage(stage, console.log);
+  results.push(result);
+  kept.set(`stage-${stage.name}`, { ...result, step: stage.name, seed: `${seed}` });
+}
 console.log(summary(results).join("\n"));
 const isFailure = ({ outcome }) => outcome === "FAILED" || (outcome === "not run" && names.length > 0);
 process.exitCode = results.some(isFailure) ? 1 : 0;

@@ -16,6 +16,7 @@ let isStopped = false;
  * @property {string} name
  * @property {"passed" | "FAILED" | "not run"} outcome
  * @property {number} seconds
+ * @property {number} passed The sum of the closing lines of its steps.
  * @property {string} [why] Why the stage did not run to its end.
  * @property {{ name: string, seconds: number }[]} cases
  * @property {string[]} replays For each failure, the command that repeats it.
@@ -28,8 +29,8 @@ let isStopped = false;
  */
 export async function runStage({ name, setup, steps, cannotRun }, print) {
   const started = performance.now();
-  const result = { name, outcome: "passed", seconds: 0, cases: [], replays: [] };
-  const why = cannotRun?.();
+  const result = { name, outcome: "passed", seconds: 0, passed: 0, cases: [], replays: [] };
+  const why = await cannotRun?.();
   if (why !== undefined) {
     print(`\n== ${name}: not run, because ${why}`);
     return { ...result, outcome: "not run", why };
@@ -67,6 +68,7 @@ async function runStep(command, result, print) {
     print(line);
     const [, name, seconds] = CASE.exec(line) ?? [];
     if (name !== undefined) result.cases.push({ name, seconds: Number(seconds) });
+    result.passed += Number(/^(\d+) passed, \d+ failed/.exec(line)?.[1] ?? 0);
     const [, replay] = REPLAY.exec(line) ?? [];
     if (replay !== undefined) replays.add(replay);
   });

@@ -6,15 +6,24 @@
  * @property {string} name
  * @property {string} about What the stage runs, for --help.
  * @property {string} needs What the host must have besides Node, for --help.
+ * @property {string[]} covers The files, and the folders with a final slash, for which --changed runs the stage.
  * @property {string[]} setup Shell commands without which the steps cannot run.
  * @property {(string | string[])[]} steps Shell commands. Those in an inner list run at the same time.
- * @property {() => string | undefined} [cannotRun] Why this kind of host cannot run the stage. Anything else that a host
+ * @property {() => Promise<string | undefined>} [cannotRun] Why this kind of host cannot run the stage. Anything else that a host
  *   lacks is a failure.
  */
 
-import { existsSync } from "node:fs";
-
-const NODES = '"nodes: kubeadm init"';
+/** The part of the cases that run on kubeadm nodes for each commit. */
+const NODES = "weekly/kubeadm";
+const SERVER = [
+  "src/core/",
+  "src/member/",
+  "src/service/",
+  "src/server/",
+  "src/node/",
+  "src/config/",
+  "src/main.ts",
+];
 /** Runs a script, and all that it starts, with the Node that the executable ships. */
 const SHIPPED = "node dist/scripts/ci/shipped-node.js";
 const WORKLOADS = "put-1000,range-1000-linearizable,list-10000-256B,watch-fanout";
@@ -31,6 +40,7 @@ export function stages(seed) {
       name: "check",
       about: "lint, build and the quick tests",
       needs: "",
+      covers: ["docs/", "test/repo/", ".github/", "scripts/check/words.txt"],
       setup: [],
       steps: [["npm run lint", "npm test"]],
     },
@@ -38,6 +48,7 @@ export function stages(seed) {
       name: "slow",
       about: "the tests that start processes, wait for real timers, or simulate clusters",
       needs: "",
+      covers: [],
       setup: [],
       steps: [`${SHIPPED} dist/scripts/check/test.js --slow`],
     },
@@ -45,6 +56,7 @@ export function stages(seed) {
       name: "versions",
       about: "unit tests on the Node that the executable ships, and on the newest",
       needs: "",
+      covers: ["src/storage/", "src/server/", "src/node/", "src/config/", "src/client/", "src/testkit/"],
       setup: [],
       // The other directories use neither Node's internals (src/node/internals.ts) nor many APIs that change.
       steps: [
@@ -56,6 +68,15 @@ export function stages(seed) {
       name: "fuzz",
       about: "seeded tests, simulations, the model of raft, and the fuzzers of calls and cost",
       needs: "Go, Spin, gcc",
+      covers: [
+        ...SERVER,
+        "src/base/",
+        "src/wire/",
+        "src/storage/",
+        "src/sim/",
+        "scripts/check/",
+        "scripts/fuzz/",
+      ],
       setup: [".ci/tools fuzz", "node dist/interop/peers.js certificates"],
       steps: [
         [
@@ -78,6 +99,7 @@ export function stages(seed) {
       name: "interop",
       about: "the short interop cases, with real clients, etcd and kube-apiserver",
       needs: "root, Debian 12, Go, micromamba",
+      covers: ["test/framework/", "interop/go/"],
       setup: [".ci/tools interop", "node dist/interop/peers.js"],
       steps: [`${SHIPPED} dist/interop/run.js --quick --jobs 5 --seed ${seed} --except ${NODES}`],
     },
@@ -85,20 +107,41 @@ export function stages(seed) {
       name: "nodes",
       about: "real kubeadm nodes: init, two joins and a restore",
       needs: "root, Debian 12, Go, micromamba, cgroup v1",
-      cannotRun: () =>
-        existsSync("/sys/fs/cgroup/cgroup.controllers")
-          ? "the nodes need cgroup v1, and this host has only cgroup v2"
-          : undefined,
+      covers: [
+        "src/tools/host/",
+        "src/tools/member/",
+        "src/tools/restore/",
+        "bin/",
+        "scripts/build/",
+        "scripts/executable/",
+        "scripts/release/",
+        "test/framework/",
+      ],
+      async cannotRun() {
+        const { CGROUP_V1, lackOf } = await import("../../dist/test/framework/needs.js");
+        const lack = await lackOf([CGROUP_V1]);
+        return lack && `it ${lack.message}`;
+      },
       setup: [
         ".ci/tools nodes",
         "node dist/interop/peers.js etcd etcdctl etcdutl etcd-3.6 etcdutl-3.6 crictl pause",
       ],
-      steps: [`${SHIPPED} dist/interop/run.js --quick --seed ${seed} ${NODES}`],
+      steps: [`${SHIPPED} dist/interop/run.js --quick --seed ${seed} --part ${NODES}`],
     },
     {
       name: "conformance",
       about: "some of etcd's own tests, and our etcdctl against the real one",
       needs: "Go",
+      covers: [
+        ...SERVER,
+        "src/base/",
+        "src/wire/",
+        "src/cli/",
+        "src/tools/etcdctl/",
+        "src/tools/etcdutl/",
+        "interop/conformance/",
+        "interop/ctl-compare/",
+      ],
       setup: [".ci/tools conformance"],
       // Each of them keeps at most one CPU busy.
       steps: [["node dist/interop/conformance/run.js --quick", "node dist/interop/ctl-compare/run.js"]],
@@ -107,6 +150,7 @@ export function stages(seed) {
       name: "bench",
       about: "the budget of system calls and bytes, and one short pair of four workloads",
       needs: "Go, strace",
+      covers: [...SERVER, "src/base/", "src/wire/", "src/storage/", "bench/"],
       setup: [".ci/tools bench"],
       steps: ["node dist/bench/budget/run.js", `node dist/bench/run.js --quick --only ${WORKLOADS}`],
     },
@@ -114,19 +158,19 @@ export function stages(seed) {
 }
 
 /**
- * The stage that `--changed` adds. It leaves out the cases on real nodes, which take hours.
+ * The stage that `--changed` adds.
  *
- * @param {readonly string[]} words
+ * @param {readonly string[]} files Of interop/cases.
  * @param {number} seed
  * @returns {Stage}
  */
-export function casesStage(words, seed) {
-  const selection = words.map((word) => `"${word}"`).join(" ");
+export function casesStage(files, seed) {
   return {
     name: "cases",
     about: "the interop cases of a change, in their full form",
     needs: "root, Debian 12, Go, micromamba, Rust",
+    covers: [],
     setup: [".ci/tools long"],
-    steps: [`${SHIPPED} dist/interop/run.js --jobs 5 --seed ${seed} --except nodes: ${selection}`],
+    steps: [`${SHIPPED} dist/interop/run.js --jobs 5 --seed ${seed} ${files.join(" ")}`],
   };
 }

@@ -17,8 +17,9 @@ import type { Cluster } from "../../test/framework/cluster.ts";
 import { times, withCluster } from "../../test/framework/cluster-case.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { withDashboard } from "../../test/framework/dashboard.ts";
+import { CHROMIUM, requireNeeds } from "../../test/framework/needs.ts";
 import { makeRunDir, projectRoot } from "../../test/framework/paths.ts";
-import { needsChromium, press, withPage } from "../../test/framework/peers/browser.ts";
+import { press, withPage } from "../../test/framework/peers/browser.ts";
 import { peer } from "../../test/framework/peers/go-programs.ts";
 import { freePort } from "../../test/framework/ports.ts";
 import { withOwnChildren } from "../../test/framework/process/children.ts";
@@ -117,7 +118,7 @@ async function overview(page: Page): Promise<Buffer> {
 }
 
 async function dashboardOfNewCluster(): Promise<void> {
-  equal(await needsChromium(), undefined, "what is missing");
+  await requireNeeds([CHROMIUM]);
   await withCluster(times(3, CAIRN), (cluster) => withBackup([], (backup) => dashboard(cluster, backup)));
 }
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { errorText } from "../../src/base/error-text.ts";
 import { makeCertificates } from "./certificates.ts";
+import type { Need } from "./needs.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import { realEtcd, Server, type ServerCommand, type ServerOptions } from "./server.ts";
 
@@ -25,19 +26,35 @@ export interface Settings {
   readonly plane: Readonly<Record<"nodes" | "churn" | "minutes" | "faultSeconds", number>>;
 }
 
-export interface Case {
+/**
+ * What the cases of one file have in common. A file in interop/cases exports this as `suite`, beside its `cases`, and
+ * needs no other registration.
+ */
+export interface Suite {
+  /**
+   * The files, and the folders with a final slash, whose change should run these cases. The suite's own sources, and the
+   * documents that they read, are added automatically.
+   */
+  readonly covers: readonly string[];
+  /** What the host must have. Go, which builds the real programs, is taken for granted. */
+  readonly needs?: readonly Need[];
+  /** When the full form runs, and in which part of `npm run long`. The short form also runs for each commit. */
+  readonly schedule: `${"nightly" | "weekly"}/${string}`;
+  /** Options of the runner for that part. */
+  readonly longOptions?: string;
+}
+
+/** Its `needs` add to those of its suite. Its `schedule` and `longOptions` replace the suite's. */
+export interface Case extends Partial<Omit<Suite, "covers">> {
   /** The guarantee that the case tests. */
   readonly name: string;
   readonly limitMs?: number;
   /** The case measures time or memory, so no other case may run concurrently. */
   readonly alone?: boolean;
-  /** `--quick` skips the case, because it is slow or a similar case covers most of it. */
+  /** It does not run for each commit, because it is slow or a similar case covers most of it. */
   readonly longOnly?: boolean;
-  /**
-   * Returns the reason why the case cannot run on this host, if any. The case then counts as not run, or in CI as
-   * failed.
-   */
-  cannotRun?(): Promise<string | undefined>;
+  /** `npm run long -- --sample` prefers it to the other cases of its part, because it is the shortest. */
+  readonly isSample?: boolean;
   run(settings: Settings): Promise<void>;
 }
 

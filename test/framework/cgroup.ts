@@ -15,7 +15,7 @@ const V2_CONTROLLERS = ["cpu", "memory", "io", "pids"];
 const NODE_HIERARCHIES = ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "pids", "systemd"];
 
 const ROOT = "/sys/fs/cgroup";
-const IS_V2 = fs.existsSync(join(ROOT, "cgroup.controllers"));
+export const IS_V2 = fs.existsSync(join(ROOT, "cgroup.controllers"));
 const [READ_IOPS, READ_BYTES] = ["blkio.throttle.read_iops_device", "blkio.throttle.read_bps_device"];
 /** The kernel's smallest quota, and the period that Kubernetes uses. */
 const [QUOTA_MICROS_MIN, PERIOD_MICROS] = [1000, 100_000];

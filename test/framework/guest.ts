@@ -6,17 +6,12 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import { killOnExit } from "./process/children.ts";
-import { buildClient, type ClientProgram, missingTool } from "./process/client-program.ts";
+import { buildClient, type ClientProgram } from "./process/client-program.ts";
 import { mustRun } from "./process/command.ts";
 
 const QEMU = "qemu-system-x86_64";
 const SYSTEM: ClientProgram = {
   folder: "guest",
-  needs: [
-    [QEMU, "--version"],
-    ["mkfs.ext4", "-V"],
-    ["apt-cache", "show", "linux-image-cloud-amd64"],
-  ],
   build: "bash build.sh",
   run: [],
 };
@@ -33,14 +28,6 @@ const KERNEL_FLAGS =
   "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests " +
   "init=/lib/systemd/systemd systemd.unit=serial-shell.service";
 const DISK_LIMIT_MS = 600_000;
-
-/** Implements `Case.cannotRun`. */
-export async function needsGuest(): Promise<string | undefined> {
-  if (process.platform !== "linux" || process.arch !== "x64") return "needs Linux on amd64";
-  if (process.getuid!() !== 0) return "needs root";
-  const missing = await missingTool(SYSTEM);
-  return missing === undefined ? undefined : `this command must work (run .ci/tools long): ${missing}`;
-}
 
 export class Guest {
   readonly #qemu: ChildProcessWithoutNullStreams;

@@ -1,13 +1,13 @@
 // Goal: links between documents lead to existing headings, docs/commands.md is up to date, and each guarantee names
-// tests that exist and that CI runs (decision 207). Method: read the Markdown files, the tree, and the interop runner's
-// list of cases.
+// tests that exist and that CI runs (decision 207). Method: read the Markdown files, the tree, and the catalog of
+// interop cases.
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
-import { PARTS } from "../../scripts/check/long-parts.ts";
+import { fileURLToPath } from "node:url";
+import { allCases, isSelected } from "../../interop/catalog.ts";
 import { moduleUrl } from "../../src/node/process/module-url.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
 
@@ -60,41 +60,8 @@ for (const name of ["commands", "errors", "health", "peer-headers"])
     assert.equal(status, 0, stderr);
   });
 
-function interopCases(...flags: string[]): string[] {
-  const argv = [fileURLToPath(moduleUrl("../../interop/run.ts", import.meta.url)), "--list", ...flags];
-  return execFileSync(process.execPath, argv, { encoding: "utf8" }).split("\n");
-}
-
-test("each word that .ci/run --changed can choose selects an interop case", async () => {
-  const { RULES } = await import(pathToFileURL(join(ROOT, "scripts/ci/changed.mjs")).href);
-  const names = interopCases().join("\n");
-  for (const { words = [] } of RULES) for (const word of words) assert.ok(names.includes(word), word);
-});
-
-test("every interop case belongs to exactly one part of npm run long, and every campaign to some part", () => {
-  const steps = PARTS.flatMap((part) => part.steps);
-  const patterns = steps
-    .flatMap((step) => /'(\^[^']*)'/.exec(step)?.[1] ?? [])
-    .map((text) => new RegExp(text));
-  const names = interopCases().filter(Boolean);
-  const wrong = names.filter((name) => patterns.filter((pattern) => pattern.test(name)).length !== 1);
-  assert.deepEqual(wrong, [], "change scripts/check/long-parts.ts");
-  for (const pattern of patterns)
-    assert.ok(
-      names.some((name) => pattern.test(name)),
-      `${pattern}`,
-    );
-  for (const name of read("scripts/check/campaign.ts").match(/(?<=^ {2}\[")[\w-]+/gm)!)
-    assert.ok(
-      steps.some((step) => step.includes(`campaign.js ${name}`)),
-      name,
-    );
-  for (const { name, schedule } of PARTS)
-    assert.ok(read("docs/test-suite.md").includes(`| \`${name}\` | ${schedule} |`), `the row of ${name}`);
-});
-
-test("each guarantee names tests that exist, and CI runs one of them", () => {
-  const [cases, quickCases, ci] = [interopCases(), interopCases("--quick"), read("scripts/ci/stages.mjs")];
+test("each guarantee names tests that exist, and CI runs one of them", async () => {
+  const [cases, ci] = [await allCases(), read("scripts/ci/stages.mjs")];
   const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
   const judge = (name: string): { exists: boolean; isInCi: boolean } => {
     const [, script] = /^npm run (\S+)/.exec(name) ?? [];
@@ -104,8 +71,8 @@ test("each guarantee names tests that exist, and CI runs one of them", () => {
     if (command !== undefined)
       return { exists: existsSync(join(ROOT, `${program}.ts`)), isInCi: ci.includes(command) };
     if (!/^(src|test)\//.test(name)) {
-      const selects = (one: string): boolean => one.includes(name);
-      return { exists: cases.some(selects), isInCi: quickCases.some(selects) };
+      const named = cases.filter((one) => isSelected(one, name));
+      return { exists: named.length > 0, isInCi: named.some(({ longOnly }) => !longOnly) };
     }
     const [path, suffix] = name.split("*") as [string, string?];
     const exists =

@@ -53,19 +53,6 @@ test("an unknown stage is an error, before anything runs", () => {
   assert.match(stderr, /^There is no stage "fuz"/);
 });
 
-test("--changed adds up the rules of each path, and gives an unknown path every stage", async () => {
-  const { planFor, RULES } = await load("changed");
-  const all = ["check", "fuzz", "interop", "conformance"];
-  assert.deepEqual(planFor(["src/core/raft/node.ts", "src/tools/cert/main.ts"], all), {
-    stages: ["check", "fuzz", "conformance"],
-    words: ["differential", "auth:", "raft traces", "cluster:", "cairn cert:"],
-    byHand: [],
-  });
-  assert.deepEqual(planFor(["src/core/new.test.ts", "interop/README.md"], all).stages, ["check"]);
-  assert.deepEqual(planFor(["src/new/part.ts"], all).stages, all);
-  for (const { paths } of RULES) for (const path of paths) assert.ok(existsSync(projectFile(path)), path);
-});
-
 test("CONTRIBUTING describes every stage, and the workflows run every stage", async () => {
   const { stages } = await load("stages");
   const [guide, workflow] = ["CONTRIBUTING.md", ".github/workflows/stages.yml"].map((path) =>

@@ -9,7 +9,7 @@ import { utf8ToBytes } from "../../../src/base/bytes.ts";
 import { ConfChangeType } from "../../../src/core/raft/conf-change.ts";
 import { encodeConfChange } from "../../../src/core/raft/conf-change-codec.ts";
 import { EntryType } from "../../../src/core/raft/message.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { bytesField, message } from "../../../test/framework/load/protobuf.ts";
@@ -195,7 +195,11 @@ async function fatalEntry(cluster: Cluster, [, type, data, why]: (typeof FATAL)[
 
 const options = { extra: ["--max-txn-ops=10000"] };
 
-export const acceptedCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/member/apply/", "src/core/apply/", "src/wire/", "src/server/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "accepted: deeply nested requests are applied and replayed by three members",
     longOnly: true,

@@ -13,7 +13,14 @@ import {
   decodeWatchResponse,
   encodeAuthenticateRequest,
 } from "../../../src/wire/generated/etcdserverpb.ts";
-import { type Case, check, equal, type Settings, withBoth } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withBoth,
+} from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
@@ -349,7 +356,11 @@ async function thereAndBack(subject: ServerCommand): Promise<void> {
   }
 }
 
-export const authCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/core/", "src/service/", "src/node/auth/", "src/member/requests/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "auth: every call of every kind of user has the same result as in etcd",
     limitMs: 900_000,

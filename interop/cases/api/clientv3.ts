@@ -1,11 +1,11 @@
 // Runs the Go program of interop/go/clientv3 against the server under test, with and without TLS. The program
 // prints its own list of cases.
 import { restoreInPlace } from "../../../test/framework/backup.ts";
-import { type Case, check, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, type Suite, withServer } from "../../../test/framework/case.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { runCommand, tail } from "../../../test/framework/process/command.ts";
 
-function suite(tls: boolean, isRestored = false): Case {
+function caseOf(tls: boolean, isRestored = false): Case {
   return {
     name: `clientv3: etcd's Go client and its packages${tls ? " under TLS" : ""}${isRestored ? " on a restored cluster" : ""}`,
     longOnly: isRestored || !tls,
@@ -36,5 +36,10 @@ function suite(tls: boolean, isRestored = false): Case {
   };
 }
 
-export const clientCases: readonly Case[] = [suite(false), suite(true)];
-export const restoredClientCase: Case = suite(false, true);
+export const clientCases: readonly Case[] = [caseOf(false), caseOf(true)];
+
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/service/", "src/core/lease/", "src/member/watch/", "src/server/grpc/"],
+};
+export const cases: readonly Case[] = [...clientCases, caseOf(false, true)];

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { readConfigFile } from "../../../src/config/config-file.ts";
 import { FlagValues } from "../../../src/config/flag-values.ts";
-import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -81,6 +81,7 @@ async function compare({ seed, quick }: Settings): Promise<void> {
   console.log(`        ${summary}`);
 }
 
-export const configScalarCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/api", covers: ["src/config/", "src/base/go/"] };
+export const cases: readonly Case[] = [
   { name: "configuration: generated YAML scalars mean the same as to etcd", limitMs: 900_000, run: compare },
 ];

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { decodeStatusResponse } from "../../../src/wire/generated/etcdserverpb.ts";
-import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { allInputs, roundsOf } from "../../../test/framework/cost/catalog.ts";
 import { Delivery } from "../../../test/framework/cost/delivery.ts";
@@ -134,7 +134,8 @@ async function serveUnderAttack(settings: Settings): Promise<void> {
   }
 }
 
-export const costCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/limits", covers: ["src/service/", "src/member/reads/"] };
+export const cases: readonly Case[] = [
   {
     name: "cost: three members serve kube-apiserver without an election while the leader gets expensive inputs",
     limitMs: 30 * 60_000,

@@ -1,6 +1,6 @@
 // Starts a real etcd and the server under test with the same advertised URLs, and runs the Go program `differential`,
 // which sends the same random requests to both and compares the responses. In a mixed cluster it compares the members.
-import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { Cluster } from "../../../test/framework/cluster.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -82,14 +82,28 @@ function mixedCase(version: keyof typeof OTHER_MEMBERS, hasAuth: boolean): Case 
   };
 }
 
-export const mixedDifferentialCases: readonly Case[] = (["3.5.16", "3.6", "3.7"] as const).flatMap(
-  (version) => [mixedCase(version, false), mixedCase(version, true)],
-);
+export const differentialCase: Case = {
+  name: "differential: random requests get the same responses as from etcd",
+  limitMs: 1_600_000,
+  run: (settings) => compare(settings, false),
+};
 
-export const differentialCases: readonly Case[] = [
-  {
-    name: "differential: random requests get the same responses as from etcd",
-    limitMs: 1_600_000,
-    run: (settings) => compare(settings, false),
-  },
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: [
+    "src/base/",
+    "src/wire/",
+    "src/ports/",
+    "src/core/",
+    "src/service/",
+    "src/member/reads/",
+    "src/member/watch/",
+  ],
+};
+export const cases: readonly Case[] = [
+  differentialCase,
+  ...(["3.5.16", "3.6", "3.7"] as const).flatMap((version) => [
+    mixedCase(version, false),
+    mixedCase(version, true),
+  ]),
 ];

@@ -1,7 +1,7 @@
 // Runs h2spec against the client port of the server under test, with and without TLS. Every case must pass.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite, withServer } from "../../../test/framework/case.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { runCommand, tail } from "../../../test/framework/process/command.ts";
 
@@ -22,7 +22,11 @@ const LIMITED = ["--max-concurrent-streams", "100"];
 /** h2spec cannot send a client certificate. When a flag is repeated, the last one counts. */
 const NO_CLIENT_CERTIFICATE = ["--trusted-ca-file", "", "--client-cert-auth=false"];
 
-export const framingCases: readonly Case[] = [false, true].map((tls) => ({
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/server/", "src/node/http2/", "src/node/listener/"],
+};
+export const cases: readonly Case[] = [false, true].map((tls) => ({
   name: `h2spec${tls ? " under TLS" : ""}: generic, http2 and hpack cases pass on the client port`,
   limitMs: 600_000,
   run: ({ subject }) =>

@@ -4,7 +4,15 @@
 
 import { connect as http2Connect } from "node:http2";
 import { WebSocket } from "ws";
-import { type Case, check, equal, match, withBoth, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Suite,
+  withBoth,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { type HttpResponse, request } from "../../../test/framework/http.ts";
 import { readTls, type Server, type ServerCommand } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -367,7 +375,11 @@ async function http2OverTls(subject: ServerCommand): Promise<void> {
   });
 }
 
-export const gatewayCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/server/", "src/node/http1/", "src/wire/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "gateway: every path, valid and invalid, gets the same response as from etcd",
     run: ({ subject }) => sameResponses(subject),

@@ -4,11 +4,20 @@ import { readFileSync, rmSync } from "node:fs";
 import { parse } from "yaml";
 import { errorText } from "../../../src/base/error-text.ts";
 import { projectFile } from "../../../src/node/testing/project-files.ts";
-import { type Case, check, equal, match, type Settings, withBoth } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withBoth,
+} from "../../../test/framework/case.ts";
 import { callOnce, fixedCount } from "../../../test/framework/load/closed-loop.ts";
 import { numberField } from "../../../test/framework/load/protobuf.ts";
 import { leaseGrant, paths, put, txnOfPuts } from "../../../test/framework/load/requests.ts";
 import { withLimitedServer } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS } from "../../../test/framework/needs.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -172,7 +181,12 @@ const FLOODS: readonly (readonly [string, number, () => Load])[] = [
   ["leases", 256, () => LEASES],
 ];
 
-export const memoryQuotaCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  needs: [CGROUPS],
+  covers: ["src/core/mvcc/", "src/core/apply/", "src/member/health/"],
+};
+export const cases: readonly Case[] = [
   ...FLOODS.map(
     ([name, mib, load], index): Case => ({
       name: `memory quota: ${name} in ${mib} MiB end in NOSPACE, and the member restarts and recovers`,

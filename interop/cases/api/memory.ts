@@ -4,7 +4,14 @@
 import { spawnSync } from "node:child_process";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { callOnce, fixedCount } from "../../../test/framework/load/closed-loop.ts";
 import { fieldOf } from "../../../test/framework/load/protobuf.ts";
 import {
@@ -115,7 +122,11 @@ async function diskBound(settings: Settings, server: Server): Promise<void> {
   );
 }
 
-export const memoryCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  covers: ["src/service/", "src/server/grpc/", "src/storage/log/", "src/member/upkeep/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "memory: slow readers of 200 MB responses do not increase the server's memory",
     limitMs: 300_000,

@@ -1,7 +1,7 @@
 // Compares metrics and health pages with a real etcd after the same requests. Every metric of etcd must exist
 // with the same name, type and labels, except those of the Go runtime. Additional metrics must be named
 // cairn_*.
-import { type Case, check, equal, withBoth, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite, withBoth, withServer } from "../../../test/framework/case.ts";
 import { fillMixed } from "../../../test/framework/load/fill.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { type CommandResult, runCommand } from "../../../test/framework/process/command.ts";
@@ -107,7 +107,11 @@ async function countableCalls(server: Server): Promise<void> {
   await run(["lease", "revoke", lease]);
 }
 
-export const metricsCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/server/", "src/node/", "src/member/observe/", "src/member/health/", "src/main.ts"],
+};
+export const cases: readonly Case[] = [
   {
     name: "metrics: calls, messages and ranges are counted like in etcd, including failed ones",
     run: async ({ subject }) => {

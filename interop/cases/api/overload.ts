@@ -2,13 +2,21 @@
 // with other writes. The load runs in separate threads. The cases check that nothing crashes and that requests are
 // rejected cleanly; latencies depend on the host and are only printed.
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { callOn, callOnce, fixedCount, openAll } from "../../../test/framework/load/closed-loop.ts";
 import { Connection } from "../../../test/framework/load/connection.ts";
 import { type Flood, flood } from "../../../test/framework/load/flood.ts";
 import { Histogram } from "../../../test/framework/load/histogram.ts";
 import { leaseGrant, leaseKeepAlive, paths, put, range } from "../../../test/framework/load/requests.ts";
 import { withLimitedServer } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS } from "../../../test/framework/needs.ts";
 import { memoryMb } from "../../../test/framework/process/process-usage.ts";
 import type { Server, ServerCommand } from "../../../test/framework/server.ts";
 
@@ -221,9 +229,11 @@ async function manyPrefixes({ clientPort: port }: Server): Promise<void> {
   );
 }
 
-export const overloadCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/limits", covers: ["src/service/", "src/server/http2/"] };
+export const cases: readonly Case[] = [
   {
     name: "overload: a member with 512 MiB survives more load than it can serve, and rejects requests cleanly",
+    needs: [CGROUPS],
     alone: true,
     run: ({ subject, quick }) => withSmallMemory(subject, (server) => tenTimes(server, quick ? 5 : 15)),
   },

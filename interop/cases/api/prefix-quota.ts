@@ -3,10 +3,19 @@
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
 import { ROW_BYTES } from "../../../src/core/mvcc/prefix-sizes.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
+import { onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
 import { etcdctl, realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
@@ -152,7 +161,8 @@ async function withFlag({ subject, quick }: Settings): Promise<void> {
   }
 }
 
-export const prefixQuotaCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/limits", covers: ["src/core/apply/", "src/member/upkeep/"] };
+export const cases: readonly Case[] = [
   {
     name: "quota: a prefix at its own quota gets etcd's error from every member, without an alarm",
     limitMs: 300_000,
@@ -170,7 +180,7 @@ export const prefixQuotaCases: readonly Case[] = [
     name: "quota: a prefix that fills replicas on PostgreSQL leaves the reserve to the others",
     limitMs: 300_000,
     longOnly: true,
-    cannotRun: needsPostgres,
+    needs: [POSTGRES],
     run: onPostgres,
   },
 ];

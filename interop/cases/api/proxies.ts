@@ -2,7 +2,7 @@
 // run in front of the server under test and of a real etcd.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
@@ -17,7 +17,7 @@ const KINDS: readonly ProxyKind[] = ["gateway", "grpc-proxy"];
  */
 const TRANSPARENT = ["--advertise-client-url", "", "--max-send-bytes", "2097152"];
 
-function suite(kind: ProxyKind, isReal: boolean): Case {
+function caseOf(kind: ProxyKind, isReal: boolean): Case {
   const behind = isReal ? "real etcd" : "the server under test";
   return {
     name: `proxies: clientv3 through etcd ${kind} in front of ${behind}`,
@@ -179,8 +179,9 @@ const secure: Case = {
     }),
 };
 
-export const proxyCases: readonly Case[] = [
-  ...KINDS.flatMap((kind) => [suite(kind, false), suite(kind, true)]),
+export const suite: Suite = { schedule: "weekly/api", covers: ["src/server/", "src/config/", "src/main.ts"] };
+export const cases: readonly Case[] = [
+  ...KINDS.flatMap((kind) => [caseOf(kind, false), caseOf(kind, true)]),
   ...KINDS.map(survival),
   ...others,
   secure,

@@ -1,7 +1,7 @@
 // Tests behaviour when the quota is full. With only Cairn members, a real kube-apiserver can still delete pods, remove
 // finalizers and renew leases, and can create objects again after deletions. A real etcd rejects these writes, so it
 // fails that case. In a cluster with an etcd member, all members follow etcd's rules.
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
@@ -175,7 +175,8 @@ async function withEtcd({ subject }: Settings): Promise<void> {
   });
 }
 
-export const quotaCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/limits", covers: ["src/core/apply/", "src/member/"] };
+export const cases: readonly Case[] = [
   {
     name: "quota: at full quota kube-apiserver deletes, updates and renews, and creates again after deletions",
     limitMs: 300_000,

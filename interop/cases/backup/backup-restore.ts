@@ -11,7 +11,7 @@ import {
   PROMPT,
   withBackup,
 } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -212,7 +212,11 @@ async function deletedNamespace(
   match(await backup.must(restore), /nothing to write/, "the second restore");
 }
 
-export const backupRestoreCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/backup",
+  covers: ["src/tools/backup/", "src/tools/restore/", "src/tools/restore-keys/"],
+};
+export const cases: readonly Case[] = [
   ...alsoOnEtcd({
     name: "backup: after a restore under kube-apiserver, an informer has no stale object and its revision never decreases",
     limitMs: 900_000,

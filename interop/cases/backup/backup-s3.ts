@@ -7,9 +7,18 @@ import { openS3Store } from "../../../src/tools/backup/store/s3.ts";
 import { PART_BYTES } from "../../../src/tools/backup/store/s3-writer.ts";
 import type { Body, Store } from "../../../src/tools/backup/store/store.ts";
 import { cairn, makeKey, SHORT_INTERVALS, withBackup } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { withBackupLoad } from "../../../test/framework/load/backup-load.ts";
-import { FAULTS, type S3Server, s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
+import { MICROMAMBA } from "../../../test/framework/needs.ts";
+import { FAULTS, type S3Server, withS3 } from "../../../test/framework/peers/s3-server.ts";
 import { random } from "../../../test/framework/random.ts";
 import type { Server } from "../../../test/framework/server.ts";
 
@@ -114,11 +123,11 @@ async function refusals(s3: S3Server, server: Server): Promise<void> {
   }
 }
 
-export const backupS3Cases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/backup", needs: [MICROMAMBA], covers: ["src/tools/backup/"] };
+export const cases: readonly Case[] = [
   {
     name: "backup: to S3 over TLS under random faults; errors for invalid settings say what to do",
     limitMs: 600_000,
-    cannotRun: s3CannotRun,
     run: (settings) =>
       withS3((s3) =>
         withServer(settings.subject, {}, async (server, dir) => {
@@ -130,7 +139,6 @@ export const backupS3Cases: readonly Case[] = [
   {
     name: "backup: the S3 store survives each fault at each request, in a bucket with Object Lock",
     longOnly: true,
-    cannotRun: s3CannotRun,
     run: () =>
       withS3(async (s3) => {
         await eachFault(s3);

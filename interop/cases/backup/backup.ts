@@ -19,11 +19,20 @@ import {
   SHORT_INTERVALS,
   withBackup,
 } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { makeCertificates, replaceFiles } from "../../../test/framework/certificates.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { type BackupLoad, withBackupLoad } from "../../../test/framework/load/backup-load.ts";
+import { ROOT } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { freePort } from "../../../test/framework/ports.ts";
@@ -274,7 +283,11 @@ async function outlivesToken(cluster: Cluster, backup: BackupProcess): Promise<v
   check(!backup.log.includes("ALARM accident"), "a restore counts as an accident");
 }
 
-export const backupCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/backup",
+  covers: ["src/tools/backup/", "src/tools/datafile/"],
+};
+export const cases: readonly Case[] = [
   ...alsoOnEtcd({
     name: "backup: a full snapshot opens with age, gunzip and etcdutl",
     run: ({ subject }) =>
@@ -325,7 +338,7 @@ export const backupCases: readonly Case[] = [
   {
     name: "backup: a full or read-only directory raises an alarm, and nothing is lost",
     longOnly: true,
-    cannotRun: async () => (process.getuid?.() === 0 ? undefined : "mounting a volume needs root"),
+    needs: [ROOT],
     run: ({ subject, seed }) =>
       withVolume(128, (volume) =>
         withServer(subject, {}, (server) =>

@@ -13,7 +13,7 @@ import { directoryCopy } from "../../../src/tools/host/copies/directory.ts";
 import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import { snapshotCopy } from "../../../src/tools/host/copies/snapshot.ts";
 import { readAndCompare } from "../../../src/tools/host/copies/sources.ts";
-import { type Case, equal } from "../../../test/framework/case.ts";
+import { type Case, equal, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { realEtcd, type Server } from "../../../test/framework/server.ts";
@@ -93,7 +93,11 @@ const run: Case["run"] = ({ subject }) =>
     await compareMembers(cluster, client).finally(() => client.close());
   });
 
-export const copiesCases: Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/backup",
+  covers: ["src/tools/host/", "src/tools/restore/", "src/tools/inspect/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "copies: old members are recognised after a compaction, a restore and a wipe",
     limitMs: 300_000,

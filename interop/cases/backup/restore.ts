@@ -11,12 +11,12 @@ import {
   runOn,
   withBackup,
 } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { ROOT } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { freePort } from "../../../test/framework/ports.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { etcdctl, Server } from "../../../test/framework/server.ts";
@@ -205,7 +205,17 @@ async function manifestTwice(server: Server, dir: string): Promise<void> {
   }
 }
 
-export const restoreCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/backup",
+  covers: [
+    "src/tools/host/",
+    "src/tools/restore/",
+    "src/tools/datafile/",
+    "src/tools/member/",
+    "src/node/guarded/",
+  ],
+};
+export const cases: readonly Case[] = [
   {
     name: "restore: old members do not serve beside the restored one, whichever starts first",
     limitMs: 600_000,
@@ -213,7 +223,7 @@ export const restoreCases: readonly Case[] = [
   },
   {
     name: "restore: a manifest that exists twice fails a restore and a stop",
-    cannotRun: () => needsRootAnd(),
+    needs: [ROOT],
     run: ({ subject }) => withServer(subject, {}, manifestTwice),
   },
   ...alsoOnEtcd({

@@ -3,9 +3,10 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { certificatesIn, replaceFile } from "../../../test/framework/certificates.ts";
 import { times, underLoad } from "../../../test/framework/cluster-case.ts";
+import { programs } from "../../../test/framework/needs.ts";
 import { nextLines } from "../../../test/framework/next-lines.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -265,7 +266,12 @@ async function rotation(commands: readonly ServerCommand[], restartsAll: boolean
   }
 }
 
-export const certCommandCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  needs: programs("openssl"),
+  covers: ["src/tools/cert/", "src/node/x509/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "cairn cert: OpenSSL verifies what it issues and renews, also with OpenSSL's CAs",
     run: judgedByOpenssl,

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { certificatesInPem, parseCertificate } from "../../../src/node/x509/certificate.ts";
 import { CLIENT_USAGE, SERVER_USAGE, Verifier, type VerifyOptions } from "../../../src/node/x509/verifier.ts";
-import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -183,7 +183,8 @@ async function pkits(): Promise<void> {
   equal(different, [], "verdicts that differ from Go's");
 }
 
-export const certificateFuzzCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/api", covers: ["src/node/tls/", "src/node/x509/"] };
+export const cases: readonly Case[] = [
   {
     name: "certificates: random chains crash no member, and none that Go rejects is accepted",
     limitMs: 3 * 3600_000,

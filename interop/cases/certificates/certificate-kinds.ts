@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { connect, createServer, type Server as TlsServer } from "node:tls";
-import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { type Certificates, makeCertificates } from "../../../test/framework/certificates.ts";
 import { compareHashes, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
@@ -171,7 +171,11 @@ async function renewedCa(commands: readonly ServerCommand[]): Promise<void> {
   });
 }
 
-export const certificateKindsCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/node/tls/", "src/node/x509/", "src/node/listener/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "certificates: client certificates of every kind are accepted or rejected as by etcd",
     run: clientsOfEveryKind,

@@ -6,8 +6,16 @@ import { Client } from "../../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../../src/client/testing/behaviours.ts";
 import { runChaos } from "../../../src/client/testing/chaos.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
-import { debianEtcdFiles, needsDebianEtcd } from "../../../test/framework/peers/debian-etcd.ts";
+import {
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
+import { DEBIAN_ETCD } from "../../../test/framework/needs.ts";
+import { debianEtcdFiles } from "../../../test/framework/peers/debian-etcd.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { realEtcd, type Server, type ServerCommand } from "../../../test/framework/server.ts";
@@ -66,7 +74,8 @@ async function simulatedHour({ seed }: Settings): Promise<void> {
   );
 }
 
-export const ownClientCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/api", covers: ["src/client/", "src/testkit/"] };
+export const cases: readonly Case[] = [
   {
     name: "client: one simulated hour of restarts, partitions and compactions",
     longOnly: true,
@@ -86,7 +95,7 @@ export const ownClientCases: readonly Case[] = [
   {
     name: "client: all behaviours on etcd 3.4",
     longOnly: true,
-    cannotRun: needsDebianEtcd,
+    needs: [DEBIAN_ETCD],
     run: async () => behaves(await debianEtcd()),
   },
 ];

@@ -1,7 +1,7 @@
 // The real etcdctl on three members, once through a follower and once through the leader. Each command must give the
 // same output as with etcd, whichever member receives it. Also passes on a real etcd.
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
@@ -251,4 +251,8 @@ function through(kind: "leader" | "follower"): Case {
   };
 }
 
-export const etcdctlClusterCases: readonly Case[] = [through("follower"), through("leader")];
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/cli/", "src/tools/etcdctl/", "src/member/membership/"],
+};
+export const cases: readonly Case[] = [through("follower"), through("leader")];

@@ -3,10 +3,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
-import { type Case, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
+import { programs } from "../../../test/framework/needs.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
-import { missingTool } from "../../../test/framework/process/client-program.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import type { ServerCommand } from "../../../test/framework/server.ts";
@@ -90,10 +90,14 @@ async function transcript(server: ServerCommand, etcdctl: string, isTerminal: bo
   return outputs;
 }
 
-export const etcdctlInputCases: readonly Case[] = [false, true].map((isTerminal) => ({
+export const suite: Suite = {
+  schedule: "weekly/api",
+  needs: programs("script"),
+  covers: ["src/cli/", "src/tools/etcdctl/"],
+};
+export const cases: readonly Case[] = [false, true].map((isTerminal) => ({
   name: `input: etcdctl reads ${isTerminal ? "a terminal" : "an open pipe"} like the real one`,
   longOnly: !isTerminal,
-  cannotRun: () => missingTool({ needs: [["script", "--version"]] }),
   run: async ({ subject }) => {
     const real = await transcript(subject, await realPeer("etcdctl"), isTerminal);
     match(real.join("\n"), /User: a.*User: b.*SUCCESS/s, "the real etcdctl gets the input");

@@ -1,6 +1,6 @@
 // The real etcdctl against the server under test, with and without TLS: everyday commands must give the same output as
 // with etcd.
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { peer, realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
@@ -227,7 +227,11 @@ async function fullQuota(command: ServerCommand): Promise<void> {
   });
 }
 
-export const etcdctlCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/cli/", "src/tools/etcdctl/", "src/service/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "etcdctl: unknown certificates are rejected, and the log gives etcd's reason",
     run: async ({ subject }) => {

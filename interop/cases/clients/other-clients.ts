@@ -2,12 +2,9 @@
 // real etcd and on the server under test.
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
 import { alsoOnEtcd, restoreInPlace } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, withBoth, withServer } from "../../../test/framework/case.ts";
-import {
-  buildClient,
-  type ClientProgram,
-  missingTool,
-} from "../../../test/framework/process/client-program.ts";
+import { type Case, check, equal, type Suite, withBoth, withServer } from "../../../test/framework/case.ts";
+import { debianPackage, type Need, PYTHON, programs, RUST } from "../../../test/framework/needs.ts";
+import { buildClient, type ClientProgram } from "../../../test/framework/process/client-program.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { readTls, type Server } from "../../../test/framework/server.ts";
 
@@ -40,17 +37,14 @@ async function createUser({ clientUrl, options: { tls } }: Server): Promise<void
   }
 }
 
-async function cannotBuild(program: ClientProgram): Promise<string | undefined> {
-  const tool = await missingTool(program);
-  return tool === undefined ? undefined : `"${tool}" does not work here`;
-}
+type Library = ClientProgram & { readonly needs: readonly Need[] };
 
-function suite(library: string, program: ClientProgram, { longOnly = false, isRestored = false } = {}): Case {
+function caseOf(library: string, program: Library, { longOnly = false, isRestored = false } = {}): Case {
   return {
     name: `other clients: ${library} logs in, locks and elects${isRestored ? " on a restored cluster" : ""}`,
     longOnly: longOnly || isRestored,
     limitMs: 1_000_000,
-    cannotRun: () => cannotBuild(program),
+    needs: program.needs,
     run: async ({ subject }) => {
       const cwd = await buildClient(program);
       const extras = { tls: program.tls === true, extra: ["--bcrypt-cost", "4"] };
@@ -75,36 +69,33 @@ function suite(library: string, program: ClientProgram, { longOnly = false, isRe
   };
 }
 
-const jetcd: ClientProgram = {
+const jetcd: Library = {
   folder: "java",
-  needs: [
-    ["javac", "--version"],
-    ["mvn", "--version"],
-  ],
+  needs: programs("javac", "mvn"),
   build: `mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=jars
 javac -cp 'jars/*' -d classes JavaClient.java`,
   run: ["java", "-cp", "classes:jars/*", "JavaClient"],
 };
 
-const etcdClient: ClientProgram = {
+const etcdClient: Library = {
   folder: "rust",
-  needs: [["cargo", "--version"]],
+  needs: [RUST],
   build: `PROTOC=$(cargo run -q --locked -p protoc)
 export PROTOC
 cargo build -q --locked`,
   run: ["target/debug/rust-client"],
 };
 
-export const npmEtcd3: ClientProgram = {
+export const npmEtcd3: Library = {
   folder: "npm",
-  needs: [["npm", "--version"]],
+  needs: programs("npm"),
   build: "npm ci --no-audit --no-fund --ignore-scripts",
   run: [process.execPath, "main.mjs"],
 };
 
-const pythonEtcd3: ClientProgram = {
+const pythonEtcd3: Library = {
   folder: "python",
-  needs: [["python3", "-c", "import ensurepip, venv"]],
+  needs: [PYTHON],
   build: `python3 -m venv venv
 venv/bin/pip install -q --disable-pip-version-check -r requirements.txt`,
   run: ["venv/bin/python", "main.py"],
@@ -114,7 +105,6 @@ venv/bin/pip install -q --disable-pip-version-check -r requirements.txt`,
 /** The packages are only unpacked, because installing them would start a service. */
 const nginx: ClientProgram = {
   folder: "nginx",
-  needs: [["apt-cache", "show", "libnginx-mod-http-lua"]],
   build: `apt-get download nginx libnginx-mod-http-lua libnginx-mod-http-ndk libluajit2-5.1-2 libpcre3 lua-resty-core lua-resty-lrucache lua-cjson
 for package in *.deb; do dpkg -x "$package" .; done
 mkdir -p libraries
@@ -125,7 +115,7 @@ cp -a lib/*-linux-gnu/. usr/lib/*-linux-gnu/. libraries`,
 const luaWatch: Case = {
   name: "other clients: Lua in nginx sees every change on a restored cluster",
   limitMs: 300_000,
-  cannotRun: () => cannotBuild(nginx),
+  needs: [debianPackage("libnginx-mod-http-lua")],
   run: ({ subject }) =>
     withServer(subject, {}, async (server) => {
       await restoreInPlace(server);
@@ -136,12 +126,16 @@ const luaWatch: Case = {
     }),
 };
 
-export const otherClientCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/api",
+  covers: ["src/service/", "src/server/grpc/", "src/server/gateway/"],
+};
+export const cases: readonly Case[] = [
   ...[false, true].flatMap((isRestored) => [
-    suite("jetcd (Java)", jetcd, { isRestored }),
-    suite("etcd-client (Rust)", etcdClient, { isRestored, longOnly: true }),
-    suite("etcd3 (npm)", npmEtcd3, { isRestored }),
-    suite("etcd3 (Python)", pythonEtcd3, { isRestored }),
+    caseOf("jetcd (Java)", jetcd, { isRestored }),
+    caseOf("etcd-client (Rust)", etcdClient, { isRestored, longOnly: true }),
+    caseOf("etcd3 (npm)", npmEtcd3, { isRestored }),
+    caseOf("etcd3 (Python)", pythonEtcd3, { isRestored }),
   ]),
   ...alsoOnEtcd(luaWatch),
 ];

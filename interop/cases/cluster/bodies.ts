@@ -7,7 +7,7 @@ import { type ClusterId, type MemberId, memberId } from "../../../src/base/brand
 import type { ClusterMember } from "../../../src/core/cluster/membership.ts";
 import { openBackup } from "../../../src/member/snapshot/backup.ts";
 import { NO_TLS } from "../../../src/server/peer/testing/no-tls.ts";
-import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -224,7 +224,11 @@ const PAIRS = [
   ["etcd-3.6", "etcd"],
 ] as const;
 
-export const bodyCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "nightly/upgrades",
+  covers: ["src/server/peer/", "src/member/snapshot/", "src/storage/"],
+};
+export const cases: readonly Case[] = [
   ...PAIRS.map(([first, third]) => ({
     name: `bodies: ${first} sends us a snapshot, and we send one to ${third === first ? "another" : third}`,
     longOnly: third === first,

@@ -3,7 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import {
   type Certificates,
   makeCertificates,
@@ -182,7 +182,11 @@ async function servesBoth(command: ServerCommand, tls: Certificates, dataDir: st
   }
 }
 
-export const clusterTlsCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/cluster",
+  covers: ["src/server/peer/", "src/node/tls/", "src/node/x509/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "cluster: one Cairn member and two etcd members use peer TLS and reject unknown certificates",
     longOnly: true,

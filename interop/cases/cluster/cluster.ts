@@ -1,7 +1,7 @@
 // Clusters of real processes: three members under test, and mixed clusters with real etcd. Members are replaced one by
 // one under load, and killed at random. The load checks the responses; HashKV compares the members' data.
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { random } from "../../../test/framework/random.ts";
@@ -142,7 +142,11 @@ async function mixedKills(settings: Settings, seconds: number): Promise<void> {
   );
 }
 
-export const clusterCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/cluster",
+  covers: ["src/core/raft/", "src/core/cluster/", "src/member/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "cluster: three members lose no write while each is killed in turn",
     longOnly: true,

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { pipeline } from "node:stream";
 import type { ConditionName } from "../../../src/member/health/conditions.ts";
 import { flipValue } from "../../../src/tools/lab/engine/data-faults.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { delayFsyncs, withDegradedDisk } from "../../../test/framework/degraded-disk.ts";
@@ -15,6 +15,7 @@ import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { noResponse, request } from "../../../test/framework/http.ts";
 import { describing, withMemberCommands } from "../../../test/framework/member-commands.ts";
 import { withMemoryLimit } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS, NETWORK } from "../../../test/framework/needs.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -510,7 +511,12 @@ function rescue({ subject }: Settings): Promise<void> {
 
 const LONG = { longOnly: true, limitMs: 600_000 };
 
-export const conditionCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/failover",
+  needs: [...NETWORK, CGROUPS],
+  covers: ["src/member/health/", "src/member/network/", "src/server/http/", "src/tools/host/cluster/"],
+};
+export const cases: readonly Case[] = [
   ...Object.entries(ROWS).flatMap(([name, row]): Case[] => [
     {
       ...LONG,

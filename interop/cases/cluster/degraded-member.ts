@@ -1,5 +1,5 @@
 // One degraded member: leadership transfers under load, and a member whose fsyncs stall, among Cairn members and beside etcd.
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { delayFsyncs, withDegradedDisk } from "../../../test/framework/degraded-disk.ts";
@@ -93,7 +93,11 @@ async function stalled({ subject }: Settings, others: "cairn" | "etcd"): Promise
   });
 }
 
-export const degradedMemberCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/failover",
+  covers: ["src/member/health/", "src/member/consensus/", "src/member/network/"],
+};
+export const cases: readonly Case[] = [
   { name: "degraded member: hand-overs under load fail no request", limitMs: 900_000, run: handOvers },
   ...(["cairn", "etcd"] as const).map((others) => ({
     name: `degraded member: among ${others} members, a stalled leader hands over, sends its clients away, and returns`,

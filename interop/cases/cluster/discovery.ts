@@ -1,6 +1,13 @@
 // Members that find each other through etcd's discovery service: they get only a token and the address of the etcd that
 // holds the registry. The cases run with and without a real etcd member.
-import { type Case, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
@@ -72,7 +79,11 @@ async function rejectsOneMore(
   }
 }
 
-export const discoveryCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/cluster",
+  covers: ["src/server/bootstrap/", "src/member/open/", "src/node/dns/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "discovery: three members under test find each other through a registry on etcd",
     longOnly: true,

@@ -2,10 +2,11 @@
 // acknowledged write may be lost. Prints how long the cluster accepted no writes; etcd's default election
 // timeout is one second.
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import type { ClusterLoad } from "../../../test/framework/load/cluster-load.ts";
+import { NETWORK } from "../../../test/framework/needs.ts";
 import { Network } from "../../../test/framework/network.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -242,7 +243,12 @@ async function fillMember(
   printGaps(`${role}'s volume full`, gaps);
 }
 
-export const failoverCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/failover",
+  needs: NETWORK,
+  covers: ["src/core/raft/", "src/member/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "failover: a killed leader interrupts writes briefly and loses nothing",
     limitMs: 900_000,

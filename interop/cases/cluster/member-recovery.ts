@@ -4,7 +4,7 @@
 import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { flipValue, forgeValue } from "../../../src/tools/lab/engine/data-faults.ts";
-import { type Case, check, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { describing } from "../../../test/framework/member-commands.ts";
@@ -229,7 +229,11 @@ function findsDifference({ subject }: Settings): Promise<void> {
   );
 }
 
-export const memberRecoveryCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/member/", "src/tools/host/", "src/tools/member/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "member recovery: --force-new-cluster starts a new cluster from one member's data, and it can grow again",
     longOnly: true,

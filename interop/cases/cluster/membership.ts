@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
 import { orProblem } from "../../../src/tools/host/cluster/ask.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { treeOf } from "../../../test/framework/format-fixtures.ts";
@@ -13,7 +13,7 @@ import {
   type MemberCommands,
   withMemberCommands,
 } from "../../../test/framework/member-commands.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { ROOT } from "../../../test/framework/needs.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
@@ -492,7 +492,11 @@ function onBoth(name: string, scenario: Scenario, ...quickly: readonly string[])
   }));
 }
 
-export const membershipCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/procedures",
+  covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/", "src/member/membership/"],
+};
+export const cases: readonly Case[] = [
   ...onBoth("growing, replacing and restarting under load fail no write", growsUnderLoad, "Cairn"),
   ...onBoth("a join does not give up the only copy without --accept-loss", keepsOnlyCopy, "Cairn"),
   ...onBoth("a join that is killed in any step can be repeated", continuesJoin),
@@ -524,7 +528,7 @@ export const membershipCases: readonly Case[] = [
   {
     name: "membership: under k3s, the commands print its own procedure",
     limitMs: LIMIT_MILLIS,
-    cannotRun: () => needsRootAnd("unshare"),
+    needs: [ROOT],
     run: defersToK3s,
   },
 ];

@@ -8,7 +8,7 @@ import { newCluster } from "../../../src/member/membership/initial-cluster.ts";
 import { EtcdFault } from "../../../src/member/requests/fault.ts";
 import { nodeDigest } from "../../../src/node/digest.ts";
 import { NO_TLS } from "../../../src/server/peer/testing/no-tls.ts";
-import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { request } from "../../../test/framework/http.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
@@ -295,7 +295,11 @@ async function assertFails(reply: Promise<unknown>, text: string): Promise<void>
 
 const VERSIONS = ["etcd", "etcd-3.6"] as const;
 
-export const peerCases: readonly Case[] = VERSIONS.flatMap((version): Case[] => {
+export const suite: Suite = {
+  schedule: "weekly/cluster",
+  covers: ["src/server/peer/", "src/node/net/", "src/node/http1/", "src/member/network/"],
+};
+export const cases: readonly Case[] = VERSIONS.flatMap((version): Case[] => {
   const name = version === "etcd" ? "etcd 3.7" : "etcd 3.6";
   return [
     {

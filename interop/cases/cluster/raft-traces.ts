@@ -7,7 +7,7 @@ import { ConfChangeEnv } from "../../../src/core/raft/testing/confchange.ts";
 import { interact } from "../../../src/core/raft/testing/interaction.ts";
 import { InteractionEnv } from "../../../src/core/raft/testing/interaction-env.ts";
 import { runQuorum } from "../../../src/core/raft/testing/quorum.ts";
-import { type Case, check } from "../../../test/framework/case.ts";
+import { type Case, check, type Suite } from "../../../test/framework/case.ts";
 import { goModuleDir } from "../../../test/framework/process/go-module.ts";
 
 type Runner = (directive: Directive) => string;
@@ -36,7 +36,8 @@ function traces(kind: string, testdata: string, newRunner: () => Runner): Case {
   };
 }
 
-export const raftTraceCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/api", covers: ["src/core/raft/"] };
+export const cases: readonly Case[] = [
   traces("interaction", "testdata", () => {
     const env = new InteractionEnv();
     return (directive) => interact(env, directive);

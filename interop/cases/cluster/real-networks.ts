@@ -1,14 +1,19 @@
 // One short scenario of the network rig (decision 345). It checks what must hold however slow the machine is, and leaves
 // the comparison of times to `npm run campaign -- networks`.
-import { type Case, check } from "../../../test/framework/case.ts";
+import { type Case, check, type Suite } from "../../../test/framework/case.ts";
+import { PACKET_SWITCH } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { realEtcd } from "../../../test/framework/server.ts";
-import { onNetwork, whyNoNetwork } from "../../networks/sandbox.ts";
+import { onNetwork } from "../../networks/sandbox.ts";
 
-export const realNetworkCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/failover",
+  needs: PACKET_SWITCH,
+  covers: ["src/server/peer/", "src/node/net/", "src/node/dns/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "real networks: a mixed cluster stays linearizable through delay, loss, slow DNS and an outage",
-    cannotRun: whyNoNetwork,
     async run({ subject, seed }) {
       const { droppedInOutages } = await onNetwork("playScenario", {
         dir: makeRunDir("network"),

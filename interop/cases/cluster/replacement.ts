@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
@@ -97,7 +97,12 @@ function distribution(values: number[]): string {
   return `min ${sorted[0]}, median ${at(0.5)}, p90 ${at(0.9)}, max ${at(1)}`;
 }
 
-export const replacementCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/cluster",
+  longOptions: "--rounds 100",
+  covers: ["src/member/membership/", "src/member/consensus/", "src/server/peer/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "replacement: behind etcd's test proxy and with peer TLS, each new member is ready within 10 s",
     limitMs: 3_600_000,

@@ -1,12 +1,13 @@
 // One member runs in a cgroup that is too small for the cluster's data. No write on the others may fail, the kernel must
 // not kill it, and it must return. With equal limits, a flood must still end in NOSPACE with a working quorum.
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { fixedCount } from "../../../test/framework/load/closed-loop.ts";
 import { paths, put, txnOfPuts } from "../../../test/framework/load/requests.ts";
 import { withMemoryLimit } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS } from "../../../test/framework/needs.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { memoryMb } from "../../../test/framework/process/process-usage.ts";
@@ -177,7 +178,12 @@ async function equalLimits({ subject }: Settings): Promise<void> {
   );
 }
 
-export const smallMemberCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  needs: [CGROUPS],
+  covers: ["src/member/health/", "src/member/snapshot/", "src/node/host/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "small member: a live move under a memory limit that is too small fails no write on the other members",
     limitMs: 600_000,

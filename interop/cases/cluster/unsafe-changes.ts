@@ -2,7 +2,7 @@
 // others run etcd, which reports no conditions. Each fault begins in an idle cluster, just before the request.
 import { testLearner } from "../../../src/tools/host/cluster/ask-health.ts";
 import { probe } from "../../../src/tools/host/cluster/survey.ts";
-import { type Case, match } from "../../../test/framework/case.ts";
+import { type Case, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { delayFsyncs, serverPid, withDegradedDisk } from "../../../test/framework/degraded-disk.ts";
@@ -78,7 +78,11 @@ const refusalCases = ["Cairn", "etcd"].flatMap((others) =>
   ),
 );
 
-export const unsafeChangeCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/procedures",
+  covers: ["src/member/membership/", "src/member/health/", "src/tools/member/"],
+};
+export const cases: readonly Case[] = [
   ...refusalCases,
   {
     name: "membership: on etcd, the test before a join's promotion finds a disk that has just stalled",

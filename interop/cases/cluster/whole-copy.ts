@@ -2,7 +2,7 @@
 // a leader of Cairn or etcd (decision 304).
 import { readdirSync, truncateSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check } from "../../../test/framework/case.ts";
+import { type Case, check, type Suite } from "../../../test/framework/case.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";
 import { realEtcd, type ServerCommand } from "../../../test/framework/server.ts";
 
@@ -42,7 +42,11 @@ function takesCopy(subject: ServerCommand, peer: ServerCommand): Promise<void> {
   );
 }
 
-export const wholeCopyCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/member/damage/", "src/member/checkpoint/", "src/member/snapshot/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "whole copy: a member replaces a damaged checkpoint or log by itself",
     longOnly: true,

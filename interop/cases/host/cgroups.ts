@@ -2,18 +2,16 @@
 // limits, and would pass without testing anything if a limit had no effect.
 import { closeSync, openSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { nodeDir } from "../../../scripts/executable/node-binary.ts";
-import { type Case, equal, match } from "../../../test/framework/case.ts";
-import { whyNoCgroups } from "../../../test/framework/cgroup.ts";
-import { Guest, needsGuest } from "../../../test/framework/guest.ts";
-import { cacheDir, makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { Guest } from "../../../test/framework/guest.ts";
+import { CGROUPS, GUEST, LOOP_DEVICES, programs } from "../../../test/framework/needs.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 
-const TESTS = "dist/interop/cases/host/cgroup-tests.js";
+const TESTS = "dist/test/framework/cgroup-tests.js";
 const REPORTER = "--test-reporter=tap";
 /** The tests, and what they import. */
-const GUEST_FILES = ["package.json", TESTS, "dist/test/framework", "dist/src/base", "dist/src/node"];
+const GUEST_FILES = ["package.json", "dist/test/framework", "dist/src/base", "dist/src/node"];
 const LIMIT_MILLIS = 3_600_000;
 
 function expectPassed(where: string, code: number, output: string): void {
@@ -42,7 +40,7 @@ async function onHost(): Promise<void> {
 
 function inGuest(): Promise<void> {
   const files = {
-    "/usr/bin/node": join(nodeDir("amd64", cacheDir), "bin/node"),
+    "/usr/bin/node": process.execPath,
     ...Object.fromEntries(GUEST_FILES.map((path) => [`/opt/cairn/${path}`, join(projectRoot, path)])),
   };
   const tests = `node ${REPORTER} /opt/cairn/${TESTS} /dev/nvme0n1`;
@@ -60,18 +58,23 @@ function inGuest(): Promise<void> {
   });
 }
 
-export const cgroupCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  covers: ["test/framework/cgroup.ts", "test/framework/cgroup-tests.ts"],
+};
+export const cases: readonly Case[] = [
   {
     name: "host: the cgroups of the tests limit CPU time, memory, reads and tasks, and are removed",
     limitMs: LIMIT_MILLIS,
-    cannotRun: async () => whyNoCgroups() ?? (await needsRootAnd("losetup", "taskset")),
+    needs: [CGROUPS, LOOP_DEVICES, ...programs("taskset")],
     run: onHost,
   },
   {
     name: "guest: the cgroups of the tests also work with cgroup v2, with swap and in a container",
     longOnly: true,
     limitMs: LIMIT_MILLIS,
-    cannotRun: needsGuest,
+    needs: GUEST,
+    schedule: "weekly/guest",
     run: inGuest,
   },
 ];

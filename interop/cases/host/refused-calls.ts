@@ -4,10 +4,17 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
+import { programs, ROOT } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
 import type { Server, ServerCommand } from "../../../test/framework/server.ts";
 import { failedUses, post } from "./uses.ts";
 
@@ -101,12 +108,16 @@ async function refuseEach({ subject }: Settings): Promise<void> {
   equal(wrong, [], "the calls whose refusal ends the member unexpectedly");
 }
 
-export const refusedCallCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  needs: [ROOT, ...programs("strace")],
+  covers: ["src/node/host/", "src/node/process/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "refused calls: a member survives the refusal of every system call that Node survives",
     limitMs: 900_000,
     longOnly: true,
-    cannotRun: () => needsRootAnd("strace"),
     run: refuseEach,
   },
 ];

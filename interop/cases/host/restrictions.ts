@@ -1,10 +1,18 @@
 // A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
 import { randomBytes } from "node:crypto";
 import { cpSync, readFileSync, rmSync, statSync } from "node:fs";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { withServerCgroup } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS, programs, ROOT } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { realEtcd, type Server } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -124,7 +132,12 @@ function changingLimit({ subject }: Settings): Promise<void> {
   );
 }
 
-export const restrictionCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/limits",
+  needs: [ROOT, CGROUPS, ...programs("strace")],
+  covers: ["src/node/host/", "src/node/process/", "src/member/directory/", "src/member/health/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "host: a member in another container is kept out of a directory, with and without flock",
     run: oneWriter,
@@ -135,4 +148,4 @@ export const restrictionCases: readonly Case[] = [
     name: "host: a lowered memory limit ends in NOSPACE, and writes resume when it is raised",
     run: changingLimit,
   },
-].map((each) => ({ ...each, cannotRun: () => needsRootAnd("unshare", "strace") }));
+];

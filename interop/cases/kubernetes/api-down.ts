@@ -3,7 +3,7 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { documentedBlocks } from "../../../test/framework/documented.ts";
 import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL } from "../../../test/framework/nodes/kubeadm.ts";
 import type { NodeName } from "../../../test/framework/nodes/layout.ts";
@@ -146,7 +146,11 @@ async function repair(nodes: Nodes, operator: Operator, fault: Fault): Promise<v
   await nodes.on("cp1", `kubectl get configmap ${kept}`);
 }
 
-export const apiDownCases: readonly Case[] = (["etcd", "etcd-3.5.16"] as const).map((server) =>
+export const suite: Suite = {
+  schedule: "weekly/distributions",
+  covers: ["src/tools/doctor/", "docs/kubernetes-api-is-down.md"],
+};
+export const cases: readonly Case[] = (["etcd", "etcd-3.5.16"] as const).map((server) =>
   nodeCase({
     name: `the page for a Kubernetes API that is down leads from seven faults to kubectl get nodes, on ${server}`,
     run: async (nodes) => {

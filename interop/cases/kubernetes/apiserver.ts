@@ -4,7 +4,14 @@
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { restoreInPlace } from "../../../test/framework/backup.ts";
-import { type Case, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
@@ -341,7 +348,7 @@ export const apiserverCases: readonly Case[] = [
   },
 ];
 
-export const restoredApiserverCase: Case = {
+const restoredCase: Case = {
   name: "kube-apiserver: everyday commands work on a restored cluster",
   longOnly: true,
   limitMs: 900_000,
@@ -354,3 +361,9 @@ export const restoredApiserverCase: Case = {
       await everyday(kubernetes);
     }),
 };
+
+export const suite: Suite = {
+  schedule: "weekly/kubernetes",
+  covers: ["src/service/", "src/member/watch/", "src/core/watch/"],
+};
+export const cases: readonly Case[] = [...apiserverCases, restoredCase];

@@ -2,7 +2,7 @@
 // that, and from any other the printed commands must lead back, without one refusal.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import type { NodeName } from "../../../test/framework/nodes/layout.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
@@ -130,7 +130,11 @@ async function debianPackage(nodes: Nodes, operator: Operator): Promise<void> {
   await followDoctor(nodes, operator);
 }
 
-export const automationCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/migration",
+  covers: ["src/tools/member/", "src/tools/host/settings/"],
+};
+export const cases: readonly Case[] = [
   nodeCase({
     name: "a switch survives a playbook, and the doctor's commands revive members that a playbook has stopped",
     run: (nodes) => withOperator(nodes, (operator) => playbook(nodes, operator)),

@@ -1,6 +1,6 @@
 // Runs the Helm chart on three real nodes, with the commands of docs/kubernetes.md as printed. Unlike in chart-pods.ts,
 // Kubernetes itself schedules the pods, mounts their volumes, resolves their names and routes to the Service.
-import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite } from "../../../test/framework/case.ts";
 import { documented, documentedBlocks } from "../../../test/framework/documented.ts";
 import { checkCluster, formCluster, installAddons } from "../../../test/framework/nodes/kubeadm.ts";
 import type { NodeName } from "../../../test/framework/nodes/layout.ts";
@@ -146,7 +146,8 @@ async function useChart(nodes: Nodes): Promise<void> {
   await checkCluster(nodes);
 }
 
-export const chartNodeCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/distributions", covers: ["deploy/helm/"] };
+export const cases: readonly Case[] = [
   nodeCase({
     name: "the chart keeps its data through an upgrade, a lost node, a lost volume, a restore and a reinstall",
     run: useChart,

@@ -3,10 +3,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { MICROMAMBA } from "../../../test/framework/needs.ts";
 import type { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import { goModuleDir } from "../../../test/framework/process/go-module.ts";
-import { CHART, needsHelm, Release, withApiServer } from "./helm.ts";
+import { CHART, Release, withApiServer } from "./helm.ts";
 import { admitPod, type Workload } from "./pods.ts";
 
 const ON_DATABASE = { engine: "postgresql", postgresql: { url: "postgres://cairn@db/app" } };
@@ -179,12 +180,12 @@ async function upgradeAndUninstall(release: Release): Promise<void> {
   await refuses("upgrade", {}, /is gone, but its certificates are in use/);
 }
 
-export const chartObjectCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/kubernetes", needs: [MICROMAMBA], covers: ["deploy/helm/"] };
+export const cases: readonly Case[] = [
   {
     name: "chart: a real API server accepts each variant, and upgrades keep members, certificates and volumes",
     longOnly: true,
     limitMs: 600_000,
-    cannotRun: needsHelm,
     run: () =>
       withApiServer(async (api, dir) => {
         await defineCustomResources(api);

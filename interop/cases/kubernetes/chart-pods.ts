@@ -5,13 +5,14 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { MICROMAMBA, NETWORK, POSTGRES } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
-import { needsPostgres, withPostgres } from "../../../test/framework/peers/postgres.ts";
-import { s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
+import { withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { withS3 } from "../../../test/framework/peers/s3-server.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { until } from "../../../test/framework/until.ts";
-import { CHART, needsHelm, Release, withApiServer } from "./helm.ts";
+import { CHART, Release, withApiServer } from "./helm.ts";
 import { Pods } from "./pods.ts";
 
 const MEMBERS = ["cairn-0", "cairn-1", "cairn-2"];
@@ -19,10 +20,6 @@ const REPLICAS = ["cairn-0", "cairn-1"];
 const BACKUP = "cairn-backup-0";
 const WAIT_MILLIS = 120_000;
 const PEERS = "cairn-peers.store.svc.cluster.local";
-
-async function needsNamespaces(): Promise<string | undefined> {
-  return process.getuid?.() === 0 ? needsHelm() : "namespaces need root";
-}
 
 function withPods(body: (release: Release, pods: Pods) => Promise<void>): Promise<void> {
   return withApiServer(async (api, dir) => {
@@ -305,11 +302,15 @@ async function rotatePasswords(release: Release, pods: Pods, postgres: Postgres)
   await usesPassword("db:5432/?a=%3D&c");
 }
 
-export const chartPodCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/kubernetes",
+  needs: [...NETWORK, MICROMAMBA],
+  covers: ["deploy/helm/", "src/server/bootstrap/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "chart: its pods form a cluster with TLS and a backup, and come back after all were stopped",
     limitMs: 600_000,
-    cannotRun: needsNamespaces,
     run: () =>
       withPods(async (release, pods) => {
         await install(release, pods, MEMBERS, {});
@@ -326,7 +327,6 @@ export const chartPodCases: readonly Case[] = [
     name: "chart: a member without its volume rejoins, a majority without volumes forms no cluster, and restores work",
     longOnly: true,
     limitMs: 900_000,
-    cannotRun: needsNamespaces,
     run: () =>
       withPods(async (release, pods) => {
         await install(release, pods, MEMBERS, {});
@@ -374,14 +374,13 @@ export const chartPodCases: readonly Case[] = [
     name: "chart: a second restore from one file gives up data only on request, and never lowers the revision",
     longOnly: true,
     limitMs: 900_000,
-    cannotRun: needsNamespaces,
     run: () => withPods(restoreTwice),
   },
   {
     name: "chart: replicas on PostgreSQL with a backup in S3 come back after all were stopped, also without volumes",
     longOnly: true,
     limitMs: 900_000,
-    cannotRun: async () => (await needsNamespaces()) ?? (await needsPostgres()) ?? (await s3CannotRun()),
+    needs: [POSTGRES],
     run: () =>
       withS3(async ({ direct }) => {
         const { port } = await direct.config.endpoint!();
@@ -394,7 +393,7 @@ export const chartPodCases: readonly Case[] = [
     name: "chart: a replica takes a new password from its Secret or its sidecar, without a restart",
     longOnly: true,
     limitMs: 600_000,
-    cannotRun: async () => (await needsNamespaces()) ?? (await needsPostgres()),
+    needs: [POSTGRES],
     run: () =>
       withPostgres((postgres) => withPods((release, pods) => rotatePasswords(release, pods, postgres))),
   },

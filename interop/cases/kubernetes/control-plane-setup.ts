@@ -13,7 +13,6 @@ import { until } from "../../../test/framework/until.ts";
 
 export const kubernetesRelease: ClientProgram = {
   folder: "control-plane",
-  needs: [["micromamba", "--version"]],
   build: "micromamba create -y -q -p ./env -f environment.yml",
   run: [],
 };

@@ -6,18 +6,18 @@ import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
 import { type BackupProcess, restoreFlags, withBackup } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, type Settings, say } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite, say } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";
+import { MICROMAMBA } from "../../../test/framework/needs.ts";
 import { makeRunDir, outputDir, projectRoot } from "../../../test/framework/paths.ts";
 import { freePort } from "../../../test/framework/ports.ts";
-import { missingTool } from "../../../test/framework/process/client-program.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { cpuMs, memoryMb } from "../../../test/framework/process/process-usage.ts";
 import { random } from "../../../test/framework/random.ts";
 import { readTls, Server, type ServerCommand } from "../../../test/framework/server.ts";
-import { ControlPlane, kubernetesRelease } from "./control-plane-setup.ts";
+import { ControlPlane } from "./control-plane-setup.ts";
 import { PodChurn, podsOf } from "./pod-churn.ts";
 import { SOAK_FAULTS } from "./soak-faults.ts";
 import { Witness } from "./witness.ts";
@@ -269,7 +269,6 @@ function planeCase(name: string, body: Body): Case {
     longOnly: true,
     // --minutes sets the duration, and every wait has its own limit.
     limitMs: 7 * 24 * 60 * MINUTE_MS,
-    cannotRun: async () => (await missingTool(kubernetesRelease)) && "micromamba is missing",
     async run(settings) {
       const dir = makeRunDir("control-plane");
       const tls = await makeCertificates(join(dir, "tls"));
@@ -289,10 +288,20 @@ function planeCase(name: string, body: Body): Case {
   };
 }
 
-export const controlPlaneCases: readonly Case[] = [
-  planeCase(
-    "control plane: under random faults, no write, lease or leadership is lost, and nothing grows",
-    soak,
-  ),
+export const suite: Suite = {
+  schedule: "weekly/kubernetes",
+  needs: [MICROMAMBA],
+  covers: ["src/member/", "src/node/audit/"],
+};
+export const cases: readonly Case[] = [
+  {
+    ...planeCase(
+      "control plane: under random faults, no write, lease or leadership is lost, and nothing grows",
+      soak,
+    ),
+    // Slow growth shows only in one long run, so this part takes twice as long as the others.
+    schedule: "weekly/soak",
+    longOptions: "--executable --minutes 90 --fault-seconds 200",
+  },
   planeCase("node ramp: how many nodes this host can sustain", ramp),
 ];

@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Case, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { documented } from "../../../test/framework/documented.ts";
@@ -97,7 +97,7 @@ async function erases(
   });
 }
 
-export const erasedSecretsCase: Case = {
+const erasedSecrets: Case = {
   name: "kube-apiserver: after a move from etcd, encryption and the guide, no file has a plain Secret",
   longOnly: true,
   limitMs: 900_000,
@@ -108,3 +108,9 @@ export const erasedSecretsCase: Case = {
       { logLevel: "info" },
     ),
 };
+
+export const suite: Suite = {
+  schedule: "weekly/kubernetes",
+  covers: ["src/storage/log/runs/", "src/tools/member/", "docs/security.md"],
+};
+export const cases: readonly Case[] = [erasedSecrets];

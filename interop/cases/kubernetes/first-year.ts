@@ -2,7 +2,7 @@
 // writes through every API server. No acknowledged write may be lost, and the final reset must leave no data.
 import { realpathSync } from "node:fs";
 import { SERVER_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match, say } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, say } from "../../../test/framework/case.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import {
   checkCluster,
@@ -32,7 +32,7 @@ import {
 } from "../../../test/framework/nodes/writers.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { earlierImageArchive } from "../../../test/framework/process/release.ts";
-import { earlierCommit, needsHistory } from "../storage/earlier-version.ts";
+import { EARLIER_BUILD, earlierCommit } from "../storage/earlier-version.ts";
 import { runApiMachineryTests } from "./api-machinery.ts";
 import { configureImage, renewCertificates, runningImage, upgrade } from "./nodes.ts";
 
@@ -196,6 +196,9 @@ const onNodes = nodeCase({
   run: firstYear,
 });
 
-export const firstYearCases: readonly Case[] = [
-  { ...onNodes, cannotRun: async () => (await onNodes.cannotRun!()) ?? (await needsHistory()) },
-];
+export const suite: Suite = {
+  schedule: "weekly/first-year",
+  needs: [EARLIER_BUILD],
+  covers: ["src/tools/member/", "src/tools/cert/", "src/tools/restore/"],
+};
+export const cases: readonly Case[] = [onNodes];

@@ -6,11 +6,7 @@ import { errorText } from "../../../src/base/error-text.ts";
 import { check, withServer } from "../../../test/framework/case.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
-import {
-  buildClient,
-  type ClientProgram,
-  missingTool,
-} from "../../../test/framework/process/client-program.ts";
+import { buildClient, type ClientProgram } from "../../../test/framework/process/client-program.ts";
 import { type CommandResult, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -19,16 +15,11 @@ import type { Workload } from "./pods.ts";
 export const CHART = join(projectRoot, "deploy/helm/cairn");
 const HELM: ClientProgram = {
   folder: "helm",
-  needs: [["micromamba", "--version"]],
   build: "micromamba create -y -q -p ./env -f environment.yml",
   run: [],
 };
 const LIMIT_MILLIS = 240_000;
 let installed: Promise<string> | undefined;
-
-export async function needsHelm(): Promise<string | undefined> {
-  return (await missingTool(HELM)) && "micromamba, which installs helm, is missing";
-}
 
 export async function withApiServer(body: (api: Kubernetes, dir: string) => Promise<void>): Promise<void> {
   await withServer({ label: "cairn", argv: [ownProgram("etcd")] }, {}, async (server, dir) => {

@@ -1,7 +1,7 @@
 // Follows the two documented ways to run the real k3s on Cairn: as a new cluster's external datastore
 // (docs/install.md), and by moving its SQLite database to a replica on PostgreSQL (docs/postgres.md).
 import { findPostgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import { configureK3s, installDatastore, installK3s, waitForK3s } from "../../../test/framework/nodes/k3s.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
@@ -49,7 +49,11 @@ async function fromSqlite(nodes: Nodes): Promise<void> {
   await nodes.on("cp1", "etcdctl get --keys-only /registry/configmaps/default/new | grep new");
 }
 
-export const k3sCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/distributions",
+  covers: ["src/tools/export/", "src/tools/journal/"],
+};
+export const cases: readonly Case[] = [
   nodeCase({ name: "k3s runs on Cairn as its external datastore", count: 1, run: asDatastore }),
   nodeCase({ name: "k3s moves from SQLite to a replica on PostgreSQL", count: 1, run: fromSqlite }),
 ];

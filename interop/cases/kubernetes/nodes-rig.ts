@@ -2,10 +2,10 @@
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { NODES } from "../../../test/framework/needs.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
 import { Nodes } from "../../../test/framework/nodes/nodes.ts";
-import { needsNodes } from "../../../test/framework/nodes/software.ts";
 import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -76,7 +76,8 @@ async function killRunner(): Promise<void> {
   equal(await hostState(), before, "the host after the rig");
 }
 
-export const rigCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/kubeadm", covers: ["test/framework/nodes/"] };
+export const cases: readonly Case[] = [
   nodeCase({
     name: "the rig partitions a node, fills its disk, and changes its address",
     count: 2,
@@ -87,7 +88,7 @@ export const rigCases: readonly Case[] = [
     limitMs: 1_800_000,
     alone: true,
     longOnly: true,
-    cannotRun: needsNodes,
+    needs: NODES,
     run: killRunner,
   },
 ];

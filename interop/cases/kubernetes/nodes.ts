@@ -1,7 +1,7 @@
 // Runs the real kubeadm on real nodes, with Cairn's image and with etcd's: init, join, reset, certs renew and upgrade.
 // The doctor and the backup run on those nodes as their pages describe.
 import { parse, stringify } from "yaml";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Finding } from "../../../test/framework/doctor.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import {
@@ -172,7 +172,11 @@ async function upgradeEtcd(nodes: Nodes): Promise<void> {
   await upgradeAll(nodes, `registry.k8s.io/etcd:${ETCD_TAG}`);
 }
 
-export const nodeCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/kubeadm",
+  covers: ["bin/", "scripts/release/", "src/tools/host/settings/"],
+};
+export const cases: readonly Case[] = [
   ...(["cairn", "etcd"] as const).map((server) =>
     nodeCase({
       name: `the doctor, the backup, kubeadm certs renew, reset and join, on ${server}`,

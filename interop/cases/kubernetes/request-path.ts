@@ -1,6 +1,6 @@
 // The doctor on three kubeadm nodes behind HAProxy and keepalived, where a broken node does not stop kubectl.
 // `npm run campaign -- request-path` has many more faults, on single nodes.
-import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { install } from "../../../test/framework/nodes/installations.ts";
 import { LOCAL_KUBECTL } from "../../../test/framework/nodes/kubeadm.ts";
 import type { NodeName } from "../../../test/framework/nodes/layout.ts";
@@ -54,9 +54,11 @@ async function play(nodes: Nodes, { on, inject, says, cure }: Fault): Promise<vo
   for (const node of [on, other]) await nodes.until(node, "cairn doctor");
 }
 
-export const requestPathCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/distributions", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   nodeCase({
     name: "the doctor finds a broken manifest, a stopped kubelet and a stopped runtime behind a load balancer",
+    isSample: true,
     run: async (nodes) => {
       await install(nodes, "kubeadm");
       for (const fault of FAULTS) await play(nodes, fault);

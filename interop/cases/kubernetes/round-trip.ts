@@ -3,7 +3,7 @@
 // same hash of all keys as the two others.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, say } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite, say } from "../../../test/framework/case.ts";
 import { checkCluster, ETCDCTL, formCluster, voters } from "../../../test/framework/nodes/kubeadm.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
 import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
@@ -98,7 +98,11 @@ async function roundTrip(nodes: Nodes, bytes: number): Promise<void> {
   await requireAllWrites(nodes);
 }
 
-export const roundTripCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/migration",
+  covers: ["src/tools/member/", "src/storage/etcdfile/"],
+};
+export const cases: readonly Case[] = [
   nodeCase({ name: "from etcd 3.5.16 to Cairn and back, with 10 MB", run: (nodes) => roundTrip(nodes, 1e7) }),
   nodeCase({
     name: "from etcd 3.5.16 to Cairn and back, with 2 GB",

@@ -5,13 +5,14 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import type { HttpResponse } from "../../../test/framework/http.ts";
+import { MICROMAMBA } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { Kubernetes, spawnLogged } from "../../../test/framework/peers/kubernetes.ts";
-import { buildClient, missingTool } from "../../../test/framework/process/client-program.ts";
+import { buildClient } from "../../../test/framework/process/client-program.ts";
 import { tail } from "../../../test/framework/process/command.ts";
 import { until } from "../../../test/framework/until.ts";
 import { kubernetesRelease } from "./control-plane-setup.ts";
@@ -225,10 +226,15 @@ async function run({ subject }: Settings, mode: Mode): Promise<void> {
   }
 }
 
-export const runawayCases: readonly Case[] = Object.entries(MODES).map(([name, mode]) => ({
+export const suite: Suite = {
+  schedule: "weekly/runaway",
+  needs: [MICROMAMBA],
+  longOptions: "--jobs 1",
+  covers: ["src/core/apply/", "src/member/upkeep/"],
+};
+export const cases: readonly Case[] = Object.entries(MODES).map(([name, mode]) => ({
   name: `runaway controller: with a quota full of ${name}, Deployments roll out and the API server restarts`,
   limitMs: 900_000,
   longOnly: true,
-  cannotRun: async () => (await missingTool(kubernetesRelease)) && "micromamba is missing",
   run: (settings) => run(settings, mode),
 }));

@@ -2,7 +2,7 @@
 // in its sandbox and with TLS. The procedures run on Cairn, and after a switch on etcd.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import type { NodeName } from "../../../test/framework/nodes/layout.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
@@ -119,9 +119,14 @@ export async function underSystemd(nodes: Nodes, operator: Operator): Promise<vo
   await checkMembers(nodes, /\/cairn$/);
 }
 
-export const systemdRunbookCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/restores-cairn",
+  covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/"],
+};
+export const cases: readonly Case[] = [
   nodeCase({
     name: "runbook: under systemd, one member grows to three, and is restarted, restored, moved and switched",
+    isSample: true,
     run: (nodes) => withOperator(nodes, (operator) => underSystemd(nodes, operator)),
   }),
 ];

@@ -3,7 +3,7 @@
 // commands that the page, the doctor or another command has printed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import {
   checkCluster,
   ETCDCTL,
@@ -451,42 +451,67 @@ async function playAll(
     });
 }
 
-const GROUPS: readonly { title: string; count?: number; scenarios: readonly ScenarioName[] }[] = [
-  {
-    title: "a restart, a partition, a wiped member, a removed member and a full disk",
-    scenarios: ["restart", "partition", "wiped member", "wiped first member", "removed member", "full disk"],
-  },
-  {
-    title: "two restores from one snapshot, one under a running pod, and one from a backup",
-    scenarios: ["snapshot twice", "running pod", "backup"],
-  },
-  {
-    title: "the doctor's first sentence for a stopped member, two nodes off, a lowered revision and a split",
-    scenarios: ["stopped member", "two nodes off", "lowered revision", "separate restores"],
-  },
-  {
-    title: "changed addresses, and two nodes that are gone for good",
-    count: 5,
-    scenarios: ["one address", "all addresses", "two nodes gone"],
-  },
-];
+const GROUPS: readonly { title: string; part: string; count?: number; scenarios: readonly ScenarioName[] }[] =
+  [
+    {
+      title: "a restart, a partition, a wiped member, a removed member and a full disk",
+      part: "runbook",
+      scenarios: [
+        "restart",
+        "partition",
+        "wiped member",
+        "wiped first member",
+        "removed member",
+        "full disk",
+      ],
+    },
+    {
+      title: "two restores from one snapshot, one under a running pod, and one from a backup",
+      part: "restores",
+      scenarios: ["snapshot twice", "running pod", "backup"],
+    },
+    {
+      title:
+        "the doctor's first sentence for a stopped member, two nodes off, a lowered revision and a split",
+      part: "restores",
+      scenarios: ["stopped member", "two nodes off", "lowered revision", "separate restores"],
+    },
+    {
+      title: "changed addresses, and two nodes that are gone for good",
+      part: "runbook",
+      count: 5,
+      scenarios: ["one address", "all addresses", "two nodes gone"],
+    },
+  ];
 
-export const runbookCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/restores-cairn",
+  covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/", "src/tools/doctor/planner/"],
+};
+export const cases: readonly Case[] = [
   nodeCase({
     name: "kubeadm init, two joins and the restore of a snapshot, on Cairn's image",
+    schedule: "weekly/kubeadm",
     quick: true,
     run: (nodes) => playAll(nodes, "cairn", ["snapshot"]),
   }),
   ...(["cairn", "etcd"] as const).flatMap((server) =>
-    GROUPS.map(({ title, count = 3, scenarios }) =>
+    GROUPS.map(({ title, part, count = 3, scenarios }) =>
       nodeCase({
         name: `runbook: ${title}, on ${server}`,
+        schedule: `weekly/${part}-${server}`,
         count,
         run: (nodes) => playAll(nodes, server, scenarios),
       }),
     ),
   ),
-  nodeCase({ name: "runbook: the only member loses its data, on etcd", count: 1, run: wipedOnlyMember }),
+  nodeCase({
+    name: "runbook: the only member loses its data, on etcd",
+    schedule: "weekly/restores-etcd",
+    isSample: true,
+    count: 1,
+    run: wipedOnlyMember,
+  }),
   nodeCase({
     name: "runbook: back to etcd, also after it was started on Cairn's directory, and on to Cairn again",
     run: (nodes) => playAll(nodes, "cairn", ["back to etcd", "on to Cairn"]),

@@ -1,7 +1,7 @@
 // Switches real etcd to Cairn under real systemd, from a unit whose sandbox etcd tolerates and Node does not.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal, match } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
 import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
@@ -57,9 +57,11 @@ export async function switchSandboxedUnit(nodes: Nodes): Promise<void> {
   );
 }
 
-export const sandboxedSwitchCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/migration", covers: ["src/tools/member/"] };
+export const cases: readonly Case[] = [
   nodeCase({
     name: "a switch of a sandboxed unit changes nothing, and succeeds with the drop-in that it prints",
+    isSample: true,
     count: 1,
     run: switchSandboxedUnit,
   }),

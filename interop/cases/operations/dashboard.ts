@@ -18,6 +18,7 @@ import {
   equal,
   match,
   type Settings,
+  type Suite,
   withBoth,
   withServer,
 } from "../../../test/framework/case.ts";
@@ -25,8 +26,9 @@ import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { CHROMIUM } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
-import { needsChromium, press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
+import { press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
@@ -234,10 +236,11 @@ async function kubernetesObjects(server: Server, dir: string): Promise<void> {
   }
 }
 
-export const dashboardCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/dashboard/"] };
+export const cases: readonly Case[] = [
   {
     name: "dashboard: the command serves etcd and Cairn side by side",
-    cannotRun: needsChromium,
+    needs: [CHROMIUM],
     run: (settings) =>
       withBoth(CAIRN, { tls: true }, (real, ours) =>
         withBackup([], (backup) => twoClusters(settings, real, ours, backup)),
@@ -256,7 +259,7 @@ export const dashboardCases: readonly Case[] = [
   {
     name: "dashboard: works by keyboard under load and through the loss of the leader",
     limitMs: 1_200_000,
-    cannotRun: needsChromium,
+    needs: [CHROMIUM],
     run: (settings) =>
       withCluster(times(3, CAIRN), (cluster) =>
         withDashboard(command(`--endpoints=${cluster.endpoints}`, "--allow-writes"), (link) =>

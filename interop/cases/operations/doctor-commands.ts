@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { join } from "node:path";
 import { callsOf } from "../../../src/tools/doctor/testing/command-lines.ts";
 import { recordExamples } from "../../../src/tools/doctor/testing/examples.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
@@ -179,7 +179,8 @@ async function run(): Promise<void> {
   }
 }
 
-export const doctorCommandCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   {
     name: "doctor: its printed commands run, and the API server has the metrics that it reads",
     limitMs: 900_000,

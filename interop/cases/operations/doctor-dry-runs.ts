@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ALLOWED, parseCommand } from "../../../src/tools/doctor/attempt/command-line.ts";
 import { tryCommand } from "../../../src/tools/doctor/attempt/run.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";
 import { doctor } from "../../../test/framework/doctor.ts";
@@ -103,6 +103,7 @@ async function run(): Promise<void> {
   }).finally(() => removeRunDir(dir));
 }
 
-export const doctorDryRunCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   { name: "doctor: the user's writes are only dry runs", limitMs: 600_000, run },
 ];

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { lookUpError } from "../../../src/tools/doctor/errors/table.ts";
-import { type Case, equal, withServer } from "../../../test/framework/case.ts";
+import { type Case, equal, type Suite, withServer } from "../../../test/framework/case.ts";
 import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { realEtcd, type Server } from "../../../test/framework/server.ts";
@@ -108,7 +108,8 @@ async function provoke(etcd: Server, cwd: string): Promise<void> {
   equal(wrong, [], "errors that select another row");
 }
 
-export const doctorErrorCases: Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   {
     name: "doctor: the errors of the real kubectl and etcdctl select their rows",
     limitMs: 120_000,

@@ -1,7 +1,7 @@
 // Runs `cairn doctor` on healthy clusters of Cairn and of real etcd. It must report nothing more severe than a note,
 // even on a busy host, must change nothing, and must give the same findings for an archive as for the live cluster.
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster, ClusterOptions } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
@@ -150,7 +150,8 @@ const KINDS: readonly (readonly [name: string, command: (settings: Settings) => 
   ["etcd 3.5.16", () => realEtcd("etcd-3.5.16")],
 ];
 
-export const doctorMembersCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   ...KINDS.map(
     ([name, command]): Case => ({
       name: `doctor: nothing is wrong with healthy members of ${name}`,

@@ -6,13 +6,14 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { type LinkRule, linkState } from "../../../src/tools/lab/engine/link-rules.ts";
 import { PortProxy } from "../../../src/tools/lab/engine/port-proxy.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { withCgroup } from "../../../test/framework/cgroup.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { checkApiMetrics } from "../../../test/framework/doctor-metrics.ts";
+import { CGROUPS } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import { freePort } from "../../../test/framework/ports.ts";
@@ -204,7 +205,8 @@ async function run(
   }
 }
 
-export const doctorCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
+export const cases: readonly Case[] = [
   {
     name: "doctor: a dead etcd, a slow etcd and a slow API server are told apart through kube-apiserver",
     limitMs: LIMIT_MILLIS,
@@ -214,6 +216,7 @@ export const doctorCases: readonly Case[] = [
   },
   {
     name: "doctor: with a tenth of a core, it finds a healthy cluster healthy in 20 of 20 runs, and a slow webhook slow",
+    needs: [CGROUPS],
     limitMs: LIMIT_MILLIS,
     alone: true,
     longOnly: true,

@@ -11,17 +11,13 @@ import { restore } from "../../../src/tools/lab/engine/backup.ts";
 import { Lab } from "../../../src/tools/lab/engine/lab.ts";
 import { degradedMembers } from "../../../src/tools/lab/engine/readiness.ts";
 import { paths, readState } from "../../../src/tools/lab-state/layout.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { MICROMAMBA, POSTGRES } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
-import { needsPostgres } from "../../../test/framework/peers/postgres.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
-import {
-  buildClient,
-  type ClientProgram,
-  missingTool,
-} from "../../../test/framework/process/client-program.ts";
+import { buildClient, type ClientProgram } from "../../../test/framework/process/client-program.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -35,7 +31,6 @@ const SHORT = [...ON_ETCD, "flipped-bit"];
 /** conda-forge's Node loads libnode.so and its other libraries from its own prefix. */
 const SHARED_NODE: ClientProgram = {
   folder: "shared-node",
-  needs: [["micromamba", "--version"]],
   build: "micromamba create -y -q -p ./env -f environment.yml",
   run: ["env/bin/node"],
 };
@@ -196,7 +191,20 @@ async function killRun(signal: "SIGINT" | "SIGKILL"): Promise<void> {
   }
 }
 
-export const labCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/lab",
+  covers: [
+    "src/tools/lab/",
+    "src/tools/lab-state/",
+    "src/tools/doctor/",
+    "src/tools/audit/",
+    "src/service/audit/",
+    "src/node/audit/",
+    "README.md",
+    "docs/audit.md",
+  ],
+};
+export const cases: readonly Case[] = [
   {
     name: "lab: the doctor finds and fixes faults of a cluster",
     limitMs: LIMIT_MILLIS,
@@ -237,7 +245,7 @@ export const labCases: readonly Case[] = [
     name: "lab: replicas survive a failover of their database",
     longOnly: true,
     limitMs: LIMIT_MILLIS,
-    cannotRun: needsPostgres,
+    needs: [POSTGRES],
     run: (settings) => run(settings, [], ["database-failover"]),
   },
   {
@@ -272,8 +280,7 @@ export const labCases: readonly Case[] = [
     name: "lab: the nodes start with a Node that loads libnode.so from its own prefix",
     longOnly: true,
     limitMs: LIMIT_MILLIS,
-    cannotRun: async () =>
-      (await missingTool(SHARED_NODE)) && "micromamba, which installs that Node, is missing",
+    needs: [MICROMAMBA],
     run: async (settings) => {
       const node = join(await buildClient(SHARED_NODE), ...SHARED_NODE.run);
       match((await runCommand(["ldd", node])).stdout, /env\/bin\/\.\.\/lib\/libnode\.so/, "its libraries");

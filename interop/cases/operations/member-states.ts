@@ -2,7 +2,7 @@
 // state that the case has caused, and the doctor must never advise starting a member that runs.
 import { rmSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
@@ -191,7 +191,11 @@ async function tour(cluster: Cluster, commands: MemberCommands, isQuick: boolean
   await see("no quorum", { states: "waiting stopped stopped", says: /^the quorum is lost/ });
 }
 
-export const memberStateCases: readonly Case[] = (["Cairn", "etcd", "etcd-3.5.16"] as const).map((name) => ({
+export const suite: Suite = {
+  schedule: "weekly/doctor",
+  covers: ["src/tools/doctor/", "src/tools/host/cluster/", "src/member/health/"],
+};
+export const cases: readonly Case[] = (["Cairn", "etcd", "etcd-3.5.16"] as const).map((name) => ({
   name: `doctor: it agrees with cairn member list in each state of a member of ${name}`,
   longOnly: true,
   limitMs: 600_000,

@@ -4,13 +4,14 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { PROMPT, withBackup } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { certificatesIn } from "../../../test/framework/certificates.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { POSTGRES, PROMETHEUS } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
-import { needsPrometheus, prometheusProgram } from "../../../test/framework/peers/prometheus.ts";
+import { onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { prometheusProgram } from "../../../test/framework/peers/prometheus.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -163,10 +164,14 @@ async function checkAlerts(query: Query, raft: Cluster, journal: Cluster, stopDa
   );
 }
 
-export const monitoringCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/doctor",
+  needs: [PROMETHEUS],
+  covers: ["deploy/", "src/server/metrics/", "src/node/metrics/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "monitoring: promtool accepts the alerts, and their tests pass",
-    cannotRun: needsPrometheus,
     async run() {
       const promtool = await prometheusProgram("promtool");
       await mustRun([promtool, "check", "rules", "--lint-fatal", ALERTS]);
@@ -178,7 +183,7 @@ export const monitoringCases: readonly Case[] = [
     name: "monitoring: each query of alerts and Grafana returns data from Prometheus, and real faults raise alerts",
     longOnly: true,
     limitMs: 600_000,
-    cannotRun: async () => (await needsPrometheus()) ?? (await needsPostgres()),
+    needs: [POSTGRES],
     async run() {
       const cairn = { label: "cairn", argv: [ownProgram("etcd"), "--prefix-quota-bytes=key=1GiB"] };
       const address = `127.0.0.1:${await freePort()}`;

@@ -1,6 +1,6 @@
 // Runs the commands of docs/recovery.md as printed, and again with a fixed set of operator errors. `npm run
 // operator-errors` runs hundreds of random errors.
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { ACCIDENTS, type Accident } from "../../operator-errors/accidents.ts";
 import { procedures } from "../../operator-errors/page.ts";
 import { LAST_SECTION, runAsPrinted, runTrial, trialOf } from "../../operator-errors/trial.ts";
@@ -43,7 +43,25 @@ async function recovers(pattern: RegExp): Promise<void> {
   match((await runTrial({ ...trialOf(seed), isPatient: true })).ending, /^recovered/, `seed ${seed}`);
 }
 
-export const operatorErrorCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/procedures",
+  covers: [
+    "src/tools/host/",
+    "src/tools/member/",
+    "src/tools/restore/",
+    "src/tools/restore-keys/",
+    "docs/recovery.md",
+    "docs/add-member.md",
+    "docs/change-address.md",
+    "docs/migration.md",
+    "docs/quorum-loss.md",
+    "docs/remove-member.md",
+    "docs/restart.md",
+    "docs/restore.md",
+    "docs/restore-keys.md",
+  ],
+};
+export const cases: readonly Case[] = [
   {
     name: "operator errors: the commands of docs/recovery.md work as printed on Cairn",
     limitMs: LIMIT_MILLIS,

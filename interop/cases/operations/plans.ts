@@ -12,7 +12,7 @@ import {
   type Observation,
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -333,4 +333,8 @@ const stateCases: readonly Case[] = PLANS.flatMap((plan, at) =>
   })),
 );
 
-export const planCases: readonly Case[] = [...stateCases, ...choiceCases];
+export const suite: Suite = {
+  schedule: "weekly/plans",
+  covers: ["src/tools/doctor/", "src/tools/host/", "src/tools/member/", "src/tools/restore/"],
+};
+export const cases: readonly Case[] = [...stateCases, ...choiceCases];

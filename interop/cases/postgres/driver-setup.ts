@@ -2,12 +2,12 @@
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, statSync, writeFileSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { openPostgresJournal, type PostgresJournalOptions } from "../../../src/node/postgres/open.ts";
 import { type Journal, JournalError, type JournalRow } from "../../../src/ports/journal.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { needsPostgres } from "../../../test/framework/peers/postgres.ts";
+import { findProgram } from "../../../test/framework/needs.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { killOnExit } from "../../../test/framework/process/children.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -68,17 +68,6 @@ export function backends(postgres: Postgres, count: number, condition = "true"):
   );
 }
 
-function findPgBouncer(): string | undefined {
-  return `${process.env["PATH"]}:/usr/sbin`
-    .split(":")
-    .map((folder) => join(folder, "pgbouncer"))
-    .find((path) => existsSync(path));
-}
-
-export async function needsPgBouncer(): Promise<string | undefined> {
-  return findPgBouncer() === undefined ? "install pgbouncer" : needsPostgres();
-}
-
 /**
  * Runs PgBouncer in transaction mode. It resets the session after each transaction, so any reliance on session state
  * fails.
@@ -100,7 +89,7 @@ server_reset_query_always = 1
   writeFileSync(join(postgres.dir, "pool.ini"), settings);
   writeFileSync(join(postgres.dir, "users"), '"postgres" "pooled"\n');
   const { uid, gid } = statSync(postgres.dir);
-  const child = spawn(findPgBouncer()!, ["pool.ini"], { cwd: postgres.dir, uid, gid });
+  const child = spawn(findProgram("pgbouncer")!, ["pool.ini"], { cwd: postgres.dir, uid, gid });
   killOnExit(child);
   const ended = once(child, "exit");
   let log = "";

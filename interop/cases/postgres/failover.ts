@@ -4,18 +4,14 @@ import { rmSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, compare, op } from "../../../src/client/index.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import type { ClusterLoad } from "../../../test/framework/load/cluster-load.ts";
+import { POSTGRES, ROOT } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
-import {
-  needsPostgres,
-  onJournal,
-  withPostgres,
-  withPostgresPair,
-} from "../../../test/framework/peers/postgres.ts";
+import { onJournal, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { processTree } from "../../../test/framework/process/process-usage.ts";
 import { random } from "../../../test/framework/random.ts";
@@ -396,14 +392,19 @@ function kubernetesWatches(settings: Settings): Promise<void> {
   });
 }
 
-const cases: readonly Case[] = [
+const plainCases: readonly Case[] = [
   {
     name: "crashes with promotion, and killed, frozen and wiped replicas, keep histories linearizable",
     limitMs: 1_800_000,
     run: crashes,
   },
   { name: "without a standby, no write is acknowledged and no lease expires", run: withoutStandby },
-  { name: "a full database stops writes until it has space", longOnly: true, run: fullDatabase },
+  {
+    name: "a full database stops writes until it has space",
+    longOnly: true,
+    needs: [ROOT],
+    run: fullDatabase,
+  },
   { name: "a long wait for the standby does not exhaust connections", longOnly: true, run: abandonedCommits },
   { name: "the leases of a single replica survive an outage", longOnly: true, run: idleOutage },
   {
@@ -419,8 +420,12 @@ const cases: readonly Case[] = [
   },
 ];
 
-export const postgresFailoverCases: readonly Case[] = cases.map((one) => ({
+export const suite: Suite = {
+  schedule: "weekly/postgres-faults",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/node/postgres/"],
+};
+export const cases: readonly Case[] = plainCases.map((one) => ({
   ...one,
   name: `database faults: ${one.name}`,
-  cannotRun: needsPostgres,
 }));

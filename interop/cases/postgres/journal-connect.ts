@@ -5,9 +5,10 @@ import { join } from "node:path";
 import { driverFor } from "../../../src/node/postgres/open.ts";
 import { Session } from "../../../src/node/postgres/session.ts";
 import { findPostgres, type Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { type Certificates, makeCertificates, replaceFile } from "../../../test/framework/certificates.ts";
-import { needsPostgres, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
+import { withPostgres } from "../../../test/framework/peers/postgres.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -297,15 +298,18 @@ async function hiddenPassword(subject: ServerCommand, postgres: Postgres): Promi
   });
 }
 
-export const journalConnectCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/node/postgres/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "journal driver: URLs, TLS, variables and password files work as in psql",
-    cannotRun: needsPostgres,
     run: () => withPostgres(likePsql),
   },
   {
     name: "journal: a replica never reveals its password",
-    cannotRun: needsPostgres,
     run: ({ subject }) => withPostgres((postgres) => hiddenPassword(subject, postgres)),
   },
 ];

@@ -5,8 +5,9 @@ import pg from "pg";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
 import type { Journal, JournalSnapshot } from "../../../src/ports/journal.ts";
 import { type Postgres, type PostgresPair, postgresUrl } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { POSTGRES, programs } from "../../../test/framework/needs.ts";
+import { withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import {
   append,
@@ -14,7 +15,6 @@ import {
   changeSetting,
   create,
   IDENTITY,
-  needsPgBouncer,
   type Open,
   outcome,
   row,
@@ -303,13 +303,17 @@ async function roles(postgres: Postgres, open: Open): Promise<void> {
 function onOneServer(name: string, body: (postgres: Postgres, open: Open) => Promise<void>): Case {
   return {
     name: `journal driver: ${name}`,
-    cannotRun: needsPostgres,
     run: () => withPostgres((postgres) => withJournals((open) => body(postgres, open)), { settings }),
   };
 }
 
-export const journalDriverCases: readonly Case[] = [
-  { ...onOneServer("the contract holds, also behind PgBouncer", contract), cannotRun: needsPgBouncer },
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/node/postgres/"],
+};
+export const cases: readonly Case[] = [
+  { ...onOneServer("the contract holds, also behind PgBouncer", contract), needs: programs("pgbouncer") },
   onOneServer("a trim frees space but no sequence number, and a dump blocks nothing", locks),
   onOneServer(
     "a database with insufficient durability is rejected, and the error names the setting",
@@ -318,7 +322,7 @@ export const journalDriverCases: readonly Case[] = [
   onOneServer("a role needs one schema, or only grants", roles),
   {
     name: "journal driver: no row counts as committed without the standby",
-    cannotRun: needsPgBouncer,
+    needs: programs("pgbouncer"),
     run: () =>
       withPostgresPair((pair) => withJournals((open) => standby(pair, open)), {
         // A standby does not support the serializable isolation level.

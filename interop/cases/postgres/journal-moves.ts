@@ -5,13 +5,21 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { fillMixed, hashKv, type KvHash } from "../../../test/framework/load/fill.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import {
   journalFlags,
-  needsPostgres,
   onJournal,
   withPostgres,
   withPostgresPair,
@@ -187,22 +195,24 @@ async function exportUnderLoad({ subject }: Settings, postgres: Postgres): Promi
   });
 }
 
-export const journalMoveCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/tools/journal/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "journal moves: from a real etcd and back, with equal HashKV, leases and users",
-    cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => roundTrip(settings, postgres)),
   },
   {
     name: "journal moves: an export under load, from a replica's snapshot, has every acknowledged write",
     longOnly: true,
     limitMs: 300_000,
-    cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => exportUnderLoad(settings, postgres)),
   },
   {
     name: "journal moves: after a lagging standby is promoted, recover --data-dir keeps every write",
-    cannotRun: needsPostgres,
     run: (settings) =>
       laggingStandby(
         settings,
@@ -216,7 +226,6 @@ export const journalMoveCases: readonly Case[] = [
   {
     name: "journal moves: after a lagging standby is promoted, recover --accept-loss repeats no revision",
     longOnly: true,
-    cannotRun: needsPostgres,
     run: (settings) =>
       laggingStandby(
         settings,
@@ -236,7 +245,6 @@ export const journalMoveCases: readonly Case[] = [
   },
   {
     name: "journal moves: a replica's directory repairs a broken chain and an emptied database",
-    cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => damagedDatabase(settings, postgres)),
   },
 ];

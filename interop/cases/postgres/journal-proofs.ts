@@ -5,8 +5,9 @@ import pg from "pg";
 import { type Journal, TRIMMED_HASHES_MAX } from "../../../src/ports/journal.ts";
 import { type Fields, silentLogger } from "../../../src/ports/logger.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
+import { withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import {
   append,
   changeSetting,
@@ -243,12 +244,16 @@ async function oldTransaction(postgres: Postgres, open: Open): Promise<void> {
 function onPair(name: string, body: (pair: PostgresPair, open: Open) => Promise<void>): Case {
   return {
     name: `journal driver: while commits do not wait, ${name}`,
-    cannotRun: needsPostgres,
     run: () => withPostgresPair((pair) => withJournals((open) => body(pair, open))),
   };
 }
 
-export const journalProofCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/node/postgres/"],
+};
+export const cases: readonly Case[] = [
   onPair("nothing is acknowledged without a standby", absentStandby),
   // These wait for the driver's deadline, which takes too long for --quick.
   {
@@ -258,7 +263,6 @@ export const journalProofCases: readonly Case[] = [
   { ...onPair("a standby that is connected but stalled does not count", stalledStandby), longOnly: true },
   {
     name: "journal driver: a logical subscriber or a WAL archiver does not count as a standby",
-    cannotRun: needsPostgres,
     run: () =>
       withPostgresPair((pair) => withJournals((open) => otherSenders(pair, open)), {
         settings: { wal_level: "logical" },
@@ -266,7 +270,6 @@ export const journalProofCases: readonly Case[] = [
   },
   {
     name: "journal driver: no statement visits the rows that an old transaction keeps",
-    cannotRun: needsPostgres,
     run: () =>
       withPostgres((postgres) => withJournals((open) => oldTransaction(postgres, open)), {
         settings: { autovacuum: "off" },

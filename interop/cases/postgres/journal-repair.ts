@@ -1,13 +1,16 @@
 // Replicas on a real PostgreSQL need no operator after a lagging standby is promoted, or while a copy of the database
 // has replicas of its own.
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, type Settings, withServer } from "../../../test/framework/case.ts";
 import {
-  needsPostgres,
-  onJournal,
-  withPostgres,
-  withPostgresPair,
-} from "../../../test/framework/peers/postgres.ts";
+  type Case,
+  check,
+  equal,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
+import { onJournal, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import type { Server } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 import { etcdctl } from "./moves.ts";
@@ -73,15 +76,18 @@ async function restoreDrill({ subject }: Settings, original: Postgres, copy: Pos
   );
 }
 
-export const journalRepairCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/node/postgres/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "journal: a follower appends the writes again that a promoted standby lacks",
-    cannotRun: needsPostgres,
     run: laggingPromotion,
   },
   {
     name: "journal: a replica on a copy of the database serves the copy, and leaves the original alone",
-    cannotRun: needsPostgres,
     run: (settings) =>
       withPostgres((original) => withPostgres((copy) => restoreDrill(settings, original, copy))),
   },

@@ -1,9 +1,10 @@
 // Reruns the API cases with a replica on PostgreSQL as the server under test, both as the leader and as a follower.
-import { type Case, equal, withServer } from "../../../test/framework/case.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
-import { authCases, mixedCluster } from "../api/auth.ts";
+import { type Case, equal, type Suite, withServer } from "../../../test/framework/case.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
+import { onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { cases as authCases, mixedCluster } from "../api/auth.ts";
 import { clientCases } from "../api/clientv3.ts";
-import { differentialCases } from "../api/differential.ts";
+import { differentialCase } from "../api/differential.ts";
 import { apiserverCases } from "../kubernetes/apiserver.ts";
 
 /** `--quick` runs the suite that covers most calls, on the replica that has to forward them. */
@@ -15,7 +16,6 @@ function onReplica(role: "leader" | "follower", one: Case): Case {
     ...one,
     name,
     longOnly: !QUICK.test(name),
-    cannotRun: needsPostgres,
     run: (settings) =>
       withPostgres(async (postgres) => {
         const subject = onJournal(settings.subject, postgres);
@@ -30,8 +30,8 @@ function onReplica(role: "leader" | "follower", one: Case): Case {
   };
 }
 
-const suites: readonly Case[] = [
-  ...differentialCases,
+const apiCases: readonly Case[] = [
+  differentialCase,
   ...clientCases,
   // The other auth cases need Raft: they include etcd members, or start on an etcd data directory.
   ...authCases.filter(({ name }) => name.includes("every call")),
@@ -42,7 +42,12 @@ const suites: readonly Case[] = [
   ...apiserverCases,
 ];
 
-export const journalSuiteCases: readonly Case[] = [
-  ...suites.map((one) => onReplica("leader", one)),
-  ...suites.filter(({ name }) => !name.includes("three members")).map((one) => onReplica("follower", one)),
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/node/postgres/"],
+};
+export const cases: readonly Case[] = [
+  ...apiCases.map((one) => onReplica("leader", one)),
+  ...apiCases.filter(({ name }) => !name.includes("three members")).map((one) => onReplica("follower", one)),
 ];

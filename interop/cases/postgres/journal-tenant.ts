@@ -4,11 +4,12 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { findPostgres, type Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
+import { NETWORK, POSTGRES } from "../../../test/framework/needs.ts";
 import { isHealthy, Network, type NetworkNamespace } from "../../../test/framework/network.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
-import { needsPostgres, withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
+import { withPostgres, withPostgresPair } from "../../../test/framework/peers/postgres.ts";
 import { mustRun, tail } from "../../../test/framework/process/command.ts";
 import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
@@ -169,27 +170,27 @@ async function rollingUpdate(pods: Pods, isPortTaken: boolean): Promise<void> {
   await etcdctl(newer, "put", "a", "4");
 }
 
-async function needsNamespaces(): Promise<string | undefined> {
-  return process.getuid?.() === 0 ? needsPostgres() : "namespaces need root";
-}
-
-export const journalTenantCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/node/postgres/", "docs/postgres.md"],
+};
+export const cases: readonly Case[] = [
   {
     name: "journal: the set-up of the page works for an administrator who is no superuser",
-    cannotRun: needsPostgres,
     run: ({ subject }) => withPostgresPair(({ primary }) => setUpAsAdministrator(subject, primary)),
   },
   {
     name: "journal: two sidecars without peer flags form a cluster in one pod, and a directory may move",
     longOnly: true,
-    cannotRun: needsNamespaces,
+    needs: NETWORK,
     run: ({ subject }) => withPods(subject, inOnePod),
   },
   ...[false, true].map(
     (isPortTaken): Case => ({
       name: `journal: in a rolling update the newer sidecar takes over and the older stands by, ${isPortTaken ? "beside an etcd" : "on the default port"}`,
       longOnly: true,
-      cannotRun: needsNamespaces,
+      needs: NETWORK,
       run: ({ subject }) => withPods(subject, (pods) => rollingUpdate(pods, isPortTaken)),
     }),
   ),

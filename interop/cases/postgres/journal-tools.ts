@@ -4,14 +4,14 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
 import { cairn, PROMPT, withBackup } from "../../../test/framework/backup.ts";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { withDashboard } from "../../../test/framework/dashboard.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { checkMemberMetrics } from "../../../test/framework/doctor-metrics.ts";
-import { needsChromium, press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
+import { CHROMIUM, POSTGRES } from "../../../test/framework/needs.ts";
+import { press, screenshot, withPage } from "../../../test/framework/peers/browser.ts";
 import {
   journalFlags,
-  needsPostgres,
   onJournal,
   withPostgres,
   withPostgresPair,
@@ -255,9 +255,14 @@ function dashboard(pair: PostgresPair, link: URL): Promise<void> {
   });
 }
 
-const COMMON = { cannotRun: needsPostgres, limitMs: 300_000 };
+const COMMON = { limitMs: 300_000 };
 
-export const journalToolCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/member/journal/", "src/tools/journal/"],
+};
+export const cases: readonly Case[] = [
   {
     ...COMMON,
     name: "journal tools: probes, metrics and the doctor follow a failover",
@@ -284,7 +289,7 @@ export const journalToolCases: readonly Case[] = [
     ...COMMON,
     name: "journal tools: the dashboard shows the database",
     longOnly: true,
-    cannotRun: async () => (await needsPostgres()) ?? needsChromium(),
+    needs: [CHROMIUM],
     run: () =>
       withPostgresPair((pair) =>
         withTwo(pair, (a) =>

@@ -3,16 +3,20 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { withKine } from "../../../test/framework/peers/kine.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
-import {
-  journalFlags,
-  needsPostgres,
-  onJournal,
-  withPostgres,
-} from "../../../test/framework/peers/postgres.ts";
+import { journalFlags, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
 import { realEtcd, type Server } from "../../../test/framework/server.ts";
 import { cairnJournal, etcdctl, withRestored } from "./moves.ts";
 
@@ -143,17 +147,20 @@ async function moveKeys(backend: Backend, postgres: Postgres): Promise<void> {
   await withRestored(file, verify, await realEtcd(backend === "SQLite" ? "etcd-3.6" : "etcd"));
 }
 
-export const kineCases: readonly Case[] = (["SQLite", "PostgreSQL"] as const).flatMap((backend): Case[] => [
+export const suite: Suite = {
+  schedule: "weekly/postgres",
+  needs: [POSTGRES],
+  covers: ["src/tools/export/", "src/tools/journal/"],
+};
+export const cases: readonly Case[] = (["SQLite", "PostgreSQL"] as const).flatMap((backend): Case[] => [
   {
     name: `from kine on ${backend}: a running kine is rejected, and a real etcd serves the keys of a stopped one`,
-    cannotRun: needsPostgres,
     run: () => withPostgres((postgres) => moveKeys(backend, postgres)),
   },
   {
     name: `from kine on ${backend}: kube-apiserver finds every object and resourceVersion on Cairn`,
     limitMs: 400_000,
     longOnly: backend === "PostgreSQL",
-    cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => moveKubernetes(settings, backend, postgres)),
   },
 ]);

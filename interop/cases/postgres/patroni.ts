@@ -1,14 +1,14 @@
 // Tests replicas under a real kube-apiserver while a real Patroni fails their database over. Nothing acknowledged may
 // be lost, no replica may exit, and no command may be needed. Plain SQL and kine write to the same database for comparison.
 import { Client } from "../../../src/client/index.ts";
-import { type Case, check, equal, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { MICROMAMBA, PYTHON } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { withKine } from "../../../test/framework/peers/kine.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
 import {
-  needsPatroni,
   type Patroni,
   type PatroniMode,
   type Roles,
@@ -220,12 +220,14 @@ function failovers(mode: PatroniMode, { subject, failovers: rounds }: Settings):
   });
 }
 
-export const patroniCases: readonly Case[] = (["asynchronous", "synchronous", "quorum"] as const).map(
-  (mode) => ({
-    name: `patroni: ${mode} mode loses no write of Kubernetes, and needs no operator`,
-    limitMs: LIMIT_MS,
-    longOnly: true,
-    cannotRun: needsPatroni,
-    run: (settings) => failovers(mode, settings),
-  }),
-);
+export const suite: Suite = {
+  schedule: "weekly/postgres-faults",
+  needs: [MICROMAMBA, PYTHON],
+  covers: ["src/member/journal/", "src/node/postgres/"],
+};
+export const cases: readonly Case[] = (["asynchronous", "synchronous", "quorum"] as const).map((mode) => ({
+  name: `patroni: ${mode} mode loses no write of Kubernetes, and needs no operator`,
+  limitMs: LIMIT_MS,
+  longOnly: true,
+  run: (settings) => failovers(mode, settings),
+}));

@@ -1,11 +1,11 @@
 // Tests a copy of the single executable in an otherwise empty directory. shipped.ts tests its threads and libraries.
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
+import { MICROMAMBA, programs } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
-import { s3CannotRun, withS3 } from "../../../test/framework/peers/s3-server.ts";
-import { missingTool } from "../../../test/framework/process/client-program.ts";
+import { withS3 } from "../../../test/framework/peers/s3-server.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { executableDir } from "../../../test/framework/process/own-programs.ts";
 import { copyAlone, tourOfPrograms } from "./program-tour.ts";
@@ -86,7 +86,11 @@ async function envtest(): Promise<void> {
   match(report, /--- PASS: TestConfigMapIsStored/, "the report of go test");
 }
 
-export const executableCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  covers: ["bin/", "scripts/build/", "scripts/executable/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "executable: --as chooses the program",
     limitMs,
@@ -103,7 +107,7 @@ export const executableCases: readonly Case[] = [
     name: "executable: it saves to a bucket and restores from it",
     limitMs,
     longOnly: true,
-    cannotRun: s3CannotRun,
+    needs: [MICROMAMBA],
     run: backup,
   },
   { name: "executable: envtest runs on it", limitMs, longOnly: true, run: envtest },
@@ -113,11 +117,7 @@ export const executableCases: readonly Case[] = [
     alone: true,
     limitMs,
     longOnly: true,
-    async cannotRun() {
-      const missing = await missingTool({ needs: [["qemu-aarch64", "--version"]] });
-      const works = missing === undefined && existsSync(`${ARM_LIBRARIES}/lib/libstdc++.so.6`);
-      return works ? undefined : "needs Debian's qemu-user and libstdc++6-arm64-cross";
-    },
+    needs: programs("qemu-aarch64", `${ARM_LIBRARIES}/lib/libstdc++.so.6`),
     run: async () =>
       tourOfPrograms(copyAlone(await executableDir("arm64"), ["qemu-aarch64", "-L", ARM_LIBRARIES])),
   },

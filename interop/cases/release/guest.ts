@@ -2,11 +2,12 @@
 // They use curl as the client, because it starts much faster than etcdctl on an emulated CPU.
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Finding } from "../../../test/framework/doctor.ts";
 import { documented } from "../../../test/framework/documented.ts";
 import { keepLog } from "../../../test/framework/failure-logs.ts";
-import { Guest, needsGuest } from "../../../test/framework/guest.ts";
+import { Guest } from "../../../test/framework/guest.ts";
+import { GUEST } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { executableDir } from "../../../test/framework/process/own-programs.ts";
@@ -198,12 +199,16 @@ async function playAll(guest: Guest): Promise<void> {
   check(failures.length === 0, failures.join("\n\n"));
 }
 
-export const guestCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/guest",
+  covers: ["deploy/", "src/node/host/", "src/tools/member/sandbox/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "guest: under systemd and cgroup v2, the units run, limits change, and a sandboxed etcd is switched",
     longOnly: true,
     limitMs: 3_600_000,
-    cannotRun: needsGuest,
+    needs: GUEST,
     async run() {
       const files = {
         "/opt/cairn/bin": await executableDir(),

@@ -3,16 +3,13 @@
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { documented } from "../../../test/framework/documented.ts";
+import { MICROMAMBA, programs, ROOT } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
-import {
-  buildClient,
-  type ClientProgram,
-  needsRootAnd,
-} from "../../../test/framework/process/client-program.ts";
+import { buildClient, type ClientProgram } from "../../../test/framework/process/client-program.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { executableDir } from "../../../test/framework/process/own-programs.ts";
 import { imageArchive } from "../../../test/framework/process/release.ts";
@@ -38,7 +35,6 @@ type PodContainer = Record<
 
 const kubeadm: ClientProgram = {
   folder: "kubeadm",
-  needs: [["micromamba", "--version"]],
   build: "micromamba create -y -q -p ./env -f environment.yml",
   run: ["env/bin/kubeadm"],
 };
@@ -163,26 +159,30 @@ async function systemd(): Promise<void> {
   );
 }
 
-export const installCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  needs: [ROOT, ...programs("mmdebstrap", "runc")],
+  covers: ["deploy/", "scripts/release/", "Containerfile"],
+};
+export const cases: readonly Case[] = [
   {
     name: "install: the image replaces etcd's image in kubeadm's static pod",
     limitMs: 1_200_000,
     longOnly: true,
-    cannotRun: () => needsRootAnd("mmdebstrap", "runc", "buildah", "micromamba", "curl"),
+    needs: [MICROMAMBA, ...programs("buildah", "curl")],
     run: async () => staticPod(await unpackImage(await imageArchive())),
   },
   {
     name: "install: the image built from the Containerfile replaces etcd's image too",
     limitMs: 1_200_000,
     longOnly: true,
-    cannotRun: () => needsRootAnd("mmdebstrap", "runc", "buildah", "micromamba", "curl"),
+    needs: [MICROMAMBA, ...programs("buildah", "curl")],
     run: () => executableDir().then(buildImage).then(staticPod),
   },
   {
     name: "install: systemd starts, restarts and stops the unit",
     limitMs: 1_200_000,
     longOnly: true,
-    cannotRun: () => needsRootAnd("mmdebstrap", "runc"),
     run: systemd,
   },
 ];

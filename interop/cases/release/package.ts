@@ -5,7 +5,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
@@ -211,7 +219,22 @@ async function envtest(): Promise<void> {
   match(report, /--- PASS: TestConfigMapIsStored/, "the report of go test");
 }
 
-export const packageCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  covers: [
+    "src/client/",
+    "src/testkit/",
+    "src/sim/",
+    "src/server/embed/",
+    "scripts/build/",
+    "scripts/release/",
+    "README.md",
+    "docs/client.md",
+    "docs/testing.md",
+    "docs/from-etcd3.md",
+  ],
+};
+export const cases: readonly Case[] = [
   { name: "package: import and require share classes, the client loads no server", run: contents },
   { name: "package: the client installs and works without the server", run: clientAlone },
   { name: "package: works as ES module and as CommonJS", run: (settings) => runsOn([node], settings) },

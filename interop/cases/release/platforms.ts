@@ -6,18 +6,13 @@ import { transformSync } from "esbuild";
 import { Client } from "../../../src/client/index.ts";
 import { moduleUrl } from "../../../src/node/process/module-url.ts";
 import { logDirectory } from "../../../src/storage/log/files/paths.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { WINE } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { mustRun, tail } from "../../../test/framework/process/command.ts";
 import { installedDir, tool, userProject } from "../../../test/framework/process/packed.ts";
-import {
-  needsWine,
-  type Wine,
-  type WineProcess,
-  windowsPath,
-  withWine,
-} from "../../../test/framework/process/wine.ts";
+import { type Wine, type WineProcess, windowsPath, withWine } from "../../../test/framework/process/wine.ts";
 import { until } from "../../../test/framework/until.ts";
 import { wrap } from "./examples.ts";
 
@@ -174,15 +169,15 @@ async function runtime(command: string, ...flags: string[]): Promise<void> {
   await mustRun([await tool("runtimes", `.bin/${command}`), ...flags, "probe.mjs"], { cwd, env });
 }
 
-const cases: readonly Case[] = [
+const plainCases: readonly Case[] = [
   {
     name: "platforms: under Wine, a member survives a restart and a kill, reclaims space, and serves etcdctl and a snapshot",
-    cannotRun: needsWine,
+    needs: WINE,
     run: () => withWine(memberUnderWine),
   },
   {
     name: "platforms: under Wine, a test with startCairn passes",
-    cannotRun: needsWine,
+    needs: WINE,
     run: () => withWine(testUnderWine),
   },
   { name: "platforms: startCairn locks and keeps its directory on imitated macOS", run: imitatedMacOs },
@@ -195,7 +190,11 @@ const cases: readonly Case[] = [
   },
 ];
 
-export const platformCases: readonly Case[] = cases.map((one) => ({
+export const suite: Suite = {
+  schedule: "weekly/release",
+  covers: ["src/client/", "src/testkit/", "src/node/", "scripts/build/"],
+};
+export const cases: readonly Case[] = plainCases.map((one) => ({
   ...one,
   longOnly: true,
   limitMs: 900_000,

@@ -4,10 +4,10 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
+import { PROMETHEUS, programs, ROOT } from "../../../test/framework/needs.ts";
 import { makeRunDir, projectRoot } from "../../../test/framework/paths.ts";
-import { needsPrometheus, prometheusProgram } from "../../../test/framework/peers/prometheus.ts";
-import { needsRootAnd } from "../../../test/framework/process/client-program.ts";
+import { prometheusProgram } from "../../../test/framework/peers/prometheus.ts";
 import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
 import {
   ARCHITECTURE,
@@ -154,30 +154,33 @@ async function reproducible(): Promise<void> {
   );
 }
 
-export const releaseCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  needs: [ROOT, ...programs("apt-get")],
+  covers: ["scripts/release/", "scripts/executable/", "docs/first-day.md", "docs/install.md"],
+};
+export const cases: readonly Case[] = [
   {
     name: "release: the first-day walkthrough runs as printed, without root and Node",
     limitMs,
-    cannotRun: async () => (await needsRootAnd("apt-get")) ?? (await needsPrometheus()),
+    needs: [PROMETHEUS],
     run: firstDay,
   },
   {
     name: "release: every file has a checksum, is in the bill of materials, and has no dead link",
     limitMs,
-    cannotRun: () => needsRootAnd("apt-get"),
     run: async () => checkFiles(await releaseDir(), [ARCHITECTURE]),
   },
   {
     name: "release: the image serves as a non-root user",
     limitMs,
-    cannotRun: () => needsRootAnd("apt-get", "umoci"),
+    needs: programs("umoci"),
     run: imageRuns,
   },
   {
     name: "release: a second run gives the same bytes for both architectures, and keeps other files",
     limitMs: 2 * limitMs,
     longOnly: true,
-    cannotRun: () => needsRootAnd("apt-get"),
     run: reproducible,
   },
 ];

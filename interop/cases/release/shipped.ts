@@ -2,7 +2,7 @@
 // execute every dynamic import (decision 142).
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, equal } from "../../../test/framework/case.ts";
+import { type Case, equal, type Suite } from "../../../test/framework/case.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
 import { executableDir } from "../../../test/framework/process/own-programs.ts";
 import { installedDir, userProject } from "../../../test/framework/process/packed.ts";
@@ -66,7 +66,11 @@ async function library(): Promise<void> {
   await covered("dist/lib", program, tourOfServer);
 }
 
-export const shippedCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  covers: ["bin/", "scripts/build/", "scripts/executable/", "scripts/release/", "src/tools/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "shipped: every dynamic import works in the bundle",
     longOnly: true,

@@ -3,10 +3,11 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite } from "../../../test/framework/case.ts";
 import { serveFolder } from "../../../test/framework/folder-server.ts";
+import { CHROMIUM } from "../../../test/framework/needs.ts";
 import { makeRunDir, outputDir, projectRoot, removeRunDir } from "../../../test/framework/paths.ts";
-import { needsChromium, screenshot, VIEWPORTS, withPage } from "../../../test/framework/peers/browser.ts";
+import { screenshot, VIEWPORTS, withPage } from "../../../test/framework/peers/browser.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 
 const BASE = "/cairn/";
@@ -109,12 +110,16 @@ async function checkPages(page: Page, home: string): Promise<void> {
   await page.locator(".tsd-page-title").waitFor();
 }
 
-export const siteCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/release",
+  needs: [CHROMIUM],
+  covers: ["scripts/site/", "scripts/build/docs.ts", "docs/README.md"],
+};
+export const cases: readonly Case[] = [
   {
     name: "site: the search finds each repair on a desktop and a phone, and no link is dead",
     longOnly: true,
     limitMs: LIMIT_MILLIS,
-    cannotRun: needsChromium,
     async run() {
       const root = makeRunDir("site");
       const argv = [join(projectRoot, "dist/scripts/build/docs.js"), "--base", BASE, join(root, BASE)];

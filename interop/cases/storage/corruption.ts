@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { makeDirectory } from "../../../src/sim/disk-errors.ts";
 import { fileKind } from "../../../src/sim/file-kind.ts";
-import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import type { Target } from "../../../test/framework/load/connection.ts";
 import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
@@ -116,7 +116,11 @@ async function start(
   }
 }
 
-export const corruptionCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/storage/", "src/member/checkpoint/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "storage corruption: a flipped bit in each kind of file is harmless or reported with the file's name",
     limitMs: 1_800_000,

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import type { Target } from "../../../test/framework/load/connection.ts";
 import { Ledger, load, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
@@ -138,7 +138,8 @@ async function crash(settings: Settings, server: Server): Promise<void> {
   );
 }
 
-export const crashCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/storage", covers: ["src/storage/", "src/member/open/"] };
+export const cases: readonly Case[] = [
   {
     name: "storage crash: kill -9 with torn log ends loses no acknowledged write and repeats no revision",
     limitMs: 3_600_000,

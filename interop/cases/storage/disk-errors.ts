@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { countOperations, type DiskErrorPlan, tryDiskError } from "../../../src/sim/disk-errors.ts";
-import { type Case, check, type Settings, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import type { Target } from "../../../test/framework/load/connection.ts";
 import { Ledger, load, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
@@ -251,7 +251,8 @@ function checkLog(reaction: string, output: string): string[] {
   return violations;
 }
 
-export const diskErrorCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/storage", covers: ["src/storage/", "src/member/health/"] };
+export const cases: readonly Case[] = [
   {
     name: "storage errors: any failed operation of a simulated disk loses no data, and the member names the file",
     limitMs: 1_800_000,

@@ -1,6 +1,7 @@
 // The build that the upgrade tests start from and go back to. It is found in the git history, and must never be the
 // build under test.
 import { findCommit } from "../../../test/framework/commit-build.ts";
+import type { Need } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 
@@ -26,9 +27,8 @@ export async function earlierCommit(): Promise<string | undefined> {
   return undefined;
 }
 
-/** For `Case.cannotRun`. */
-export async function needsHistory(): Promise<string | undefined> {
-  return (await earlierCommit())
-    ? undefined
-    : `this clone lacks the earlier build: run git fetch --unshallow, or name a commit in ${VARIABLE}`;
-}
+export const EARLIER_BUILD: Need = {
+  name: "the commit of the earlier build",
+  remedy: `run git fetch --unshallow, or name a commit in ${VARIABLE}`,
+  isMet: async () => (await earlierCommit()) !== undefined,
+};

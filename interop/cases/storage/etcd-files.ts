@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { usedBytes } from "../../../src/sim/flips.ts";
 import { DATA_DIRECTORY } from "../../../src/sim/machine.ts";
-import { type Case, type Settings, withServer } from "../../../test/framework/case.ts";
+import { type Case, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import type { Target } from "../../../test/framework/load/connection.ts";
 import { paths, put } from "../../../test/framework/load/requests.ts";
@@ -69,7 +69,8 @@ async function imports({ rounds, seed, quick }: Settings): Promise<void> {
   }
 }
 
-export const etcdFilesCases: readonly Case[] = [
+export const suite: Suite = { schedule: "weekly/storage", covers: ["src/storage/"] };
+export const cases: readonly Case[] = [
   {
     name: "storage import: a flipped bit in an etcd data directory is harmless or reported with the file's name",
     limitMs: 1_800_000,

@@ -7,7 +7,7 @@ import {
   salvagedKeys,
   unnamedDifferences,
 } from "../../../src/tools/host/data-directory/testing/salvaged-keys.ts";
-import { type Case, check, match } from "../../../test/framework/case.ts";
+import { type Case, check, match, type Suite } from "../../../test/framework/case.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";
 import { doctor } from "../../../test/framework/doctor.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -156,7 +156,11 @@ function salvages(command: ServerCommand, isSweep: boolean): Promise<void> {
   );
 }
 
-export const etcdSalvageCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/storage/", "src/tools/host/data-directory/", "src/tools/export/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "salvage: etcd starts on what is left of its damaged directory",
     limitMs: 300_000,

@@ -3,10 +3,11 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
 import { withMemoryLimit } from "../../../test/framework/memory-limit.ts";
+import { CGROUPS } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
@@ -171,7 +172,11 @@ async function moveWithinLimit(subject: ServerCommand): Promise<void> {
   });
 }
 
-export const importCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "nightly/upgrades",
+  covers: ["src/storage/", "src/member/snapshot/", "src/member/open/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "import: a data directory of etcd 3.7 is imported",
     run: async ({ subject }) => importDirectory(await realEtcd(), subject, "stop"),
@@ -189,6 +194,7 @@ export const importCases: readonly Case[] = [
   },
   {
     name: "import: a dry run names the memory limit, and the import refuses a smaller one without harm",
+    needs: [CGROUPS],
     limitMs: 600_000,
     longOnly: true,
     run: ({ subject }) => moveWithinLimit(subject),

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspectDirectory } from "../../../src/tools/host/data-directory/inspect.ts";
-import { type Case, check, match } from "../../../test/framework/case.ts";
+import { type Case, check, match, type Suite } from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -80,7 +80,11 @@ function inspectsAndJoins(command: ServerCommand, extra: readonly string[]): Pro
   );
 }
 
-export const inspectCases: readonly Case[] = (["etcd", "etcd-3.6", "etcd-3.5"] as const).flatMap((name) =>
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/storage/", "src/tools/inspect/", "src/tools/host/data-directory/"],
+};
+export const cases: readonly Case[] = (["etcd", "etcd-3.6", "etcd-3.5"] as const).flatMap((name) =>
   [false, true].map((isShort) => ({
     name: `inspect: a damaged member of ${name} is read and replaced, with a ${isShort ? "short" : "whole"} log`,
     limitMs: 300_000,

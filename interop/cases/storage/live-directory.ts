@@ -2,7 +2,7 @@
 // back uses only the commands that the members print.
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Case, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
@@ -81,7 +81,11 @@ async function copied(servers: readonly Server[]): Promise<void> {
   await judgeAll(servers, { durable: 20, attempted: 25 });
 }
 
-export const liveDirectoryCases: readonly Case[] = [1, 3].flatMap((count) => [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/member/damage/", "src/member/directory/"],
+};
+export const cases: readonly Case[] = [1, 3].flatMap((count) => [
   {
     name: `self-repair: in a cluster of ${count}, an emptied directory is filled only by the printed command`,
     longOnly: count > 1,

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { nextLines } from "../../../test/framework/next-lines.ts";
@@ -69,7 +69,11 @@ async function salvage(cluster: Cluster): Promise<void> {
   await cluster.equalHashes();
 }
 
-export const printedSalvageCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/member/damage/", "src/tools/export/", "docs/corrupt-data.md"],
+};
+export const cases: readonly Case[] = [
   {
     name: "salvage: the commands for three members on one machine work as printed",
     limitMs: LIMIT_MILLIS,

@@ -1,12 +1,13 @@
 // Members on real ext4, XFS and Btrfs, above a device that loses power or fails a write (decision 335). Random power cuts
 // have their own runner, `npm run campaign -- power-cuts`.
 
-import { type Case, check, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, type Settings, type Suite } from "../../../test/framework/case.ts";
+import { REAL_DISKS } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { until } from "../../../test/framework/until.ts";
 import { FILE_SYSTEM_KINDS, type FileSystemKind } from "../../disks/file-system.ts";
-import { inSandbox, whyNoSandbox } from "../../disks/sandbox.ts";
+import { inSandbox } from "../../disks/sandbox.ts";
 import type { SCENARIOS } from "../../disks/scenarios.ts";
 
 /** The short form uses only the first of the file systems. */
@@ -18,7 +19,6 @@ function diskCase(
   return {
     name: `real disks: ${name}`,
     longOnly: true,
-    cannotRun: whyNoSandbox,
     async run({ subject, quick }) {
       for (const kind of quick ? kinds.slice(0, 1) : kinds)
         await inSandbox(scenario, { kind, command: subject, dir: makeRunDir(kind) });
@@ -50,7 +50,12 @@ async function killedSandbox({ subject }: Settings): Promise<void> {
   }
 }
 
-export const realDiskCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  needs: REAL_DISKS,
+  covers: ["src/storage/", "src/member/damage/"],
+};
+export const cases: readonly Case[] = [
   {
     ...diskCase("a restart after a failed fsync and then a power cut lose no write", "failedFsync"),
     longOnly: false,
@@ -73,7 +78,6 @@ export const realDiskCases: readonly Case[] = [
   {
     name: "real disks: the rig leaves no mount or loop device when it is killed",
     longOnly: true,
-    cannotRun: whyNoSandbox,
     run: killedSandbox,
   },
 ];

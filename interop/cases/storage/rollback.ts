@@ -2,7 +2,7 @@
 // directories that both servers have used.
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, type Settings } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Settings, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
@@ -196,7 +196,11 @@ async function bySnapshot(subject: ServerCommand, how: "save" | "export"): Promi
   }
 }
 
-export const rollbackCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "nightly/upgrades",
+  covers: ["src/storage/", "src/member/directory/", "src/tools/member/", "src/tools/export/"],
+};
+export const cases: readonly Case[] = [
   ...(["etcd", "etcd-3.6"] as const).map((version) => ({
     name: `rollback: ${version} and Cairn each reject a directory with newer data from the other`,
     longOnly: version !== "etcd",

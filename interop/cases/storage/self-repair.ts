@@ -8,14 +8,23 @@ import { PAGE_BYTES } from "../../../src/storage/log/files/format.ts";
 import { BLOCK_BYTES } from "../../../src/storage/log/files/log-file.ts";
 import { MANIFEST_NAME } from "../../../src/storage/log/files/manifest.ts";
 import { flipValue } from "../../../src/tools/lab/engine/data-faults.ts";
-import { type Case, check, equal, match, type Settings, withServer } from "../../../test/framework/case.ts";
+import {
+  type Case,
+  check,
+  equal,
+  match,
+  type Settings,
+  type Suite,
+  withServer,
+} from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import type { Cluster, ClusterOptions } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
-import { needsPostgres, onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
+import { onJournal, withPostgres } from "../../../test/framework/peers/postgres.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { random } from "../../../test/framework/random.ts";
@@ -299,7 +308,11 @@ function keepsLastCopy({ subject }: Settings): Promise<void> {
   });
 }
 
-export const selfRepairCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/storage/log/", "src/member/damage/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "self-repair: kubectl works through flipped bits on the only member that kube-apiserver knows",
     limitMs: 1_800_000,
@@ -322,13 +335,13 @@ export const selfRepairCases: readonly Case[] = [
   {
     name: "self-repair: a replica on PostgreSQL fetches values from the other replicas",
     longOnly: true,
-    cannotRun: needsPostgres,
+    needs: [POSTGRES],
     run: threeReplicas,
   },
   {
     name: "self-repair: the only replica on PostgreSQL loads the journal again",
     longOnly: true,
-    cannotRun: needsPostgres,
+    needs: [POSTGRES],
     run: loneReplica,
   },
   {

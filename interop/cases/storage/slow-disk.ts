@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { filePath, logDirectory } from "../../../src/storage/log/files/paths.ts";
-import { type Case, check, equal } from "../../../test/framework/case.ts";
+import { type Case, check, equal, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { callOn, callOnce, fixedCount } from "../../../test/framework/load/closed-loop.ts";
@@ -142,7 +142,11 @@ async function followerWithSlowDisk(cluster: Cluster): Promise<void> {
   await cluster.equalHashes();
 }
 
-export const slowDiskCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/failover",
+  covers: ["src/storage/log/", "src/member/reads/", "src/member/consensus/", "src/node/logger/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "slow disk: with every disk operation delayed by a second, a follower's main thread waits at most once",
     limitMs: 300_000,

@@ -2,7 +2,7 @@
 // test, the real etcdutl checks and restores it, and a real etcd must serve it with the same hash.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite, withServer } from "../../../test/framework/case.ts";
 import { fillMixed, hashKv } from "../../../test/framework/load/fill.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -50,7 +50,11 @@ async function carryOver(from: ServerCommand, to: ServerCommand): Promise<void> 
   });
 }
 
-export const snapshotCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "nightly/upgrades",
+  covers: ["src/storage/", "src/member/snapshot/", "src/tools/etcdutl/", "src/tools/datafile/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "snapshot: a real etcd serves the restored snapshot of the server under test with equal HashKV",
     run: async ({ subject }) => carryOver(subject, await realEtcd()),

@@ -1,6 +1,6 @@
 // A few histories of `npm run campaign -- sound-directories`.
 import { basename } from "node:path";
-import { type Case, check } from "../../../test/framework/case.ts";
+import { type Case, check, type Suite } from "../../../test/framework/case.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import { freePort } from "../../../test/framework/ports.ts";
 import { type Plan, writeHistory } from "../../sound-directories/history.ts";
@@ -16,7 +16,11 @@ const PLANS: readonly Omit<Plan, "corpus" | "ports">[] = [
   { writer: "cairn", seed: 1, directories: 1 },
 ];
 
-export const soundDirectoryCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "weekly/storage",
+  covers: ["src/storage/", "src/tools/inspect/", "src/tools/export/"],
+};
+export const cases: readonly Case[] = [
   {
     name: "inspect: sound directories from seeded histories raise no alarm, and give their writer's keys",
     limitMs: 300_000,

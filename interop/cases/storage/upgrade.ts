@@ -7,7 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { PEER_HEADERS } from "../../../src/base/peer-headers.ts";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
-import { type Case, check, equal, match } from "../../../test/framework/case.ts";
+import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
 import { times, underLoad, withCluster } from "../../../test/framework/cluster-case.ts";
 import { programsOf } from "../../../test/framework/commit-build.ts";
@@ -19,11 +19,11 @@ import { hashKv } from "../../../test/framework/load/fill.ts";
 import { Ledger, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
 import { paths, put } from "../../../test/framework/load/requests.ts";
 import { type MemberCommands, withMemberCommands } from "../../../test/framework/member-commands.ts";
+import { POSTGRES } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
 import {
   journalFlags,
   loadJournalFixture,
-  needsPostgres,
   onJournal,
   withPostgres,
 } from "../../../test/framework/peers/postgres.ts";
@@ -31,7 +31,7 @@ import { mustRun, runCommand } from "../../../test/framework/process/command.ts"
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { Server, type ServerCommand, subject } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
-import { earlierCommit, needsHistory } from "./earlier-version.ts";
+import { EARLIER_BUILD, earlierCommit } from "./earlier-version.ts";
 
 const LIMIT_MILLIS = 900_000;
 const CALL_MILLIS = 30_000;
@@ -406,9 +406,20 @@ async function journal(): Promise<void> {
 }
 
 // These cases build an earlier commit, which takes too long for --quick.
-const withEarlier = { limitMs: LIMIT_MILLIS, longOnly: true, cannotRun: needsHistory };
+const withEarlier = { limitMs: LIMIT_MILLIS, longOnly: true, needs: [EARLIER_BUILD] };
 
-export const upgradeCases: readonly Case[] = [
+export const suite: Suite = {
+  schedule: "nightly/upgrades",
+  covers: [
+    "src/core/auth/",
+    "src/storage/",
+    "src/member/",
+    "src/server/peer/",
+    "src/tools/member/",
+    "docs/upgrading.md",
+  ],
+};
+export const cases: readonly Case[] = [
   {
     ...withEarlier,
     name: "upgrade: three members with authentication are upgraded and rolled back under load, and are replaced halfway",
@@ -421,7 +432,7 @@ export const upgradeCases: readonly Case[] = [
   },
   {
     name: "upgrade: a journal's fixture runs on PostgreSQL, and a newer journal is rejected and left unchanged",
-    cannotRun: needsPostgres,
+    needs: [POSTGRES],
     run: journal,
   },
 ];

@@ -7,9 +7,9 @@ import { SeededRandom } from "../../../src/sim/random.ts";
 import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { brokenRules } from "../../../src/tools/doctor/testing/report-rules.ts";
 import { inTurn, readCampaignLine, runCampaign } from "../../../test/framework/campaign.ts";
+import { NODES, requireNeeds } from "../../../test/framework/needs.ts";
 import { INSTALLATIONS, type Installation, install } from "../../../test/framework/nodes/installations.ts";
 import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
-import { needsNodes } from "../../../test/framework/nodes/software.ts";
 import type { CommandResult } from "../../../test/framework/process/command.ts";
 import { linuxReleaseDir } from "../../../test/framework/process/release.ts";
 import { type Repair, repairAndJudge } from "../repair/outcome.ts";
@@ -255,8 +255,7 @@ await runCampaign(settings, {
   // The first trial on k3s may have to build it.
   trialMinutesMax: 60,
   async prepare() {
-    const missing = await needsNodes();
-    if (missing !== undefined) throw new Error(`the rig ${missing}`);
+    await requireNeeds(NODES);
     release = values.release ?? (await linuxReleaseDir());
   },
   choose,

@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { readCommandLine } from "../command-line.ts";
+import { NODES, requireNeeds } from "../needs.ts";
 import { projectRoot } from "../paths.ts";
 import { linuxReleaseDir } from "../process/release.ts";
 import { runProgram } from "../process/run-program.ts";
@@ -20,7 +21,7 @@ import {
 } from "./kubeadm.ts";
 import { NODE_NAMES, type NodeName } from "./layout.ts";
 import { Nodes } from "./nodes.ts";
-import { CAIRN_REPOSITORY, CAIRN_TAG, needsNodes } from "./software.ts";
+import { CAIRN_REPOSITORY, CAIRN_TAG } from "./software.ts";
 
 const USAGE = `node dist/test/framework/nodes/main.js COMMAND DIR ...
 
@@ -66,8 +67,7 @@ async function up(dir: string): Promise<void> {
   const installation = INSTALLATIONS.find((name) => name === values.installation);
   if (installation !== values.installation)
     throw new Error(`there is no installation ${values.installation}`);
-  const missing = await needsNodes();
-  if (missing !== undefined) throw new Error(`the rig ${missing}`);
+  await requireNeeds(NODES);
   const release = resolve(values.release ?? (await linuxReleaseDir()));
   mkdirSync(dir);
   await Nodes.run({ dir, count: Number(values.nodes), release }, async (nodes) => {

@@ -1,11 +1,9 @@
-// What a rig needs from its host, and the pinned programs that its nodes run. These are kept in the cache and are never
+// The pinned programs that the nodes run. They are kept in the cache and are never
 // installed on the host, where containerd's package would start a daemon.
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../../src/base/version.ts";
-import { whyNoCgroupV1 } from "../cgroup.ts";
 import { realPeer } from "../peers/go-programs.ts";
-import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
+import { buildClient, type ClientProgram } from "../process/client-program.ts";
 import { mustRun } from "../process/command.ts";
 import type { Registry } from "./images.ts";
 
@@ -22,49 +20,17 @@ export const OLD_ETCD_TAG = "3.5.16-0";
 
 const KUBERNETES: ClientProgram = {
   folder: "nodes",
-  needs: [["micromamba", "--version"]],
   build: "micromamba create -y -q -p ./env -f environment.yml",
   run: [],
 };
 export const CONTAINERD: ClientProgram = {
   folder: "containerd",
-  needs: [["apt-cache", "show", "containerd"]],
   build:
     'rm -f *.deb; apt-get download $(cat packages.txt); for file in *.deb; do dpkg --extract "$file" .; done; rm *.deb',
   run: [],
 };
-const NFT = "/usr/sbin/nft";
-/** Debian's packages, each with a command that fails without it. */
-const PACKAGES = {
-  systemd: ["/lib/systemd/systemd", "--version"],
-  runc: ["runc", "--version"],
-  nftables: [NFT, "--version"],
-  e2fsprogs: ["mkfs.ext4", "-V"],
-  iproute2: ["ip", "-V"],
-};
 
-/** Implements `Case.cannotRun`: names everything that this host lacks to run nodes. */
-export async function needsNodes(): Promise<string | undefined> {
-  if (process.platform !== "linux" || process.arch !== "x64") return "needs Linux on amd64";
-  if (process.getuid!() !== 0) return "needs root";
-  const withoutCgroups = whyNoCgroupV1();
-  if (withoutCgroups !== undefined) return withoutCgroups;
-  const missing: string[] = [];
-  const need = async (what: string, ...argv: readonly string[]): Promise<void> => {
-    if ((await missingTool({ needs: [argv] })) !== undefined) missing.push(what);
-  };
-  const filesystems = readFileSync("/proc/filesystems", "utf8");
-  for (const name of ["overlay", "ext4"])
-    if (!filesystems.includes(`\t${name}\n`)) missing.push(`the kernel's file system ${name}`);
-  await need("loop devices", "losetup", "--find");
-  await need("permission to create namespaces", "unshare", "-mpnuiCf", "true");
-  for (const [name, argv] of Object.entries(PACKAGES)) await need(`Debian's package ${name}`, ...argv);
-  for (const kind of missing.length > 0 ? [] : ["bridge", "veth"])
-    await need(`network interfaces of type ${kind}`, "unshare", "--net", "ip", "link", "add", "type", kind);
-  await need("micromamba", ...KUBERNETES.needs[0]!);
-  await need("apt's package lists (run apt-get update)", ...CONTAINERD.needs[0]!);
-  return missing.length === 0 ? undefined : `needs ${missing.join("; ")}`;
-}
+const NFT = "/usr/sbin/nft";
 
 export interface Software {
   /** The directory with kubeadm, the kubelet, Kubernetes' servers, kubectl, helm and CoreDNS. */

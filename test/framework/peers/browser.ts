@@ -1,8 +1,8 @@
 // Drives a real Chromium by keyboard only. A console error or a request to another host fails the case.
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { check, equal } from "../case.ts";
+import { CHROMIUM_NAMES, findProgram } from "../needs.ts";
 import { outputDir } from "../paths.ts";
 
 const DESKTOP = { width: 1280, height: 860 };
@@ -12,21 +12,10 @@ export const VIEWPORTS = [
   ["desktop", DESKTOP],
 ] as const;
 
-function chromiumPath(): string | undefined {
-  const folders = (process.env["PATH"] ?? "").split(delimiter);
-  return ["chromium", "chromium-browser", "google-chrome"]
-    .flatMap((name) => folders.map((folder) => join(folder, name)))
-    .find(existsSync);
-}
-
-export async function needsChromium(): Promise<string | undefined> {
-  return chromiumPath() === undefined ? "chromium is not on PATH" : undefined;
-}
-
 export async function withPage(url: string, body: (page: Page) => Promise<void>): Promise<void> {
   const { chromium } = await import("playwright-core");
   const browser = await chromium.launch({
-    executablePath: chromiumPath()!,
+    executablePath: findProgram(...CHROMIUM_NAMES)!,
     args: ["--disable-gpu", "--disable-quic"],
   });
   try {

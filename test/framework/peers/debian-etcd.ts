@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDir } from "../paths.ts";
-import { mustRun, runCommand } from "../process/command.ts";
+import { mustRun } from "../process/command.ts";
 
 let unpacked: Promise<string> | undefined;
 
@@ -19,9 +19,4 @@ async function unpack(cwd: string): Promise<string> {
     "apt-get download etcd-server etcd-client; dpkg -x etcd-server*.deb .; dpkg -x etcd-client*.deb .";
   if (!existsSync(join(cwd, "usr/bin/etcdctl"))) await mustRun(["sh", "-ec", script], { cwd });
   return cwd;
-}
-
-export async function needsDebianEtcd(): Promise<string | undefined> {
-  const { code } = await runCommand(["sh", "-c", "apt-cache policy etcd-server | grep 'Candidate: 3.4'"]);
-  return code === 0 ? undefined : "needs the package lists of Debian 12 (apt-get update)";
 }

@@ -10,7 +10,7 @@ import { noResponse, request } from "../http.ts";
 import { makeRunDir, removeRunDir } from "../paths.ts";
 import { freePort } from "../ports.ts";
 import { killOnExit } from "../process/children.ts";
-import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
+import { buildClient, type ClientProgram } from "../process/client-program.ts";
 import { tail } from "../process/command.ts";
 import { processTree } from "../process/process-usage.ts";
 import { realEtcd, Server } from "../server.ts";
@@ -26,11 +26,6 @@ const UNSHARE =
   "unshare --map-user=65534 --map-group=65534 --pid --ipc --mount-proc --fork --kill-child".split(" ");
 const SOFTWARE: ClientProgram = {
   folder: "patroni",
-  needs: [
-    ["micromamba", "--version"],
-    ["python3", "-c", "import ensurepip, venv"],
-    [...UNSHARE, "true"],
-  ],
   build: `rm -rf env venv
 micromamba create --quiet --yes --prefix "$PWD/env" --file environment.yml
 python3 -m venv venv
@@ -46,12 +41,6 @@ const MODES = {
 } as const;
 const SETTLE_LIMIT_MS = 240_000;
 let installed: Promise<string> | undefined;
-
-/** For `Case.cannotRun`. */
-export async function needsPatroni(): Promise<string | undefined> {
-  const missing = await missingTool(SOFTWARE);
-  return missing === undefined ? undefined : `this command must work: ${missing}`;
-}
 
 /** Connects as the superuser. A connection that breaks rejects its queries. */
 export async function connectTo({ port }: PatroniNode): Promise<Client> {

@@ -4,22 +4,11 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { TABLES } from "../../../src/node/postgres/schema.ts";
-import {
-  findPostgres,
-  POSTGRES_MISSING,
-  Postgres,
-  type PostgresOptions,
-  PostgresPair,
-} from "../../../src/tools/lab/postgres.ts";
+import { Postgres, type PostgresOptions, PostgresPair } from "../../../src/tools/lab/postgres.ts";
 import { unpackFixture } from "../format-fixtures.ts";
 import { freePort } from "../ports.ts";
 import { killOnExit } from "../process/children.ts";
 import type { ServerCommand } from "../server.ts";
-
-/** For `Case.cannotRun`. */
-export async function needsPostgres(): Promise<string | undefined> {
-  return findPostgres() === undefined ? POSTGRES_MISSING : undefined;
-}
 
 /** Runs `body` with one new server. */
 export async function withPostgres<T>(

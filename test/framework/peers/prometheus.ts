@@ -1,11 +1,10 @@
 // Prometheus and promtool, from Debian's package.
 import { join } from "node:path";
-import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
+import { buildClient, type ClientProgram } from "../process/client-program.ts";
 
 /** The package is only unpacked, because installing it would start a service. */
 const PROMETHEUS: ClientProgram = {
   folder: "prometheus",
-  needs: [["apt-cache", "show", "prometheus"]],
   build: "rm -f *.deb; apt-get download $(cat packages.txt); dpkg --extract *.deb .; rm *.deb",
   run: [],
 };
@@ -14,8 +13,4 @@ let unpacked: Promise<string> | undefined;
 export async function prometheusProgram(name: "prometheus" | "promtool"): Promise<string> {
   unpacked ??= buildClient(PROMETHEUS);
   return join(await unpacked, "usr/bin", name);
-}
-
-export async function needsPrometheus(): Promise<string | undefined> {
-  return (await missingTool(PROMETHEUS)) && "apt cannot find the package prometheus: run apt-get update";
 }

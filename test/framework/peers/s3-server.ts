@@ -11,7 +11,7 @@ import { openBucket, type S3Options } from "../../../src/tools/backup/store/s3-b
 import { makeCertificates } from "../certificates.ts";
 import { makeRunDir, removeRunDir } from "../paths.ts";
 import { freePort } from "../ports.ts";
-import { buildClient, type ClientProgram, missingTool } from "../process/client-program.ts";
+import { buildClient, type ClientProgram } from "../process/client-program.ts";
 import { runCommand } from "../process/command.ts";
 import { until } from "../until.ts";
 
@@ -40,19 +40,12 @@ export interface S3Server {
 
 const MINIO: ClientProgram = {
   folder: "minio",
-  needs: [["micromamba", "--version"]],
   build: 'rm -rf env; micromamba create --quiet --yes --prefix "$PWD/env" --file environment.yml',
   run: ["env/bin/minio", "server", "--quiet"],
 };
 const USER = "interop";
 const PASSWORD = "interop-secret";
 let installed: Promise<string> | undefined;
-
-export async function s3CannotRun(): Promise<string | undefined> {
-  return (await missingTool(MINIO)) === undefined
-    ? undefined
-    : "micromamba, which installs MinIO, is missing";
-}
 
 /** Puts the server's credentials into the environment of this process. */
 export async function withS3(body: (s3: S3Server) => Promise<void>): Promise<void> {

@@ -5,13 +5,13 @@ import { createHash } from "node:crypto";
 import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDir, projectRoot } from "../paths.ts";
-import { mustRun, runCommand } from "./command.ts";
+import { mustRun } from "./command.ts";
 
 export interface ClientProgram {
-  /** The directory in interop/clients. */
+  /** The directory in `parent`. */
   readonly folder: string;
-  /** Commands that must succeed for the program to be built. */
-  readonly needs: readonly (readonly string[])[];
+  /** Relative to the root of the repository; interop/clients by default. */
+  readonly parent?: string;
   /** Shell commands that build the program in a copy of its directory. */
   readonly build: string;
   /**
@@ -25,25 +25,6 @@ const buildLimitMs = 900_000;
 /** Cases that run at the same time share one build of a folder. */
 const builds = new Map<string, Promise<string>>();
 
-/** Returns the first required command that fails on this host. */
-export async function missingTool({ needs }: Pick<ClientProgram, "needs">): Promise<string | undefined> {
-  for (const argv of needs) {
-    const works = await runCommand(argv).then(
-      ({ code }) => code === 0,
-      () => false,
-    );
-    if (!works) return argv.join(" ");
-  }
-  return undefined;
-}
-
-/** Implements `Case.cannotRun` for a case that needs network namespaces and the given commands. */
-export async function needsRootAnd(...tools: string[]): Promise<string | undefined> {
-  const needs = [...tools.map((tool) => [tool, "--version"]), ["unshare", "--net", "ip", "link"]];
-  const missing = await missingTool({ needs });
-  return missing === undefined ? undefined : `needs root, and this command must work: ${missing}`;
-}
-
 /** Builds the program if necessary, and returns the directory in which it runs. */
 export function buildClient(program: ClientProgram): Promise<string> {
   const built = builds.get(program.folder) ?? buildIfChanged(program);
@@ -51,8 +32,8 @@ export function buildClient(program: ClientProgram): Promise<string> {
   return built;
 }
 
-async function buildIfChanged({ folder, build }: ClientProgram): Promise<string> {
-  const sources = join(projectRoot, "interop", "clients", folder);
+async function buildIfChanged({ folder, parent = "interop/clients", build }: ClientProgram): Promise<string> {
+  const sources = join(projectRoot, parent, folder);
   const target = join(cacheDir, "clients", folder);
   const stampFile = join(target, "stamp");
   const stamp = stampOf(sources, build);

@@ -16,14 +16,14 @@ type ToolFolder = "package-users" | "runtimes" | "typedoc" | "vitepress" | "wind
 const toolsInstalled = new Map<ToolFolder, Promise<string>>();
 let packageInstalled: Promise<string> | undefined;
 
-/** The path of a file in the node_modules of a directory of interop/clients, which is installed if necessary. */
-export async function tool(folder: ToolFolder, file: string): Promise<string> {
+/** The path of a file in the node_modules of a directory of `parent`, which is installed if necessary. */
+export async function tool(folder: ToolFolder, file: string, parent = "interop/clients"): Promise<string> {
   // The npm package of a JavaScript runtime needs its install script, which selects the platform's binary.
   const install = `npm ci --no-audit --no-fund --ignore-scripts=${folder !== "runtimes"}`;
   // Without --force, npm refuses a package for another system.
   const build = folder === "windows" ? `${install} --force` : install;
   if (!toolsInstalled.has(folder))
-    toolsInstalled.set(folder, buildClient({ folder, build, needs: [], run: [] }));
+    toolsInstalled.set(folder, buildClient({ folder, parent, build, run: [] }));
   return join(await toolsInstalled.get(folder)!, "node_modules", file);
 }
 

@@ -5,7 +5,6 @@ import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeRunDir, removeRunDir } from "../paths.ts";
 import { killOnExit } from "./children.ts";
-import { missingTool } from "./client-program.ts";
 import { runCommand, tail } from "./command.ts";
 import { tool } from "./packed.ts";
 
@@ -24,13 +23,6 @@ export interface Wine {
   start(args: readonly string[], cwd: string): WineProcess;
   /** Runs node.exe and returns its output. Throws if it fails. */
   run(args: readonly string[], cwd: string): Promise<string>;
-}
-
-/** Implements `Case.cannotRun`. */
-export async function needsWine(): Promise<string | undefined> {
-  if (process.arch !== "x64") return "needs amd64, to run Windows' Node";
-  const needs = ["wine", "wineserver"].map((name) => [name, "--version"]);
-  return (await missingTool({ needs })) && "needs Wine: install Debian's packages wine and wine64";
 }
 
 /** The path by which a Windows program reaches a file of the host. */

@@ -7,14 +7,14 @@ import { once } from "node:events";
 import { existsSync, readFileSync, realpathSync, statfsSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
-import { Cgroup as CgroupReader } from "../../../src/node/host/cgroup.ts";
-import { type Cgroup, whyNoCgroups, whyNoCgroupV1, withCgroup } from "../../../test/framework/cgroup.ts";
-import { until } from "../../../test/framework/until.ts";
+import { Cgroup as CgroupReader } from "../../src/node/host/cgroup.ts";
+import { type Cgroup, whyNoCgroups, whyNoCgroupV1, withCgroup } from "./cgroup.ts";
+import { until } from "./until.ts";
 
 const MIB = 2 ** 20;
 const WAIT_MILLIS = 120_000;
 const CGROUP2_SUPER_MAGIC = 0x63677270;
-const MODULE = new URL("../../../test/framework/cgroup.js", import.meta.url);
+const MODULE = new URL("./cgroup.js", import.meta.url);
 const DISK = realpathSync(process.argv[2]!);
 const DEVICE = readFileSync(`/sys/block/${basename(DISK)}/dev`, "utf8").trim();
 /** It also ends if these tests are killed. */

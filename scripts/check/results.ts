@@ -1,0 +1,86 @@
+// Keeps the results of `.ci/run` and `npm run long` outside the repository, and writes docs/test-report.md from them. The
+// report must never show a result of another commit.
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { CGROUP_V1 } from "../../test/framework/needs.ts";
+import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
+import type { Part } from "./long-parts.ts";
+
+export const REPORT = "docs/test-report.md";
+export const RESULTS_DIR = join(cacheDir, "long");
+
+export interface Result {
+  /** The command, or the name of a stage. */
+  readonly step: string;
+  readonly seed: string;
+  readonly outcome: "passed" | "FAILED" | "not run";
+  readonly seconds: number;
+  /** The sum of the closing lines `N passed, N failed`. */
+  readonly passed: number;
+}
+
+/** The results of one commit. Each has a name: `stage-check`, `api-1` for a part's first step, or `api-sample`. */
+export class Results {
+  /** Ends with `-dirty` if a file has changed since, or if git cannot tell. */
+  readonly commit: string;
+  readonly directory: string;
+
+  constructor(parent = RESULTS_DIR) {
+    const git = (...argv: string[]): string | undefined =>
+      spawnSync("git", argv, { cwd: projectRoot, encoding: "utf8" }).stdout?.trim();
+    const changes = git("status", "--porcelain", "--", ".", `:!${REPORT}`);
+    const head = git("rev-parse", "--short=8", "HEAD");
+    this.commit = head && changes === "" ? head : `${head || "0"}-dirty`;
+    this.directory = join(parent, this.commit);
+    mkdirSync(this.directory, { recursive: true });
+  }
+
+  get(name: string): Result | undefined {
+    const path = join(this.directory, `${name}.json`);
+    return existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : undefined;
+  }
+
+  set(name: string, result: Result): void {
+    writeFileSync(join(this.directory, `${name}.json`), JSON.stringify(result));
+  }
+}
+
+/** The cells "Result", "Tests" and "Minutes" for steps of which some may not have run. */
+function cellsOf(steps: readonly (Result | undefined)[]): string {
+  const known = steps.filter((one): one is Result => one !== undefined && one.outcome !== "not run");
+  if (known.length === 0) return "not run | |";
+  const sum = (field: "passed" | "seconds"): number => known.reduce((all, one) => all + one[field], 0);
+  const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps passed`;
+  const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed;
+  return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)}`;
+}
+
+export function reportOf(
+  results: Pick<Results, "commit" | "get">,
+  stages: readonly string[],
+  parts: readonly Part[],
+): string {
+  const ofStages = stages.map((name) => results.get(`stage-${name}`));
+  const rowOf = ({ name, schedule, steps, needs }: Part): string => {
+    const whole = steps.map((_, at) => results.get(`${name}-${at + 1}`));
+    const sample = whole.some(Boolean) ? undefined : results.get(`${name}-sample`);
+    const cells = sample === undefined ? cellsOf(whole) : `sample ${cellsOf([sample])}`;
+    return `| \`${name}\` | ${schedule}${needs.includes(CGROUP_V1) ? ", needs cgroup v1" : ""} | ${cells} |`;
+  };
+  return `# Test report
+
+This page records what ran on commit \`${results.commit}\`, on ${availableParallelism()} CPUs. \`npm run long -- --report\` writes it from your own runs.
+A sample is a single case or seed of a part, and says nothing about the others. [The test suite](test-suite.md) describes the checks.
+
+| Stage of \`.ci/run\` | Result | Tests passed | Minutes |
+|---|---|---|---|
+${stages.map((name, at) => `| \`${name}\` | ${cellsOf([ofStages[at]])} |`).join("\n")}
+| all | ${cellsOf(ofStages)} |
+
+| Part of \`npm run long\` | Schedule | Result | Tests passed | Minutes |
+|---|---|---|---|---|
+${parts.map(rowOf).join("\n")}
+`;
+}
