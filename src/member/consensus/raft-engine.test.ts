@@ -130,6 +130,23 @@ test("at most 512 messages or 32 MiB are in flight to a follower", () => {
   }
 });
 
+test("a follower that is behind gets its entries in messages of at most 1 MiB", () => {
+  const member = newLeader({}, [2]);
+  propose(member, ...Array.from({ length: 12 }, () => "x".repeat(100_000)));
+  const sent = only(T.MsgApp, member.receive(T.MsgAppResp, { ...THIRD, index: 2 }));
+  assert.deepEqual(
+    sent.map(({ entries }) => entries.length),
+    [10, 2],
+  );
+});
+
+test("a leader drops proposals beyond 512 MiB of uncommitted entries", () => {
+  const { engine } = newLeader();
+  const data = request("x".repeat(1 << 20));
+  const results = Array.from({ length: 513 }, () => engine.proposeAsLeader(data)?.message);
+  assert.equal(results.indexOf(DROPPED), 512);
+});
+
 test("a follower acknowledges only after its fsync, but applies ahead of it within the bound", () => {
   const member = newFollower();
   const { engine } = member;
