@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
 import { Metronome } from "../../ports/metronome.ts";
 import { FakeMember } from "../testing/fake-member.ts";
-import { cairn, FAST, idOf, SLOW_DISK, voter } from "../testing/reports.ts";
+import { cairn, etcd, FAST, idOf, SLOW_DISK, voter } from "../testing/reports.ts";
 
 /** A member that ends a flush every 100 ms. Each takes `disk.millis`. */
 function withDisk(disk = { millis: 200 }): FakeMember {
@@ -166,6 +166,32 @@ test("a starved leader begins to resign at once, or 20 seconds after a transfer"
     member.raft.isHandingOver = false;
     await member.until(22_000);
     assert.deepEqual(member.timesOf("propose test entry"), [time]);
+  }
+});
+
+test("with a longer election timeout, reads may lag that long before the clients are sent away", async () => {
+  for (const [lagMillis, conditions] of [
+    [2999, []],
+    [3000, ["lagging"]],
+  ] as const) {
+    const member = withDisk();
+    member.options.electionMillis = 3000;
+    member.raft.replication.lagMillis = lagMillis;
+    await member.until(100);
+    assert.deepEqual(member.conditionNames, conditions);
+  }
+});
+
+test("beside etcd, a hung disk is degraded once the others commit what it has neither flushed nor applied", async () => {
+  for (const [committedIndex, times] of [
+    [10, []],
+    [11, [4100]],
+  ] as const) {
+    const member = new FakeMember().start();
+    member.reports = [etcd(2), etcd(3)];
+    Object.assign(member.engine, { flushingSince: 80, committedIndex });
+    await member.until(4100);
+    assert.deepEqual(member.timesOf("warn: this member is degraded"), times);
   }
 });
 

@@ -91,6 +91,18 @@ test("one voter with headroom makes a member leave only if it has not yet served
   }
 });
 
+test("a member whose data fits again serves only after it has applied what was committed", async () => {
+  const { member, memory, fill } = setup(1);
+  member.engine.committedIndex = 20;
+  await member.until(200);
+  fill(0.5);
+  await member.until(300);
+  assert.equal(memory.isOutOfMemory, true);
+  member.engine.appliedIndex = 20;
+  await member.until(400);
+  assert.equal(memory.isOutOfMemory, false);
+});
+
 test("a leader that is out of memory tries to hand over once per election timeout", async () => {
   const { member } = setup(1);
   member.lead();

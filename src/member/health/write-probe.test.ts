@@ -86,6 +86,13 @@ test("a follower takes two linearizable reads at etcd as proof", async () => {
   assert.deepEqual(member.deeds, ["read at peer 2", "read at peer 2"]);
 });
 
+test("a member must store all that is committed, also while the prober has applied less", async () => {
+  const member = new FakeMember();
+  member.engine.committedIndex = 12;
+  member.reports = [cairn(2, { storedIndex: 11 })];
+  assert.deepEqual(await probe(member), ["failed", 1527]);
+});
+
 test("a member does not ask itself over the network", async () => {
   const member = new FakeMember();
   assert.deepEqual([await probe(member, 1), member.events], [["healthy", 0], []]);
