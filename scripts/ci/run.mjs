@@ -16,7 +16,7 @@ ${stages(1).map(describe).join("\n")}
 
   --changed    runs the stages that the changed paths need, and their interop cases in full form
   --base REF   what --changed compares with (the upstream branch, or else main)
-  --dry-run    only prints what would run
+  --dry-run    only prints what would run; with --changed, it builds first
   --seed N     the first seed of the random tests (1); "new" draws one
 
 Each stage installs the Debian packages and builds the programs that it needs. After a failure the other steps still run.
@@ -46,7 +46,9 @@ function readCommandLine() {
 function install() {
   const modified = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const isInstalled = modified("node_modules/.package-lock.json") > modified("package-lock.json");
-  const command = isInstalled ? "npm run --silent build" : "npm ci --no-audit --no-fund";
+  // A dry run must not delete the packages that are there.
+  const keepsPackages = isInstalled || (values["dry-run"] && modified("node_modules/typescript") > 0);
+  const command = keepsPackages ? "npm run --silent build" : "npm ci --no-audit --no-fund";
   console.log(`== ${command}`);
   if (spawnSync(command, { shell: true, stdio: "inherit" }).status === 0) return;
   console.error(`No stage can run, because this command failed: ${command}`);
