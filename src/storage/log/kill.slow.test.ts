@@ -47,8 +47,8 @@ for (let round = 0; ; round++) {
   if (round % 2 === 0) log.writer.flushSync();
   else await new Promise((resolve) => log.writer.flush(resolve));
   for (const entry of entries) {
-    const place = log.writer.placeOf(entry.index);
-    model.apply(entry.index, entry.data, place.file, place.offset);
+    const location = log.writer.locationOf(entry.index);
+    model.apply(entry.index, entry.data, location.file, location.offset);
   }
   process.stdout.write(log.raft.lastIndex() + "\\n");
   if (round % 60 === 30) void (round % 120 === 30 ? log.checkpoint(model) : log.reclaim(model, true));
