@@ -11,13 +11,15 @@ export const LEFT_OUT: Readonly<Record<string, string>> = {
  */
 export const EMPTY = /^Test(Downgrade|MoveLeader|Snapshot)With\w+Auth$/;
 
-/** Some tests of each service, restarts and the loss of a leader. The longest come first. */
+/**
+ * Some tests of each service, restarts and the loss of a leader. The longest come first. TestKVDelete runs only weekly: it
+ * starts etcdctl so often that a slow host needs most of its deadline of 30 s.
+ */
 export const QUICK: readonly string[] = [
   "TestWatch",
   "TestMemberList",
   "TestWaitLeader_MemberStop",
   "TestKVPut",
-  "TestKVDelete",
   "TestKVGetNoQuorum",
   "TestTxnSucc",
   "TestCompact",

@@ -143,8 +143,8 @@ export function stages(seed) {
         "interop/ctl-compare/",
       ],
       setup: [".ci/tools conformance"],
-      // Each of them keeps at most one CPU busy.
-      steps: [["node dist/interop/conformance/run.js --quick", "node dist/interop/ctl-compare/run.js"]],
+      // etcd's tests have deadlines of their own, which they miss on a slow host if anything runs beside them.
+      steps: ["node dist/interop/conformance/run.js --quick", "node dist/interop/ctl-compare/run.js"],
     },
     {
       name: "bench",
