@@ -237,6 +237,19 @@ test("an acknowledgement of replaced entries leaves the new ones unstable", () =
   assert.equal(log.unstable.stableTo(2, 2).length, 2);
 });
 
+test("stored entries stay cached while the log grows, and leave the cache when one of them is replaced", (t) => {
+  const disk = new MemoryStorage();
+  const log = new RaftLog(disk, silent, NO_LIMIT);
+  log.append(logOf(1, 1), 0);
+  disk.append(logOf(1, 1));
+  log.stableTo(2, 1);
+  const reads = t.mock.method(disk, "entries").mock;
+  log.append(logOf(1, 1, 1), 2);
+  assert.deepEqual([log.entriesFrom(1, NO_LIMIT), reads.callCount()], [logOf(1, 1, 1), 0]);
+  log.append(logOf(1, 2), 1);
+  assert.deepEqual([log.entriesFrom(1, NO_LIMIT), reads.callCount()], [logOf(1, 2), 1]);
+});
+
 test("computed sizes equal the encoded protobuf sizes", () => {
   assert.equal(entrySize(newEntry(200, 100_000, EntryType.Normal, new Uint8Array(300))), 310);
   assert.equal(entrySize(newEntry(1, 2 ** 40, EntryType.ConfChange, new Uint8Array(3))), 16);

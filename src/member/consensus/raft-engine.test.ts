@@ -106,6 +106,21 @@ test("a turn ends after 4 ms, and the next one continues", () => {
   assert.deepEqual(turns, ["abc", "def", "g"]);
 });
 
+test("an fsync that ends while an entry is applied does not begin a second turn within the first", () => {
+  const member = newFollower();
+  member.receive(T.MsgApp, appending(["a"]));
+  member.isDiskHung = true;
+  member.receive(T.MsgApp, appending(["a", "b"]));
+  member.obstacle = () => {
+    member.obstacle = undefined;
+    member.events.length = 0;
+    member.endFsync();
+    member.events.push("applied");
+  };
+  member.receive(T.MsgHeartbeat, { commit: 3 });
+  assert.deepEqual([member.events[0], member.applied], ["applied", ["a"]]);
+});
+
 test("the proposals of a turn share one message per follower, which leaves before their one fsync", () => {
   const member = newLeader();
   assert.deepEqual(all(propose(member, "a", "b")), ["MsgApp to 2: a, b", "MsgApp to 3: a, b"]);
