@@ -19,6 +19,8 @@ export interface Result {
   readonly seconds: number;
   /** The sum of the closing lines `N passed, N failed`. */
   readonly passed: number;
+  /** Set if an earlier run on the same commit failed, so that a rerun cannot hide a flaky test. */
+  readonly hasFailedBefore?: boolean;
 }
 
 /** The results of one commit. Each has a name: `stage-check`, `api-1` for a part's first step, or `api-sample`. */
@@ -43,7 +45,9 @@ export class Results {
   }
 
   set(name: string, result: Result): void {
-    writeFileSync(join(this.directory, `${name}.json`), JSON.stringify(result));
+    const before = this.get(name);
+    const hasFailedBefore = before?.outcome === "FAILED" || before?.hasFailedBefore;
+    writeFileSync(join(this.directory, `${name}.json`), JSON.stringify({ ...result, hasFailedBefore }));
   }
 }
 
@@ -53,7 +57,8 @@ function cellsOf(steps: readonly (Result | undefined)[]): string {
   if (known.length === 0) return "not run | |";
   const sum = (field: "passed" | "seconds"): number => known.reduce((all, one) => all + one[field], 0);
   const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps passed`;
-  const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed;
+  const rerun = known.some((one) => one.hasFailedBefore) ? ", **after a failure**" : "";
+  const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed + rerun;
   return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)}`;
 }
 

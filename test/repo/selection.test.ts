@@ -6,10 +6,11 @@ import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { allCases, isSelected } from "../../interop/catalog.ts";
 import { allParts, CAMPAIGNS, type Part } from "../../scripts/check/long-parts.ts";
-import { type Result, reportOf } from "../../scripts/check/results.ts";
+import { type Result, Results, reportOf } from "../../scripts/check/results.ts";
 import { buildFor, selectTests } from "../../scripts/check/test-files.ts";
 import { planFor } from "../../scripts/ci/changed.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
+import { temporaryDirectory } from "../../src/node/testing/temporary-directory.ts";
 import { CGROUP_V1, lackOf, type Need, programs } from "../framework/needs.ts";
 
 const cases = await allCases();
@@ -146,6 +147,13 @@ test("the report tells a whole part from a sample, a failure and a part that has
     "| `d` | weekly | 1 of 2 steps passed | 7 | 1.0 |",
     "| `e` | weekly | not run | | |",
   ]);
+});
+
+test("the report shows a failure, however often the step passes afterwards", () => {
+  const results = new Results(temporaryDirectory());
+  for (const outcome of ["FAILED", "passed", "passed"] as const)
+    results.set("stage-check", { step: "check", seed: "1", outcome, seconds: 60, passed: 7 });
+  assert.match(reportOf(results, ["check"], []), /`check` \| passed, \*\*after a failure/);
 });
 
 test("npm test builds the tools and the bundle only for tests that need them", () => {
