@@ -17,6 +17,7 @@ export interface Part {
 type Campaign = Omit<Suite, "longOptions"> & Pick<Part, "steps" | "sample">;
 
 const TEST = "dist/scripts/check/test.js";
+const SEEDED = "node dist/scripts/fuzz/seeded.js --seed $SEED";
 const BENCH = "node dist/bench/run.js --pairs 1 --only";
 const INTEROP = "node dist/interop/run.js --seed $SEED";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
@@ -30,7 +31,12 @@ export const CAMPAIGNS: readonly Campaign[] = [
   {
     schedule: "nightly/unit",
     covers: [],
-    steps: [`node ${TEST}`, `npx --yes node@20 ${TEST} --slow`, `npx --yes node@26 ${TEST} --all`],
+    steps: [
+      `node ${TEST}`,
+      `npx --yes node@20 ${TEST} --slow`,
+      `npx --yes node@26 ${TEST} --all`,
+      `${SEEDED} --minutes 0`,
+    ],
     sample: `npx --yes node@26 ${TEST} lessor`,
   },
   {
@@ -49,12 +55,12 @@ export const CAMPAIGNS: readonly Campaign[] = [
     schedule: "weekly/seeded",
     covers: [],
     steps: [
-      "node dist/scripts/fuzz/seeded.js --minutes 10 --seed $SEED",
+      `${SEEDED} --minutes 10`,
       `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
       `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
       `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
     ],
-    sample: "node dist/scripts/fuzz/seeded.js --minutes 0 --seed $SEED store.fuzz",
+    sample: `${SEEDED} --minutes 0 store.fuzz`,
   },
   {
     schedule: "weekly/simulated-faults",

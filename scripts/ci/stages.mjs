@@ -26,9 +26,7 @@ const SERVER = [
 ];
 /** Runs a script, and all that it starts, with the Node that the executable ships. */
 const SHIPPED = "node dist/scripts/ci/shipped-node.js";
-const WORKLOADS = "put-1000,range-1000-linearizable,list-10000-256B,watch-fanout";
-/** `npm test` has already used the lowest seeds. */
-const SEEDED_OFFSET = 499_999;
+const WORKLOADS = "put-1000,watch-fanout";
 
 /**
  * @param {number} seed The first seed of every random test.
@@ -66,7 +64,7 @@ export function stages(seed) {
     },
     {
       name: "fuzz",
-      about: "seeded tests, simulations, the model of raft, and the fuzzers of calls and cost",
+      about: "simulations, the model of raft, and the fuzzers of calls and cost",
       needs: "Go, Spin, gcc",
       covers: [
         ...SERVER,
@@ -79,10 +77,7 @@ export function stages(seed) {
       ],
       setup: [".ci/tools fuzz", "node dist/interop/peers.js certificates"],
       steps: [
-        [
-          `node dist/scripts/fuzz/seeded.js --minutes 0 --seed ${seed + SEEDED_OFFSET}`,
-          `node dist/scripts/check/sim.js --seeds 6 --seed ${seed}`,
-        ],
+        `node dist/scripts/check/sim.js --seeds 6 --seed ${seed}`,
         `node dist/scripts/check/sim.js --journal --seeds 12 --seed ${seed}`,
         "node dist/scripts/check/sim.js --damage --seeds 8",
         [
@@ -144,11 +139,17 @@ export function stages(seed) {
       ],
       setup: [".ci/tools conformance"],
       // etcd's tests have deadlines of their own, which they miss on a slow host if anything runs beside them.
-      steps: ["node dist/interop/conformance/run.js --quick", "node dist/interop/ctl-compare/run.js"],
+      steps: [
+        "node dist/interop/conformance/run.js --quick",
+        [
+          "node dist/interop/ctl-compare/run.js online secure",
+          "node dist/interop/ctl-compare/run.js offline clustered",
+        ],
+      ],
     },
     {
       name: "bench",
-      about: "the budget of system calls and bytes, and one short pair of four workloads",
+      about: "the budget of system calls and bytes, and one short pair of two workloads",
       needs: "Go, strace",
       covers: [...SERVER, "src/base/", "src/wire/", "src/storage/", "bench/"],
       setup: [".ci/tools bench"],

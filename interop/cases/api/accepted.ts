@@ -216,6 +216,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "accepted: a transaction with a huge response crashes no member of a mixed cluster",
+    longOnly: true,
     run: async ({ subject }) =>
       withCluster([subject, await realEtcd(), subject], (cluster) => endlessResponse(cluster, subject)),
   },

@@ -374,6 +374,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "auth: two members under test and one etcd member keep equal users, roles and keys",
+    longOnly: true,
     limitMs: 300_000,
     run: async ({ subject }) => mixedCluster([subject, await realEtcd(), subject]),
   },

@@ -188,10 +188,10 @@ export const suite: Suite = {
 };
 export const cases: readonly Case[] = [
   ...FLOODS.map(
-    ([name, mib, load], index): Case => ({
+    ([name, mib, load]): Case => ({
       name: `memory quota: ${name} in ${mib} MiB end in NOSPACE, and the member restarts and recovers`,
       limitMs: 600_000,
-      longOnly: index > 0,
+      longOnly: true,
       run: (settings) => flood(settings, mib * MIB, load()),
     }),
   ),

@@ -21,7 +21,7 @@ function caseOf(kind: ProxyKind, isReal: boolean): Case {
   const behind = isReal ? "real etcd" : "the server under test";
   return {
     name: `proxies: clientv3 through etcd ${kind} in front of ${behind}`,
-    longOnly: isReal,
+    longOnly: true,
     run: async ({ subject }) => {
       const flags = kind === "grpc-proxy" ? TRANSPARENT : [];
       await withServer(isReal ? await realEtcd() : subject, {}, ({ endpoint }) =>
@@ -65,7 +65,7 @@ async function watchKeys(address: string, prefix: string): Promise<{ until(key: 
 function survival(kind: ProxyKind): Case {
   return {
     name: `proxies: etcd ${kind} loses nothing when a member dies`,
-    longOnly: kind === "gateway",
+    longOnly: true,
     run: async ({ subject }) => {
       const flags = kind === "gateway" ? ["--retry-delay", "1s"] : [];
       await withCluster(times(3, subject), (cluster) =>

@@ -184,6 +184,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "quota: with an etcd member, the alarm blocks all writes and the data stays consistent",
+    longOnly: true,
     limitMs: 300_000,
     run: withEtcd,
   },

@@ -234,6 +234,7 @@ export const cases: readonly Case[] = [
   }),
   ...alsoOnEtcd({
     name: "backup: a deleted namespace with 1,000 objects comes back under kube-apiserver",
+    longOnly: true,
     limitMs: 600_000,
     run: ({ subject }) =>
       withCluster([subject], (cluster) =>

@@ -127,6 +127,7 @@ export const suite: Suite = { schedule: "weekly/backup", needs: [MICROMAMBA], co
 export const cases: readonly Case[] = [
   {
     name: "backup: to S3 over TLS under random faults; errors for invalid settings say what to do",
+    longOnly: true,
     limitMs: 600_000,
     run: (settings) =>
       withS3((s3) =>

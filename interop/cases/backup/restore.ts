@@ -218,6 +218,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "restore: old members do not serve beside the restored one, whichever starts first",
+    longOnly: true,
     limitMs: 600_000,
     run: ({ subject }) => withCluster(times(3, subject), oldMembersReturn),
   },
@@ -228,6 +229,7 @@ export const cases: readonly Case[] = [
   },
   ...alsoOnEtcd({
     name: "restore: with kubeadm's flags, two restores of one file each give one cluster, and the revision never decreases",
+    longOnly: true,
     limitMs: 600_000,
     run: ({ subject }) => withCluster(times(3, subject), twiceFromOneFile),
   }),

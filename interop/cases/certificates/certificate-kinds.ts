@@ -187,6 +187,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "certificates: Cairn and etcd members trust two CAs with the same name",
+    longOnly: true,
     run: async ({ subject }) => renewedCa([subject, await realEtcd(), subject]),
   },
 ];

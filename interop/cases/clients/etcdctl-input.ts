@@ -97,7 +97,7 @@ export const suite: Suite = {
 };
 export const cases: readonly Case[] = [false, true].map((isTerminal) => ({
   name: `input: etcdctl reads ${isTerminal ? "a terminal" : "an open pipe"} like the real one`,
-  longOnly: !isTerminal,
+  longOnly: true,
   run: async ({ subject }) => {
     const real = await transcript(subject, await realPeer("etcdctl"), isTerminal);
     match(real.join("\n"), /User: a.*User: b.*SUCCESS/s, "the real etcdctl gets the input");

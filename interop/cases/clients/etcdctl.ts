@@ -234,6 +234,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "etcdctl: unknown certificates are rejected, and the log gives etcd's reason",
+    longOnly: true,
     run: async ({ subject }) => {
       for (const command of [await realEtcd(), subject]) await unknownCertificates(command);
     },

@@ -132,7 +132,7 @@ export const suite: Suite = {
 };
 export const cases: readonly Case[] = [
   ...[false, true].flatMap((isRestored) => [
-    caseOf("jetcd (Java)", jetcd, { isRestored }),
+    caseOf("jetcd (Java)", jetcd, { isRestored, longOnly: true }),
     caseOf("etcd-client (Rust)", etcdClient, { isRestored, longOnly: true }),
     caseOf("etcd3 (npm)", npmEtcd3, { isRestored }),
     caseOf("etcd3 (Python)", pythonEtcd3, { isRestored }),

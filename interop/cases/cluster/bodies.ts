@@ -241,6 +241,7 @@ export const cases: readonly Case[] = [
   })),
   {
     name: "bodies: two Cairn members and a real etcd start a cluster that our etcdutl restored",
+    longOnly: true,
     run: async () => restoredThree(ownProgram("etcdutl")),
   },
   {

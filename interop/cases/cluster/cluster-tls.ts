@@ -194,6 +194,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "cluster: two Cairn members and one etcd member check common names",
+    longOnly: true,
     run: async ({ subject }) => withNames([...times(2, subject), await realEtcd()]),
   },
   {
@@ -212,6 +213,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "cluster: certificates and CAs can be replaced in a mixed cluster",
+    longOnly: true,
     run: async ({ subject }) => rotating([subject, await realEtcd(), subject]),
   },
 ];

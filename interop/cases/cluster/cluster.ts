@@ -158,6 +158,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "cluster: the real etcdctl's member, move-leader, status and downgrade commands work",
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), (cluster) => memberCommands(cluster, subject)),
   },
   {

@@ -521,7 +521,6 @@ export const cases: readonly Case[] = [
     {
       ...LONG,
       name: `conditions: ${name} on Cairn, for clients, probes, tools and rolling restarts`,
-      longOnly: name !== "diskStalled",
       run: (settings) => onCairn(settings, name as ConditionName, row),
     },
     ...(row.passesOnEtcd

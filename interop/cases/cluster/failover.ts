@@ -264,6 +264,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "failover: an isolated leader interrupts writes briefly and loses nothing",
+    longOnly: true,
     limitMs: 900_000,
     alone: true,
     run: isolating,
@@ -277,6 +278,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "failover: a leader with a full volume steps down, and catches up when it has space",
+    longOnly: true,
     limitMs: 900_000,
     alone: true,
     run: (settings) => fullVolume(settings, "leader"),

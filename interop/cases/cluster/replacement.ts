@@ -105,6 +105,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "replacement: behind etcd's test proxy and with peer TLS, each new member is ready within 10 s",
+    longOnly: true,
     limitMs: 3_600_000,
     alone: true,
     run: replaceMembers,

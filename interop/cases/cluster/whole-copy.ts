@@ -55,6 +55,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "whole copy: a member replaces a damaged checkpoint or log among etcd members",
+    longOnly: true,
     limitMs: 300_000,
     run: async ({ subject }) => takesCopy(subject, await realEtcd()),
   },

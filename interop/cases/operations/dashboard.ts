@@ -248,6 +248,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "dashboard: objects of a real kube-apiserver are displayed as by kubectl",
+    longOnly: true,
     limitMs: 600_000,
     run: () => withServer(CAIRN, {}, kubernetesObjects),
   },
@@ -258,6 +259,7 @@ export const cases: readonly Case[] = [
   { name: "dashboard: each certificate and user has only its own permissions", run: behindTls },
   {
     name: "dashboard: works by keyboard under load and through the loss of the leader",
+    longOnly: true,
     limitMs: 1_200_000,
     needs: [CHROMIUM],
     run: (settings) =>

@@ -105,5 +105,5 @@ async function run(): Promise<void> {
 
 export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/"] };
 export const cases: readonly Case[] = [
-  { name: "doctor: the user's writes are only dry runs", limitMs: 600_000, run },
+  { name: "doctor: the user's writes are only dry runs", longOnly: true, limitMs: 600_000, run },
 ];

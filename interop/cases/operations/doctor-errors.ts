@@ -112,6 +112,7 @@ export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doc
 export const cases: readonly Case[] = [
   {
     name: "doctor: the errors of the real kubectl and etcdctl select their rows",
+    longOnly: true,
     limitMs: 120_000,
     run: async () => withServer(await realEtcd(), { tls: true }, provoke),
   },

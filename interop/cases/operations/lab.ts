@@ -207,6 +207,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "lab: the doctor finds and fixes faults of a cluster",
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: (settings) => run(settings, []),
@@ -224,7 +225,12 @@ export const cases: readonly Case[] = [
     alone: true,
     run: readmeTour,
   },
-  { name: "lab: the audit log's walk runs as printed", limitMs: LIMIT_MILLIS, run: auditTour },
+  {
+    name: "lab: the audit log's walk runs as printed",
+    longOnly: true,
+    limitMs: LIMIT_MILLIS,
+    run: auditTour,
+  },
   {
     name: "lab: repair and solve return only when no member is degraded",
     longOnly: true,
@@ -294,6 +300,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "lab: nothing is left when the command is killed",
+    longOnly: true,
     run: async () => {
       await killRun("SIGINT");
       await killRun("SIGKILL");

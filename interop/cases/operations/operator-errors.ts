@@ -64,6 +64,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "operator errors: the commands of docs/recovery.md work as printed on Cairn",
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     run: ({ quick }) => asPrinted("cairn", quick),
   },

@@ -309,7 +309,7 @@ const choiceCases: readonly Case[] = Object.entries(WRONG_RESTORES).flatMap(
   ([name, { strike, report, keep, lost }], at) =>
     ["etcd", "Cairn"].map((server) => ({
       name: `plans: a choice on ${server}: ${name}`,
-      longOnly: at > 0 || server === "etcd",
+      longOnly: true,
       limitMs: 600_000,
       run: () =>
         withSite(

@@ -398,7 +398,11 @@ const plainCases: readonly Case[] = [
     limitMs: 1_800_000,
     run: crashes,
   },
-  { name: "without a standby, no write is acknowledged and no lease expires", run: withoutStandby },
+  {
+    name: "without a standby, no write is acknowledged and no lease expires",
+    longOnly: true,
+    run: withoutStandby,
+  },
   {
     name: "a full database stops writes until it has space",
     longOnly: true,

@@ -306,6 +306,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "journal driver: URLs, TLS, variables and password files work as in psql",
+    longOnly: true,
     run: () => withPostgres(likePsql),
   },
   {

@@ -213,6 +213,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "journal moves: after a lagging standby is promoted, recover --data-dir keeps every write",
+    longOnly: true,
     run: (settings) =>
       laggingStandby(
         settings,
@@ -245,6 +246,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "journal moves: a replica's directory repairs a broken chain and an emptied database",
+    longOnly: true,
     run: (settings) => withPostgres((postgres) => damagedDatabase(settings, postgres)),
   },
 ];

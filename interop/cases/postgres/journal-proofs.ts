@@ -270,6 +270,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "journal driver: no statement visits the rows that an old transaction keeps",
+    longOnly: true,
     run: () =>
       withPostgres((postgres) => withJournals((open) => oldTransaction(postgres, open)), {
         settings: { autovacuum: "off" },

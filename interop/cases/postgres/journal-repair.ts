@@ -88,6 +88,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "journal: a replica on a copy of the database serves the copy, and leaves the original alone",
+    longOnly: true,
     run: (settings) =>
       withPostgres((original) => withPostgres((copy) => restoreDrill(settings, original, copy))),
   },

@@ -272,6 +272,7 @@ export const cases: readonly Case[] = [
   {
     ...COMMON,
     name: "journal tools: a backup returns as a new generation, and no command harms a replica",
+    longOnly: true,
     run: () =>
       withPostgres((postgres) =>
         withServer(replicaOn(postgres), { name: "a" }, (server, dir) =>

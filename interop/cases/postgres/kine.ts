@@ -160,7 +160,7 @@ export const cases: readonly Case[] = (["SQLite", "PostgreSQL"] as const).flatMa
   {
     name: `from kine on ${backend}: kube-apiserver finds every object and resourceVersion on Cairn`,
     limitMs: 400_000,
-    longOnly: backend === "PostgreSQL",
+    longOnly: true,
     run: (settings) => withPostgres((postgres) => moveKubernetes(settings, backend, postgres)),
   },
 ]);

@@ -93,6 +93,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "executable: --as chooses the program",
+    longOnly: true,
     limitMs,
     run: choosesProgram,
   },

@@ -245,7 +245,11 @@ export const cases: readonly Case[] = [
       match(await mustRun([node, "--test", "--test-reporter=tap"], { cwd }), /ok 1 - a key/, "the report");
     },
   },
-  { name: "package: works in Jest without configuration", run: (settings) => withReadme(settings, jest) },
+  {
+    name: "package: works in Jest without configuration",
+    longOnly: true,
+    run: (settings) => withReadme(settings, jest),
+  },
   { name: "package: works in Vitest", longOnly: true, run: (settings) => withReadme(settings, vitest) },
   { name: "package: strict TypeScript accepts it with every moduleResolution", run: types },
   ...(
@@ -260,10 +264,11 @@ export const cases: readonly Case[] = [
       run: async (settings) => runsOn([await tool("runtimes", `.bin/${command}`), ...flags], settings),
     }),
   ),
-  { name: "package: every example compiles and runs", run: examples },
+  { name: "package: every example compiles and runs", longOnly: true, run: examples },
   { name: "package: envtest of controller-runtime runs on bin/etcd", limitMs: 1_200_000, run: envtest },
   {
     name: "package: TypeDoc finds no broken link",
+    longOnly: true,
     async run() {
       const out = join(await userProject({}), "site");
       await mustRun([node, join(projectRoot, "dist/scripts/build/docs.js"), "--api-only", out], {

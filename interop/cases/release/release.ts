@@ -173,6 +173,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "release: the image serves as a non-root user",
+    longOnly: true,
     limitMs,
     needs: programs("umoci"),
     run: imageRuns,

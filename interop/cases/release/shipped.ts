@@ -79,6 +79,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "shipped: every dynamic import works in the package's binaries",
+    longOnly: true,
     limitMs,
     run: async () =>
       loadsEverything(programsIn(join(await withOptionalPackages(), "node_modules/cairnd/bin"))),

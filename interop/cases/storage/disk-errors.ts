@@ -255,6 +255,7 @@ export const suite: Suite = { schedule: "weekly/storage", covers: ["src/storage/
 export const cases: readonly Case[] = [
   {
     name: "storage errors: any failed operation of a simulated disk loses no data, and the member names the file",
+    longOnly: true,
     limitMs: 1_800_000,
     run: simulated,
   },

@@ -163,6 +163,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "salvage: etcd starts on what is left of its damaged directory",
+    longOnly: true,
     limitMs: 300_000,
     run: async () => salvages(await realEtcd(), false),
   },

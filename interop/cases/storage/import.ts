@@ -201,6 +201,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "import: a data directory of an etcd that was killed is imported",
+    longOnly: true,
     run: async ({ subject }) => importDirectory(await realEtcd(), subject, "kill"),
   },
 ];

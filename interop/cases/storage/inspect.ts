@@ -88,7 +88,7 @@ export const cases: readonly Case[] = (["etcd", "etcd-3.6", "etcd-3.5"] as const
   [false, true].map((isShort) => ({
     name: `inspect: a damaged member of ${name} is read and replaced, with a ${isShort ? "short" : "whole"} log`,
     limitMs: 300_000,
-    ...(name === "etcd" && isShort ? {} : { longOnly: true }),
+    longOnly: true,
     run: async () =>
       inspectsAndJoins(await realEtcd(name), isShort ? SHORT_LOG.slice(0, name === "etcd-3.5" ? 1 : 2) : []),
   })),

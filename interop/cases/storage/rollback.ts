@@ -212,6 +212,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "rollback: etcd serves the export of a killed member",
+    longOnly: true,
     run: ({ subject }) => bySnapshot(subject, subject.label === "cairn" ? "export" : "save"),
   },
   {

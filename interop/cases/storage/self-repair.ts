@@ -315,6 +315,7 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   {
     name: "self-repair: kubectl works through flipped bits on the only member that kube-apiserver knows",
+    longOnly: true,
     limitMs: 1_800_000,
     run: underKubernetes,
   },
@@ -330,6 +331,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "self-repair: values are fetched from members of etcd 3.6, with TLS as under kubeadm",
+    longOnly: true,
     run: repairsOverTls,
   },
   {

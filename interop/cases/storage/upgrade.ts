@@ -432,6 +432,7 @@ export const cases: readonly Case[] = [
   },
   {
     name: "upgrade: a journal's fixture runs on PostgreSQL, and a newer journal is rejected and left unchanged",
+    longOnly: true,
     needs: [POSTGRES],
     run: journal,
   },
