@@ -1,5 +1,5 @@
 // Builds a commit from the git history into the cache, once. Its code is never modified.
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDir, projectRoot } from "./paths.ts";
 import { mustRun, runCommand } from "./process/command.ts";
@@ -26,12 +26,12 @@ async function build(commit: string, root: string): Promise<void> {
   const cwd = mkdtempSync(`${root}.part-`);
   try {
     await mustRun(["git", "archive", "--output", join(cwd, "source.tar"), commit], { cwd: projectRoot });
-    for (const command of [
-      "tar -xf source.tar",
-      "npm ci --ignore-scripts --no-audit --no-fund",
-      "npm run build",
-    ])
-      await mustRun(command.split(" "), { cwd, timeoutMs: BUILD_MILLIS });
+    const run = (...argv: string[]) => mustRun(argv, { cwd, timeoutMs: BUILD_MILLIS });
+    await run("tar", "-xf", "source.tar");
+    await run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund");
+    // A commit in the middle of a rebased series can have type errors, which do not affect its programs.
+    const { scripts } = JSON.parse(readFileSync(join(cwd, "package.json"), "utf8"));
+    await run("npm", "exec", "--call", scripts.build.replace("tsc -b", "tsc -b --noCheck"));
     // Another case may have built it meanwhile.
     if (!existsSync(root)) renameSync(cwd, root);
   } finally {
