@@ -433,7 +433,8 @@ test("the commands reject a newer directory, and the doctor does not mistake tha
       ...data,
       "--listen-peer-urls=http://127.0.0.1:0",
       "--listen-client-urls=http://127.0.0.1:0",
-      "--advertise-client-urls=http://127.0.0.1:1",
+      // At port 1, the doctor of another test would take this process for its stopped member.
+      "--advertise-client-urls=http://127.0.0.1:9",
     ],
     [
       "member",

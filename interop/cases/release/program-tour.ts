@@ -101,7 +101,7 @@ export async function tourOfServer(program: Programs): Promise<void> {
     "--discovery-srv=a..invalid",
     `--listen-peer-urls=http://127.0.0.1:${await freePort()}`,
     `--listen-client-urls=http://127.0.0.1:${await freePort()}`,
-    "--advertise-client-urls=http://127.0.0.1:1",
+    "--advertise-client-urls=http://127.0.0.1:9",
   ];
   await prints(program("etcd", ...bySrv), /a\.\.invalid: no such host/);
   await journal(program);
@@ -131,7 +131,7 @@ export async function tourOfServer(program: Programs): Promise<void> {
       `--data-dir=${dir}/joiner`,
       `--listen-peer-urls=http://127.0.0.1:${await freePort()}`,
       `--listen-client-urls=http://127.0.0.1:${await freePort()}`,
-      "--advertise-client-urls=http://127.0.0.1:1",
+      "--advertise-client-urls=http://127.0.0.1:9",
     ];
     await prints(program("etcd", ...discovery, ...joiner), /size key not found/);
     await clients(program, server, dir);

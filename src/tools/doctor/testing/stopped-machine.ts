@@ -6,7 +6,7 @@ import type { Problem } from "../order.ts";
 import { findOnMachine } from "../target.ts";
 import { asking, lookOptions } from "./defaults.ts";
 
-/** Nothing listens here. */
+/** Nothing listens here. No process of a test may advertise it either, because the doctor sees the host's processes. */
 export const CLOSED_URL = "http://127.0.0.1:1";
 
 export async function problemsOf(root: string): Promise<readonly Problem[]> {
