@@ -88,7 +88,10 @@ export function failureText({ name, file = "?", line = 1, column = 1, details }:
   let error: unknown = details.error.cause ?? details.error.message;
   for (; error instanceof Error && error.cause !== undefined; error = error.cause)
     lines.push(`${error.stack}\ncaused by:`);
-  return withSourcePositions([...lines, error instanceof Error ? error.stack : String(error)].join("\n"));
+  lines.push(error instanceof Error ? `${error.stack}` : String(error));
+  // A StartError has its reason there.
+  if (error instanceof Error && "fields" in error) lines.push(JSON.stringify(error.fields));
+  return withSourcePositions(lines.join("\n"));
 }
 
 /** Replaces each `FILE:LINE:COLUMN` of a compiled or bundled file by the position in its source. */
