@@ -23,10 +23,9 @@ import {
   put,
   range,
 } from "../../../test/framework/load/requests.ts";
-import { peer } from "../../../test/framework/peers/go-programs.ts";
-import { mustRun } from "../../../test/framework/process/command.ts";
 import { memoryMb } from "../../../test/framework/process/process-usage.ts";
 import type { Server } from "../../../test/framework/server.ts";
+import { etcdctl } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
 const valueBytes = 10_000;
@@ -115,7 +114,7 @@ async function diskBound(settings: Settings, server: Server): Promise<void> {
   const usedMax = 2 * live + 2 * segmentBytes;
   if (!settings.subject.label.startsWith("etcd"))
     await until(async () => used() <= usedMax, `at most ${usedMax} bytes on disk`, 120_000);
-  const alarms = await mustRun([await peer("etcdctl"), ...server.clientFlags, "alarm", "list"]);
+  const alarms = await etcdctl(server, "alarm", "list");
   equal(alarms, "", "alarms");
   console.log(
     `        ${((live * rounds) / 1e6).toFixed(0)} MB written, ${(live / 1e6).toFixed(0)} MB live, ${(used() / 1e6).toFixed(0)} MB on disk`,

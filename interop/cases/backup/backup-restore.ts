@@ -16,8 +16,8 @@ import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { Kubernetes } from "../../../test/framework/peers/kubernetes.ts";
-import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
-import { Server } from "../../../test/framework/server.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { etcdctl, Server } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
 type Values = Record<string, string>;
@@ -114,14 +114,12 @@ function killAfterRename(n: number): Record<string, string> {
 }
 
 async function killedRestores(server: Server, backup: BackupProcess): Promise<void> {
-  const etcdctl = async (...args: string[]) =>
-    mustRun([await peer("etcdctl"), ...server.clientFlags, ...args]);
-  await etcdctl("put", "state", "restored");
+  await etcdctl(server, "put", "state", "restored");
   await backup.must(["backup", "run", "--once", ...server.clientFlags, ...PROMPT]);
   const restore = ["restore", `--data-dir=${server.options.dataDir}`, "--accept-loss", "--again", "--apply"];
   const wal = server.options.extra!;
   for (let step = 1; ; step++) {
-    await etcdctl("put", "state", "accident");
+    await etcdctl(server, "put", "state", "accident");
     await server.kill();
     const { stdout, stderr } = await backup.run([...restore, ...wal], { env: killAfterRename(step) });
     if (stdout.includes("Next, on")) {
@@ -138,13 +136,21 @@ async function killedRestores(server: Server, backup: BackupProcess): Promise<vo
       // The first rename precedes the fence, and the last one follows its removal.
       await server.restart();
       const expected = step === 1 ? "accident\n" : "restored\n";
-      equal(await etcdctl("get", "state", "--print-value-only"), expected, `the start after rename ${step}`);
+      equal(
+        await etcdctl(server, "get", "state", "--print-value-only"),
+        expected,
+        `the start after rename ${step}`,
+      );
       await server.kill();
     }
     // The repeated restore must remember the WAL directory of an interrupted replacement.
     await backup.must([...restore, ...(isFenced ? [] : wal)]);
     await server.restart();
-    equal(await etcdctl("get", "state", "--print-value-only"), "restored\n", `the data after rename ${step}`);
+    equal(
+      await etcdctl(server, "get", "state", "--print-value-only"),
+      "restored\n",
+      `the data after rename ${step}`,
+    );
   }
 }
 

@@ -12,7 +12,7 @@ import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { etcdctl, realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 
 interface Seen {
   readonly hash: unknown;
@@ -22,18 +22,17 @@ interface Seen {
 }
 
 async function contentsOf(server: Server): Promise<Seen> {
-  const etcdctl = [await peer("etcdctl"), ...server.clientFlags];
-  const keys = JSON.parse(await mustRun([...etcdctl, "get", "", "--prefix", "-w", "json"])) as {
+  const keys = JSON.parse(await etcdctl(server, "get", "", "--prefix", "-w", "json")) as {
     kvs: unknown;
   };
-  const members = JSON.parse(await mustRun([...etcdctl, "member", "list", "-w", "json"])) as {
+  const members = JSON.parse(await etcdctl(server, "member", "list", "-w", "json")) as {
     members: { ID: number }[];
   };
   return {
     hash: await hashKv(server),
     members: JSON.stringify(members.members.map(({ ID }) => ID)),
     keys: JSON.stringify(keys.kvs),
-    leases: await mustRun([...etcdctl, "lease", "list"]),
+    leases: await etcdctl(server, "lease", "list"),
   };
 }
 
@@ -69,7 +68,7 @@ async function importDirectory(
     const successor = await Server.start(subject, { dataDir, advertise });
     try {
       equal(await contentsOf(successor), before, "the data served after the import");
-      await mustRun([await peer("etcdctl"), ...successor.clientFlags, "put", "after", "import"]);
+      await etcdctl(successor, "put", "after", "import");
       const written = await hashKv(successor);
       await successor.stop();
       await successor.restart();

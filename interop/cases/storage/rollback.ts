@@ -11,7 +11,7 @@ import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
-import { realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
+import { etcdctl, realEtcd, Server, type ServerCommand } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
 async function clusterVersions(cluster: Cluster): Promise<string[]> {
@@ -119,7 +119,7 @@ class Turns {
       match(server.log().slice(before), reason, `why ${command.label} rejects the directory`);
       return false;
     }
-    await mustRun([await peer("etcdctl"), ...server.clientFlags, "put", key, "v"]);
+    await etcdctl(server, "put", key, "v");
     await server.stop();
     return true;
   }
@@ -128,8 +128,7 @@ class Turns {
     this.#server.command = command;
     await this.#server.restart();
     try {
-      const etcdctl = [await peer("etcdctl"), ...this.#server.clientFlags];
-      return await mustRun([...etcdctl, "get", "turn/", "--prefix", "--keys-only"]);
+      return await etcdctl(this.#server, "get", "turn/", "--prefix", "--keys-only");
     } finally {
       await this.#server.stop();
     }
@@ -175,8 +174,7 @@ async function bySnapshot(subject: ServerCommand, how: "save" | "export"): Promi
     await fillMixed(server);
     const before = await hashKv(server);
     const backup = join(dir, "backup.db");
-    if (how === "save")
-      await mustRun([await peer("etcdctl"), ...server.clientFlags, "snapshot", "save", backup]);
+    if (how === "save") await etcdctl(server, "snapshot", "save", backup);
     await server.kill();
     if (how === "export") await mustRun([ownProgram("cairn"), "export", "--data-dir", dataDir, backup]);
     renameSync(dataDir, join(dir, "away"));
