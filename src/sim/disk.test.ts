@@ -2,7 +2,7 @@
 // Synced data must survive; other data must sometimes survive, sometimes be lost, and sometimes survive in part.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimDisk } from "./disk.ts";
+import { PROCESS_IS_DEAD, SimDisk } from "./disk.ts";
 import { SeededRandom } from "./random.ts";
 
 const SEEDS = 60;
@@ -104,8 +104,13 @@ test("kill -9 loses no written byte; handles and locks of the process become inv
   await assert.rejects(disk.attach().lock("/d/LOCK"), { code: "EAGAIN" });
   disk.killProcess();
   assert.equal(textOf(disk, "/d/a"), "x");
-  await assert.rejects(file.write([Buffer.from("y")], 0), { code: "EIO" });
-  await assert.rejects(process.remove("/d/a"), { code: "EIO" });
+  // The simulation tells these errors from damage by their message.
+  const dead = { code: "EIO", message: RegExp(PROCESS_IS_DEAD) };
+  await assert.rejects(file.write([Buffer.from("y")], 0), dead);
+  await assert.rejects(process.remove("/d/a"), dead);
+  disk.crash();
+  await assert.rejects(disk.remove("/d/a"), dead);
+  disk.restart();
   await disk.attach().lock("/d/LOCK");
 });
 

@@ -6,6 +6,9 @@ import { type Disk, DiskError, type DiskFile, type NameState } from "../ports/di
 import type { Random } from "../ports/random.ts";
 import { Inode } from "./disk-inode.ts";
 
+/** In the message of every error that the code of a dead process gets, which runs on in a simulation. */
+export const PROCESS_IS_DEAD = "the process is dead";
+
 export type OperationKind =
   | "open"
   | "read"
@@ -126,7 +129,7 @@ export class SimDisk implements Disk {
   attach(): Disk {
     const generation = this.#generation;
     const alive = <T>(path: string, call: () => Promise<T>): Promise<T> =>
-      this.isCurrent(generation) ? call() : Promise.reject(new DiskError("EIO", path, "the process is dead"));
+      this.isCurrent(generation) ? call() : Promise.reject(new DiskError("EIO", path, PROCESS_IS_DEAD));
     return {
       parallelReads: 4,
       open: (path, mode) => alive(path, () => this.open(path, mode, generation)),
@@ -318,11 +321,11 @@ export class SimDisk implements Disk {
 
   /** An operation that a dead process had started must not take effect later. */
   #checkProcess(generation: number, path: string): void {
-    if (!this.isCurrent(generation)) throw new DiskError("EIO", path, "the process is dead");
+    if (!this.isCurrent(generation)) throw new DiskError("EIO", path, PROCESS_IS_DEAD);
   }
 
   #checkPower(path: string): void {
-    if (this.#crashed) throw new DiskError("EIO", path, "the machine is off");
+    if (this.#crashed) throw new DiskError("EIO", path, PROCESS_IS_DEAD);
   }
 
   #inode(path: string): Inode {
@@ -521,7 +524,6 @@ class SimFile implements DiskFile {
 
   #check(): void {
     if (this.#closed) throw new DiskError("EBADF", this.path, `${this.path} is closed`);
-    if (!this.#disk.isCurrent(this.#generation))
-      throw new DiskError("EIO", this.path, "the machine was switched off");
+    if (!this.#disk.isCurrent(this.#generation)) throw new DiskError("EIO", this.path, PROCESS_IS_DEAD);
   }
 }

@@ -40,6 +40,7 @@ import { checkWatches } from "./check/watch.ts";
 import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
+import { PROCESS_IS_DEAD } from "./disk.ts";
 import { damageTogether } from "./fault/damage.ts";
 import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
@@ -565,8 +566,9 @@ class Simulation {
   /** Self-repair would otherwise hide that a member writes wrong bytes to a sound disk. */
   #checkNoDamage(message: string, fields?: Fields): void {
     if (!/found damaged data|local data is damaged/.test(message) || this.#sim.faults.has("damage")) return;
-    // The code of a killed process runs on, and gets I/O errors.
-    if (`${fields?.["reason"]}`.includes("reports I/O errors")) return;
+    // The code of a killed process runs on and gets errors, and an injected I/O error can fail a start.
+    const reason = `${fields?.["reason"]}`;
+    if (reason.includes(PROCESS_IS_DEAD) || reason.includes("reports I/O errors")) return;
     this.#history.violation(`no fault has damaged a file, but: ${message} ${fields?.["path"] ?? ""}`);
   }
 
