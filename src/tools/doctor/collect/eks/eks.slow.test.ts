@@ -137,28 +137,29 @@ test("--logs finds heavy clients and errors of etcd, and costs nothing where no 
   assert.equal(calls.includes("StartQuery"), false);
 });
 
-const ENDINGS: readonly (readonly [string, EksAnswers, readonly RegExp[]])[] = [
+/** The answers are made when their test runs, because old metrics are a finding of their own. */
+const ENDINGS: readonly (readonly [string, () => EksAnswers, readonly RegExp[]])[] = [
   [
     "an update runs and is felt: wait and retry",
-    {
+    () => ({
       DescribeUpdate: [{ id: "u9", type: "VersionUpdate", status: "InProgress" }],
       GetMetricData: failing(),
-    },
+    }),
     [/^AWS is working on an update .*Now: wait 15 minutes and retry with back-off/],
   ],
   [
     "a fault inside AWS: the case with its evidence and the ready command",
-    withIssue("InternalFailure"),
+    () => withIssue("InternalFailure"),
     [/Now: open a support case/, /aws support create-case --region us-east-1 .*about InternalFailure/],
   ],
   [
     "the owner's fault: the command that fixes it",
-    withIssue("KmsKeyDisabled"),
+    () => withIssue("KmsKeyDisabled"),
     [/Now: enable the key now/, /aws kms enable-key --region eu-central-1 --key-id r-1/],
   ],
   [
     "a lost cluster: what to save before it is created again",
-    withIssue("VpcNotFound"),
+    () => withIssue("VpcNotFound"),
     [/Save all manifests now/, /get "\$r" -A -o yaml/, /take a snapshot of each/, /Create a new cluster/],
   ],
 ];
@@ -176,7 +177,7 @@ function withIssue(code: string): EksAnswers {
 
 for (const [ending, answers, expected] of ENDINGS)
   test(`the report ends with advice; ${ending}`, async () => {
-    const { observation } = await look(answers);
+    const { observation } = await look(answers());
     const report = terminalReport(diagnose(observation, allFindings()), {
       ...{ width: 10_000, colours: false, all: false },
     });
