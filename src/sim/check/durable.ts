@@ -3,7 +3,7 @@
 // only if there was a moment when no replica could have put the lost rows back.
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Position } from "../../member/journal/local-log.ts";
-import { shortHash } from "../../member/journal/row.ts";
+import { decodeRow, shortHash } from "../../member/journal/row.ts";
 import type { History } from "../history.ts";
 import type { SimDatabase } from "../journal/database.ts";
 import { EMPTY_TABLES, lastSeq, rowAt, type Tables } from "../journal/tables.ts";
@@ -87,7 +87,24 @@ export class DurableCheck {
       return isRebuilding || other.memberIfAny!.replica.membership.member(machine.id) !== undefined;
     });
     const isReachable = calmMillis > REACHABLE_ELECTIONS * machine.memberOptions.electionMillis;
-    return sequence - keptRows <= last && isReachable && isKnown;
+    return sequence - keptRows <= last && isReachable && isKnown && !this.#wasOverlooked(machine, machines);
+  }
+
+  /**
+   * True if the newest row forks the history, and neither its writer nor the database knows of `machine`. That writer
+   * can still look as if it were rebuilding, because it applies the last rows only after it has taken over.
+   */
+  #wasOverlooked(machine: Machine, machines: readonly Machine[]): boolean {
+    const { rows, trimmed } = this.#durable;
+    const newest = rows.at(-1);
+    const hash = newest && this.#acknowledged.get(newest.seq);
+    if (newest === undefined || hash === undefined || hash === shortHash(newest)) return false;
+    const writerId = decodeRow(newest)?.writer;
+    const writer = machines.find(({ id }) => id === writerId)?.memberIfAny;
+    const url = machine.memberOptions.peerUrls[0]!;
+    const isListed =
+      trimmed.length > 0 || rows.some(({ body }) => new TextDecoder().decode(body).includes(url));
+    return !isListed && writer !== undefined && writer.replica.membership.member(machine.id) === undefined;
   }
 
   #isHindered(machine: Machine, machines: readonly Machine[]): boolean {
