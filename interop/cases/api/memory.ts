@@ -24,8 +24,7 @@ import {
   range,
 } from "../../../test/framework/load/requests.ts";
 import { memoryMb } from "../../../test/framework/process/process-usage.ts";
-import type { Server } from "../../../test/framework/server.ts";
-import { etcdctl } from "../../../test/framework/server.ts";
+import { etcdctl, type Server } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
 const valueBytes = 10_000;

@@ -1,6 +1,7 @@
 // Follows the acknowledged rows of a journal after every event. Replicas may apply only rows that the standby has had,
 // which detects an unsafe apply even if no failover follows. After a lagging promotion, the cluster may stop or fork
 // only if there was a moment when no replica could have put the lost rows back.
+import { latin1FromBytes } from "../../base/bytes.ts";
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Position } from "../../member/journal/local-log.ts";
 import { decodeRow, shortHash } from "../../member/journal/row.ts";
@@ -102,8 +103,7 @@ export class DurableCheck {
     const writerId = decodeRow(newest)?.writer;
     const writer = machines.find(({ id }) => id === writerId)?.memberIfAny;
     const url = machine.memberOptions.peerUrls[0]!;
-    const isListed =
-      trimmed.length > 0 || rows.some(({ body }) => new TextDecoder().decode(body).includes(url));
+    const isListed = trimmed.length > 0 || rows.some(({ body }) => latin1FromBytes(body).includes(url));
     return !isListed && writer !== undefined && writer.replica.membership.member(machine.id) === undefined;
   }
 
