@@ -36,7 +36,7 @@ const TEST_LOG_LIMITS: LogLimits = {
   reserveBytes: 16 << 10,
   inlineFlushBytesMax: -1,
 };
-/** A member that has not stopped after this time is killed, as a service manager would do. */
+/** A member that has not stopped after this time is killed, as a service manager would do, and the stop fails. */
 const STOP_MILLIS_MAX = 30_000;
 
 export type HostPlan = {
@@ -114,6 +114,7 @@ export class Host {
     }
   }
 
+  /** Rejects if the member has ended without a clean shutdown. */
   async stop(): Promise<void> {
     const run = this.#run;
     if (run === undefined) return;
@@ -126,8 +127,15 @@ export class Host {
       isStopped = true;
     };
     close().catch((error: unknown) => this.#failed(run, error));
-    await this.#around.timeline.run(STOP_MILLIS_MAX, () => isStopped || !run.sandbox.isAlive);
+    const { timeline } = this.#around;
+    const earlier = this.failure;
+    const hasEnded = await timeline.run(STOP_MILLIS_MAX, () => isStopped || !run.sandbox.isAlive);
     await this.kill();
+    if (this.failure !== earlier) throw this.failure;
+    if (hasEnded || timeline.isClosed) return;
+    throw new Error(
+      `${this.plan.name} did not stop in ${STOP_MILLIS_MAX} simulated ms, and was killed; call faults.heal() first, or use kill()`,
+    );
   }
 
   kill(): Promise<void> {

@@ -1,16 +1,20 @@
 // Goal: the members of a test cluster are complete servers that can be started and stopped, and leak nothing. Method:
 // use them as a test would.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { Client } from "../client/client.ts";
 import { temporaryDirectory } from "../node/testing/temporary-directory.ts";
+import type { Disk, DiskFile } from "../ports/disk.ts";
 import { startTestServer } from "../server/embed/testing/test-server.ts";
-import type { SimDisk } from "../sim/disk.ts";
+import { SimDisk } from "../sim/disk.ts";
+import { SeededRandom } from "../sim/random.ts";
 import { Clients } from "./clients.ts";
 import { Cluster } from "./cluster.ts";
 import { startCairn } from "./index.ts";
 import { planHosts } from "./plan.ts";
+import { Sandbox } from "./sandbox.ts";
 import { started } from "./testing/started.ts";
+import { Timeline } from "./timeline.ts";
 
 async function advertised(endpoint: string): Promise<string[]> {
   const response = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
@@ -96,6 +100,55 @@ test("a fatal error stops the member, not the process", async (t) => {
   await Promise.all([assert.rejects(clients.create().put("a", "1")), cluster.simulate(11_000)]);
   assert.match(String(cluster.failure), /member-0 exited with a fatal error.*EIO/);
   await assert.rejects(cluster.members[0]!.start(), /EIO/);
+});
+
+test("a stop that ends in a kill rejects", async (t) => {
+  const { cairn, client, faults } = await started(t);
+  await client.put("a", "1");
+  faults.slowDisk(60_000);
+  await assert.rejects(cairn.members[0]!.stop(), /did not stop in 30000 simulated ms, and was killed/);
+  await cairn.members[0]!.start();
+  assert.equal(await cairn.client().get("a").text(), "1");
+});
+
+test("simulated time waits for every asynchronous operation of a disk", async () => {
+  const timeline = new Timeline(false);
+  const tracked = mock.method(timeline, "track");
+  const disk = new Sandbox(timeline, assert.ifError).disk(
+    new SimDisk({ random: new SeededRandom(1) }),
+    async () => {},
+  );
+  await disk.makeDirectory("/d");
+  const file = await disk.open("/d/file", "create");
+  const bytes = new Uint8Array(1);
+  type Asynchronous<T> = {
+    [K in keyof T as T[K] extends (...args: never[]) => Promise<unknown> ? K : never]: () => unknown;
+  };
+  // The type asks for an entry when the port gets another operation.
+  const operations: Asynchronous<DiskFile> & Asynchronous<Disk> = {
+    write: () => file.write([bytes], 0),
+    sync: () => file.sync(),
+    read: () => file.read(bytes, 0),
+    name: () => file.name(),
+    size: () => file.size(),
+    truncate: () => file.truncate(0),
+    allocate: () => file.allocate(1),
+    close: () => file.close(),
+    open: () => disk.open("/d/other", "create"),
+    exists: () => disk.exists("/d"),
+    list: () => disk.list("/d"),
+    rename: () => disk.rename("/d/other", "/d/new"),
+    remove: () => disk.remove("/d/new"),
+    makeDirectory: () => disk.makeDirectory("/e"),
+    syncDirectory: () => disk.syncDirectory("/d"),
+    lock: () => disk.lock("/d/lock"),
+    freeBytes: () => disk.freeBytes("/d"),
+  };
+  for (const [name, operation] of Object.entries(operations)) {
+    tracked.mock.resetCalls();
+    await operation();
+    assert.equal(tracked.mock.callCount(), 1, name);
+  }
 });
 
 test("with authentication, faults need no user and clients outlast their tokens", async (t) => {

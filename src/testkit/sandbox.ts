@@ -98,12 +98,12 @@ export class Sandbox {
       fsyncBlocking: () => (this.#isAlive ? file.fsyncBlocking() : undefined),
       read: (into, position) => this.#run(() => file.read(into, position)),
       readSync: (into, position) => file.readSync(into, position),
-      name: async () => (this.#isAlive ? await file.name() : "kept"),
+      name: () => this.#run(() => file.name()),
       nameSync: () => (this.#isAlive ? file.nameSync() : "kept"),
       size: () => this.#run(() => file.size()),
       sizeSync: () => file.sizeSync(),
       truncate: (size) => this.#run(() => file.truncate(size)),
-      allocate: (size) => this.#run(() => file.allocate(size)),
+      allocate: (size, content) => this.#run(() => file.allocate(size, content)),
       close: this.#own(() => file.close()),
     };
   }

@@ -139,6 +139,10 @@ export class Timeline {
     this.#setAlarm();
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   get #isFlowing(): boolean {
     return this.#flows && this.#holds === 0 && !this.#isClosed;
   }

@@ -42,7 +42,10 @@ export interface CairnMember {
   readonly endpoint: string;
   /** False after a stop, a kill, a fatal error, or its removal from the cluster. */
   readonly running: boolean;
-  /** Like SIGTERM: lets calls complete and transfers leadership. Open streams add one simulated second. */
+  /**
+   * Like SIGTERM: lets calls complete and transfers leadership. Open streams add one simulated second. Rejects if the member
+   * fails meanwhile, or if it has to be killed because it still runs after 30 simulated seconds.
+   */
   stop(): Promise<void>;
   /** Like SIGKILL: connections break without notice. */
   kill(): Promise<void>;
