@@ -19,6 +19,7 @@ import { CorruptionError } from "../storage/log/errors.ts";
 import { ValueWindow, WINDOW_BYTES } from "../storage/log/read/value-window.ts";
 import { encodeSnapshotResponse } from "../wire/generated/etcdserverpb.ts";
 import { writeUint64Number, writeVarint32 } from "../wire/writer.ts";
+import { wantsLeader } from "./admission/gate.ts";
 import { ChunkRing } from "./chunk-ring.ts";
 
 /** etcd's snapshotSendBufferSize. */
@@ -68,7 +69,8 @@ export class Snapshots {
   }
 
   send(call: ServerCall): void {
-    const lastIndex = lastStrandedIndex(this.#parts.replica);
+    // A client that requires a leader, such as a continuous backup, gets only committed entries.
+    const lastIndex = wantsLeader(call) ? undefined : lastStrandedIndex(this.#parts.replica);
     if (lastIndex === undefined) this.#stream(call, undefined);
     else if (this.#hasCopy) call.fail(errors.tooManyRequests);
     else void this.#sendCopy(call, lastIndex);

@@ -157,7 +157,7 @@ test("a new term forgets the offers and announcements, and announces nothing bef
   node.pump();
   node.step(T.MsgVoteResp, 2, { term: 2 });
   const { earlyCommit: state } = node.raw;
-  assert.deepEqual([state.announced, state.lastAnnounced], [0, 2]);
+  assert.equal(state.announced, 0);
   for (const from of [2, 3]) node.step(T.MsgAppResp, from, { term: 2, index: 3 });
   assert.deepEqual(announcements(node.propose("b")), []);
 

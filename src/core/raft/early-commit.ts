@@ -33,12 +33,10 @@ type Raft = {
 /** A later form of the rule would be offered with another number. */
 const VERSION = 1;
 
-export type Announcements = Readonly<Pick<EarlyCommit, "announced" | "lastAnnounced">>;
+export type Announcements = Readonly<Pick<EarlyCommit, "announced">>;
 
 /** The rule's state in one term. None of it needs to survive a restart. */
 export class EarlyCommit {
-  /** Like `announced`, but it outlasts the term. */
-  lastAnnounced = 0;
   readonly #raft: Raft;
   readonly #policy: EarlyCommitPolicy | undefined;
   /** On a leader, what it has announced to each member that offers the rule. */
@@ -105,7 +103,6 @@ export class EarlyCommit {
     if (index === 0) return 0;
     this.#offers.set(to.id, index);
     this.#announced = index;
-    this.lastAnnounced = index;
     return index;
   }
 

@@ -85,6 +85,8 @@ export type ReplicationLag = {
 export interface RaftState {
   /** True while there may be no leader only because a leadership transfer is under way. */
   readonly isHandingOver: boolean;
+  /** False after an election timeout without a message of the leader. A learner never campaigns, so it still names that leader. */
+  readonly hasActiveLeader: boolean;
   readonly replication: ReplicationLag;
   readonly applyState: ApplyState;
   /** What a follower may have committed before this member (decision 384). */

@@ -649,6 +649,10 @@ class RaftView implements RaftState {
     return this.#parts.applying.state;
   }
 
+  get hasActiveLeader(): boolean {
+    return this.#parts.node.hasActiveLeader;
+  }
+
   get isHandingOver(): boolean {
     return this.#parts.electionTimer.isTransferUnderWay;
   }

@@ -3,7 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
-import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { putRequest } from "../../sim/client.ts";
+import type { Machine } from "../../sim/machine.ts";
+import { raftOf } from "../../sim/raft-of.ts";
+import { type Cluster, others, started } from "../../sim/testing/cluster.ts";
 import {
   decodeMemberAddResponse,
   decodeMemberRemoveResponse,
@@ -12,10 +16,7 @@ import {
   encodeMemberRemoveRequest,
   encodePutRequest,
 } from "../../wire/generated/etcdserverpb.ts";
-import { putRequest } from "../client.ts";
-import type { Machine } from "../machine.ts";
-import { raftOf } from "../raft-of.ts";
-import { type Cluster, others, started } from "../testing/cluster.ts";
+import type { InitialCluster } from "./initial-cluster.ts";
 
 async function force(cluster: Cluster, machine: Machine): Promise<void> {
   machine.memberOptions = { ...machine.memberOptions, forceNewCluster: true };
@@ -23,7 +24,7 @@ async function force(cluster: Cluster, machine: Machine): Promise<void> {
   await cluster.leader([machine]);
 }
 
-test("the survivor of three becomes a single-member cluster with all entries up to its last write of keys", async () => {
+test("the survivor of three becomes a single-member cluster with its whole log", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
   for (let n = 0; n < 30; n++) await cluster.put(leader, `k${n}`, `${n}`);
@@ -44,11 +45,13 @@ test("the survivor of three becomes a single-member cluster with all entries up 
   assert.deepEqual(raftOf(engine).confState.voters, [leader.id]);
   assert.equal(leader.member.replica.membership.clusterId, clusterId);
   const name = leader.memberOptions.name;
-  assert.ok(cluster.lines.includes(`${name} discarding uncommitted WAL entries`));
+  assert.ok(
+    cluster.lines.includes(`${name} keeping uncommitted WAL entries that may have been acknowledged`),
+  );
   assert.ok(cluster.lines.includes(`${name} forcing restart member`));
   assert.equal(await cluster.get(leader, "k29"), "29");
   assert.equal(await cluster.get(leader, "never committed"), "x");
-  assert.equal(leader.member.replica.lessor.size, 0);
+  assert.equal(leader.member.replica.lessor.size, 1);
   await cluster.put(leader, "alone", "1");
 
   // A second forced start and a normal start change nothing more.
@@ -76,7 +79,7 @@ test("a killed follower keeps the writes after the last commit index on its disk
   await cluster.put(survivor, "alone", "1");
 });
 
-test("a forced learner becomes the only voter", async () => {
+test("a learner that survives has its whole log in its snapshot, and becomes the only voter", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
   await cluster.pass(7000);
@@ -99,14 +102,30 @@ test("a forced learner becomes the only voter", async () => {
   const learner = await cluster.join("m9", url, join(added));
   await cluster.put(leader, "k", "v");
   await cluster.pass(1000);
-  for (const machine of cluster.machines.slice(0, 3)) machine.kill();
+  for (const machine of cluster.machines.slice(0, 3)) if (machine !== leader) machine.kill();
+  leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "in doubt")), () => {});
+  await cluster.pass(100);
+  leader.kill();
+  await cluster.pass(2000);
+  const hasTail = async (metadata: Record<string, string>): Promise<boolean> => {
+    const call = learner.call("/etcdserverpb.Maintenance/Snapshot", EMPTY, () => {}, { metadata })!;
+    await cluster.until("the snapshot", () => call.done);
+    assert.equal(call.error, undefined);
+    return Buffer.concat(call.messages).includes("in doubt");
+  };
+  assert.equal(await hasTail({}), true);
+  assert.equal(
+    await hasTail({ hasleader: "true" }),
+    false,
+    "a continuous backup gets only what is committed",
+  );
   await cluster.finish("a stop", learner.stop());
   await force(cluster, learner);
   assert.deepEqual(
     learner.member.replica.membership.members().map(({ id, isLearner }) => [id, isLearner]),
     [[learner.id, false]],
   );
-  assert.equal(await cluster.get(learner, "k"), "v");
+  assert.equal(await cluster.get(learner, "k"), "in doubt");
   await cluster.put(learner, "k", "w");
 });
 
@@ -128,7 +147,7 @@ test("the data of a removed member is rejected with an instruction", async () =>
 });
 
 for (const removed of ["itself", "another member"])
-  test(`a survivor starts although an uncommitted removal of ${removed} precedes its last write`, async () => {
+  test(`a survivor keeps the write that follows an uncommitted removal of ${removed}`, async () => {
     // The strict check would wait for a test write, and never propose the removal.
     const cluster = await started(3, { strictReconfigCheck: false });
     const leader = await cluster.leader();
@@ -144,6 +163,6 @@ for (const removed of ["itself", "another member"])
     assert.equal(log.raft.lastIndex(), engine.committedIndex + 2);
     for (const machine of cluster.machines) machine.kill();
     await force(cluster, survivor);
-    assert.equal(await cluster.get(survivor, "k"), removed === "itself" ? undefined : "v");
+    assert.equal(await cluster.get(survivor, "k"), "v");
     assert.equal(survivor.member.replica.membership.members().length, 1);
   });

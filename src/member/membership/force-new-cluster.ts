@@ -1,9 +1,9 @@
 // --force-new-cluster: turns this member's data into a single-member cluster, after a permanent loss of quorum. It runs
-// before raft starts. Unlike etcd, it keeps uncommitted writes of keys, which a follower may have acknowledged (decision 384).
-// A committed removal entry is then appended for each other member, so that each removal has its usual effects. Using the
-// flag on two members that cannot reach each other splits the cluster.
+// before raft starts. Like every recovery from one survivor, it keeps the whole log, because any entry in it may have been
+// acknowledged (docs/design/replication.md). A committed removal entry is then appended for each other member, so that each
+// removal has its usual effects. Using the flag on two members that cannot reach each other splits the cluster.
 import { type Index, memberId, type Term } from "../../base/brand.ts";
-import { EMPTY } from "../../base/bytes.ts";
+import { copyBytes, EMPTY } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember, Membership } from "../../core/cluster/membership.ts";
 import { ConfChangeType } from "../../core/raft/conf-change.ts";
@@ -13,12 +13,11 @@ import type { Logger } from "../../ports/logger.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import type { Log } from "../../storage/log/log.ts";
-import { writesKeys } from "../requests/request.ts";
 import { memberChangeEntry, memberWithUrls } from "./member-change.ts";
 
 /** etcd's default, for a member whose peer URLs are unknown. */
 const PEER_URL_DEFAULT = "http://localhost:2380";
-/** Bytes of entries read per call in the search for membership changes and writes. */
+/** Bytes of entries read per call. */
 const READ_BYTES = 1 << 20;
 
 export type ForcedState = {
@@ -28,45 +27,35 @@ export type ForcedState = {
 };
 
 /**
- * Appends the removal entries to a started, non-empty log. A crash before the fsync leaves the directory unchanged.
- * After the fsync this is the only member, even if the next start omits the flag.
+ * Appends the removal entries to a started, non-empty log. After the fsync this is the only member, even if the next start
+ * omits the flag.
  */
 export function forceNewCluster(log: Log, state: ForcedState, directory: string, logger: Logger): void {
   const { localId, clusterId } = state.membership;
   const hardState = log.hardState ?? { term: 0 as Term, vote: 0n, commit: 0 as Index };
-  // Applied entries are committed, even if the hard state on disk does not include them yet.
-  const known = Math.max(hardState.commit, state.applied) as Index;
-  const kept = lastWriteOfKeys(log, localId, known);
-  const members = membersAt(log, state, kept);
-  const commit = committedAlone(log, members, localId, kept);
+  const [known, last] = [knownCommit(log, state), log.raft.lastIndex()];
+  const members = membersAt(log, state, known);
   refuseRemoved(members, state.membership, directory);
-  if (kept > known) {
+  if (last > known) {
     logger.info("keeping uncommitted WAL entries that may have been acknowledged", {
       "entry-index": known + 1,
-      "number-of-kept-entries": kept - known,
+      "number-of-kept-entries": last - known,
     });
   }
-  const last = log.raft.lastIndex();
-  if (last > commit) {
-    logger.info("discarding uncommitted WAL entries", {
-      "entry-index": commit + 1,
-      "commit-index-from-wal": commit,
-      "number-of-discarded-entries": last - commit,
-    });
+  const added: Pick<Entry, "type" | "data">[] = [];
+  for (const entry of entriesBetween(log, known, last)) {
+    // A removed id can never return, so this removal becomes an empty entry. That rewrites the entries after it.
+    if (isRemovalOf(localId, entry)) added.push({ type: EntryType.Normal, data: EMPTY });
+    else {
+      if (entry.type === EntryType.ConfChange) applyChange(members, entry.data);
+      if (added.length > 0) added.push({ type: entry.type, data: copyBytes(entry.data) });
+    }
   }
-  const data = changes(members, state.membership);
-  // Uncommitted entries are discarded only by overwriting them, so append an empty entry if there is nothing else.
-  if (data.length === 0 && last > commit) data.push(EMPTY);
-  const term = Math.max(hardState.term, termAt(log, commit)) as Term;
-  const entries = data.map(
-    (each, at): Entry => ({
-      term,
-      index: (commit + 1 + at) as Index,
-      type: each.length === 0 ? EntryType.Normal : EntryType.ConfChange,
-      data: each,
-    }),
-  );
-  const committed = (commit + entries.length) as Index;
+  const first = last + 1 - added.length;
+  for (const data of changes(members, state.membership)) added.push({ type: EntryType.ConfChange, data });
+  const term = Math.max(hardState.term, termAt(log, last)) as Term;
+  const entries = added.map((each, at): Entry => ({ ...each, term, index: (first + at) as Index }));
+  const committed = (first + entries.length - 1) as Index;
   // As in etcd, the vote is kept.
   log.writer.append(entries, { term, vote: hardState.vote, commit: committed });
   log.writer.flushSync();
@@ -76,6 +65,11 @@ export function forceNewCluster(log: Log, state: ForcedState, directory: string,
     "wal-commit-index": hardState.commit,
     "commit-index": committed,
   });
+}
+
+/** Applied entries are committed, even if the hard state on disk does not include them yet. */
+function knownCommit(log: Log, { applied }: ForcedState): Index {
+  return Math.max(log.hardState?.commit ?? 0, applied) as Index;
 }
 
 type Role = "voter" | "learner" | "removed";
@@ -94,7 +88,7 @@ function membersAt(log: Log, { confState, applied }: ForcedState, commit: Index)
 
 /** The other voters that a forced start would remove, plus this member if it is a voter. */
 export function votersBeforeForce(log: Log, state: ForcedState): ClusterMember[] {
-  const commit = Math.max(log.hardState?.commit ?? 0, state.applied) as Index;
+  const commit = knownCommit(log, state);
   const known = new Map(state.membership.members().map((member) => [member.id, member]));
   for (const data of changesBetween(log, state.applied, commit)) {
     const named = memberWithUrls(data);
@@ -118,40 +112,9 @@ function* changesBetween(log: Log, applied: Index, commit: Index): Generator<Uin
     if (type === EntryType.ConfChange) yield data;
 }
 
-/**
- * The last entry that this member may have announced, or else `known`. The log records neither announcements nor whether
- * the feature gate was on, and its commit index lags, so entries of any kind may precede that entry.
- */
-function lastWriteOfKeys(log: Log, localId: bigint, known: Index): Index {
-  let last = known;
-  for (const { type, index, data } of entriesBetween(log, known, log.raft.lastIndex())) {
-    if (type === EntryType.Normal && writesKeys(data)) last = index;
-    const change = type === EntryType.ConfChange ? decodeConfChange(data) : undefined;
-    // A member announces nothing after its own removal, and keeping the removal would make its data unusable.
-    if (change?.type === ConfChangeType.RemoveNode && change.nodeId === localId) break;
-  }
-  return last;
-}
-
-/**
- * A sole voter commits an entry just by writing it, so such entries are counted as committed, up to the change that
- * adds another voter. This preserves every write that the member acknowledged between two forced starts.
- */
-function committedAlone(log: Log, members: Map<bigint, Role>, localId: bigint, known: Index): Index {
-  const last = log.raft.lastIndex();
-  let commit: number = known;
-  while (commit < last && isSoleVoter(members, localId)) {
-    const entries = log.raft.entries((commit + 1) as Index, (commit + 2) as Index, READ_BYTES);
-    if (typeof entries === "string") break;
-    commit++;
-    if (entries[0]!.type === EntryType.ConfChange) applyChange(members, entries[0]!.data);
-  }
-  return commit as Index;
-}
-
-function isSoleVoter(members: ReadonlyMap<bigint, Role>, localId: bigint): boolean {
-  for (const [id, role] of members) if (role === "voter" && id !== localId) return false;
-  return members.get(localId) === "voter";
+function isRemovalOf(id: bigint, { type, data }: Entry): boolean {
+  const change = type === EntryType.ConfChange ? decodeConfChange(data) : undefined;
+  return change?.type === ConfChangeType.RemoveNode && change.nodeId === id;
 }
 
 function applyChange(members: Map<bigint, Role>, data: Uint8Array): void {

@@ -1,6 +1,6 @@
-// A member without a quorum may be the last copy of writes that a follower has acknowledged, and that it can no longer commit
-// (decision 384). For a client's snapshot, they are applied to a copy of its index. The member's own state must never get them,
-// because the other members may be alive, and replace them.
+// A member without a quorum may be the last copy of acknowledged changes that it can no longer commit. For a client's
+// snapshot, its whole log is applied to a copy of its state. The member's own state must never get those entries, because the
+// other members may be alive, and replace them.
 import { assert } from "../../base/assert.ts";
 import type { Index } from "../../base/brand.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
@@ -13,22 +13,22 @@ import { attachLeases, smallTables } from "./small-tables.ts";
 
 type Parts = Pick<
   Replica,
-  "engine" | "appliedWaits" | "conditions" | "log" | "store" | "applyContext" | "reader" | "clock" | "options"
+  "engine" | "appliedWaits" | "log" | "store" | "applyContext" | "reader" | "clock" | "options"
 >;
 
 /** The last entry that a snapshot must include although the member cannot apply it; undefined if there is none. */
-export function lastStrandedIndex({ engine, appliedWaits, conditions, log }: Parts): Index | undefined {
+export function lastStrandedIndex({ engine, appliedWaits, log }: Parts): Index | undefined {
+  const { raft } = engine;
+  if (raft === undefined) return undefined;
   const { overdue } = appliedWaits;
   const lacksQuorum = engine.isLeader
     ? overdue.term === engine.term && overdue.index > engine.committedIndex
-    : engine.leader === 0n;
-  if (!lacksQuorum || engine.raft === undefined) return undefined;
+    : !raft.hasActiveLeader && !raft.isHandingOver;
+  if (!lacksQuorum) return undefined;
   // A leader's snapshot is replacing the log.
   if (log.raft.firstIndex() > engine.appliedIndex + 1) return undefined;
   const last = log.raft.lastIndex();
-  // Announcements are not stored, so after a restart any entry may have been announced.
-  const index = conditions.has("starting") ? last : Math.min(last, engine.raft.earlyCommit.lastAnnounced);
-  return index > engine.appliedIndex ? (index as Index) : undefined;
+  return last > engine.appliedIndex ? last : undefined;
 }
 
 /**

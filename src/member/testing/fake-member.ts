@@ -50,6 +50,7 @@ export class FakeMember {
   readonly conditions = new Conditions();
   readonly raft = {
     isHandingOver: false,
+    hasActiveLeader: true,
     applyState: "running" as ApplyState,
     replication: { flushedIndex: 10, isAtBound: false, lagMillis: 0, followers: 0 },
   };

@@ -483,5 +483,5 @@ test("one member with EarlyCommit=false ends all announcements, as a follower an
   leader.member.replica.engine.transferLeader(third.id);
   await cluster.pass(SETTLE_MILLIS);
   for (const machine of [follower, leader]) assert.equal(await roundTripsOfPut(cluster, machine), 2);
-  assert.equal(third.member.replica.engine.raft?.earlyCommit.lastAnnounced, 0);
+  assert.equal(third.member.replica.engine.raft?.earlyCommit.announced, 0);
 });

@@ -31,7 +31,8 @@ export async function downloadSnapshot(
   const { dbSize } = await member.maintenance.status({ signal });
   const began = member.clock.now();
   let size = 0;
-  for await (const bytes of checkedSnapshot(member.maintenance.snapshot({ signal }))) {
+  // The snapshot of a Cairn member without a leader includes entries that the cluster may still replace.
+  for await (const bytes of checkedSnapshot(member.maintenance.snapshot({ requireLeader: true, signal }))) {
     file.append(bytes);
     size += bytes.length;
     work.progress("taking a snapshot", size, dbSize);
