@@ -119,7 +119,7 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
     digest,
     logger,
     expected: undefined,
-    limits: { ...LOG_LIMITS, ...entryLimits(options) },
+    limits: { ...(world.logLimits ?? LOG_LIMITS), ...entryLimits(options) },
     onFatal: world.onFatal,
     onSpace: () => {},
   });
