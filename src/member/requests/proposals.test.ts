@@ -1,7 +1,10 @@
-// Goal: pending proposals are limited in number and in bytes, and completed ones free their share.
+// Goal: a caller gets the result of its own proposal, or one error. Pending proposals are limited in number and in bytes,
+// and completed ones free their share.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { errors } from "../../base/errors.ts";
 import { type Pending, Proposals } from "./proposals.ts";
+import { etcdRequestId } from "./request.ts";
 
 function pending(id: number, bytes: number): Pending {
   const waiter = { applied() {}, failed() {} };
@@ -25,4 +28,37 @@ test("proposals are admitted up to 100,000", () => {
   assert.equal(proposals.admits(1), false);
   proposals.take(7n);
   assert.equal(proposals.admits(1), true);
+});
+
+test("the entry of another member or of an earlier process is not taken for a caller's proposal", () => {
+  const proposals = new Proposals();
+  const own = { ...pending(0, 1), id: etcdRequestId(1n, 5000) };
+  proposals.add(own);
+  for (const id of [etcdRequestId(2n, 5000), etcdRequestId(1n, 4999), etcdRequestId(1n, 5000 - 2 ** 24)])
+    assert.deepEqual([proposals.has(id), proposals.take(id)], [false, undefined]);
+  assert.deepEqual(
+    [proposals.has(own.id), proposals.take(own.id), proposals.take(own.id)],
+    [true, own, undefined],
+  );
+});
+
+test("a proposal fails once, at its deadline, and only its observer learns of a late result", () => {
+  const proposals = new Proposals();
+  const failed: string[] = [];
+  const observer = { proposed() {}, applied() {} };
+  for (const [id, deadline] of [30, 20, 20, 10].entries()) {
+    const waiter = {
+      applied() {},
+      failed: (error: unknown) => failed.push(`${id} ${error === errors.timeout}`),
+    };
+    proposals.add({ ...pending(id, 5), waiter, observer, deadline });
+  }
+  proposals.expire(20, () => errors.timeout);
+  assert.deepEqual([failed, proposals.bytes], [["1 true", "2 true", "3 true"], 5]);
+  assert.deepEqual(
+    [proposals.take(1n), proposals.takeOverdue(1n), proposals.takeOverdue(1n), proposals.takeOverdue(0n)],
+    [undefined, observer, undefined, undefined],
+  );
+  proposals.failAll();
+  assert.deepEqual([failed.slice(3), proposals.size], [["0 false"], 0]);
 });
