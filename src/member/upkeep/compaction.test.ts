@@ -1,5 +1,5 @@
-// Goal: a compaction pauses between batches exactly as configured. Method: a member compacts a known number of rows, on
-// a simulated clock that advances only during pauses.
+// Goal: a compaction pauses between batches exactly as configured, and always ends. Method: a member compacts a known number
+// of rows, on a simulated clock that advances only during pauses.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Serving } from "../../sim/testing/member.ts";
@@ -28,4 +28,28 @@ test("a compaction pauses after each batch", async () => {
   assert.ok(without < 1000, `${without}`);
   assert.ok(small >= (PUTS / 10 - 1) * 1000 && small < (PUTS / 10 + 2) * 1000, `${small}`);
   assert.ok(large >= (PUTS / 100 - 1) * 1000 && large < (PUTS / 100 + 2) * 1000, `${large}`);
+});
+
+test("a compaction that a hold or a restart has interrupted is finished", async () => {
+  const serving = await Serving.start();
+  const compact = async (physical: boolean) => {
+    await serving.put("k", "old");
+    const revision = await serving.put("k", "new");
+    const hold = serving.machine.member.replica.store.hold();
+    const call = serving.begin("KV/Compact", encodeCompactionRequest({ revision, physical }));
+    await serving.pass(100);
+    assert.equal(call.done, !physical);
+    return { revision, hold, call };
+  };
+  const first = await compact(true);
+  first.hold.release();
+  await serving.until(first.call.ended);
+  const { store } = serving.machine.member.replica;
+  assert.deepEqual([store.rows, store.compactionHashes.at(-1)?.revision], [1, first.revision]);
+  const second = await compact(false);
+  await serving.until(serving.machine.stop());
+  await serving.boot();
+  await serving.pass(10);
+  const restarted = serving.machine.member.replica.store;
+  assert.deepEqual([restarted.rows, restarted.finishedCompaction], [1, second.revision]);
 });
