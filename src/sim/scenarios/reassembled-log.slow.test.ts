@@ -2,69 +2,14 @@
 // operator must do. Method: kill all members, and zero records of each.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ReopenError } from "../../member/membership/advice.ts";
 import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { copiesOf } from "../check/damage.ts";
 import { putRequest } from "../client.ts";
 import { rollBack } from "../fault/rollback.ts";
 import type { Machine } from "../machine.ts";
-import { type Cluster, others, started } from "../testing/cluster.ts";
-
-const KEYS = 24;
-const WAITING = "/data/member/cairn/WAITING";
-const valueFor = (n: number): string => `<${n}>`.padEnd(300, "v");
-const count = ({ lines }: Cluster, text: string): number =>
-  lines.filter((line) => line.includes(text)).length;
-
-/** A killed cluster. Its checkpoints have the first six keys, and the others are from two later terms. */
-async function killed(members = 3): Promise<Cluster> {
-  const cluster = await started(members, { electionMillis: 500, catchUpEntries: 2 });
-  for (let n = 0; n < KEYS; n++) {
-    if (n === 6) for (const machine of cluster.machines) await cluster.finish("a stop", machine.stop());
-    if (n === 12) for (const machine of cluster.machines) machine.kill();
-    await cluster.start();
-    await cluster.put(await cluster.leader(), `k${n}`, valueFor(n));
-  }
-  await cluster.pass(3000);
-  for (const machine of cluster.machines) machine.kill();
-  return cluster;
-}
-
-/** Zeroes the record of a key with its frame, or everything from there on. */
-function erase(machine: Machine, n: number, extent: "record" | "tail" = "record"): void {
-  machine.disk.restart();
-  const { path, from, to } = copiesOf(machine, valueFor(n))[0]!;
-  machine.disk.place(
-    path,
-    machine.disk.bytesOf(path).fill(0, from - 120, extent === "tail" ? undefined : to),
-  );
-}
-
-/** Keeps the machines running until all have their data, and returns false if that takes longer than `millis`. */
-async function heals(cluster: Cluster, machines = cluster.machines, millis = 15_000): Promise<boolean> {
-  for (const end = cluster.clock.now() + millis; cluster.clock.now() < end; await cluster.pass(100)) {
-    for (const machine of machines.filter(({ on }) => !on)) {
-      if (!(machine.fatal instanceof ReopenError)) assert.ifError(machine.fatal);
-      await cluster.finish("a start", machine.start());
-    }
-    if (machines.every(({ memberIfAny }) => memberIfAny?.replica.conditions.has("rebuilding") === false))
-      return true;
-  }
-  return false;
-}
-
-async function assertWhole(cluster: Cluster): Promise<void> {
-  assert.ok(await heals(cluster));
-  const leader = await cluster.leader();
-  for (let n = 0; n < KEYS; n++) assert.equal(await cluster.get(leader, `k${n}`), valueFor(n));
-  assert.equal(new Set(await cluster.hashes()).size, 1);
-  for (const { disk } of cluster.machines)
-    assert.deepEqual(
-      [...disk.inodes.keys()].filter((path) => /reassembly|WAITING/.test(path)),
-      [],
-    );
-}
+import { others } from "../testing/cluster.ts";
+import { assertWhole, count, erase, heals, KEYS, killed, valueFor, WAITING } from "../testing/reassembly.ts";
 
 const reportOf = ({ disk }: Machine) => JSON.parse(Buffer.from(disk.bytesOf(WAITING)).toString());
 
@@ -122,19 +67,6 @@ test("an entry that a later leader has replaced does not fill a gap", async () =
   assert.ok(cluster.machines.every(({ leadsTerm }) => leadsTerm === 0));
   assert.equal(count(cluster, "cannot elect a leader"), 1);
   assert.notEqual(reportOf(leader)["best-member"], old.memberOptions.name);
-});
-
-test("members that have also lost their newest checkpoint continue from the one before", async () => {
-  const cluster = await killed();
-  await cluster.start();
-  for (const machine of cluster.machines) await cluster.finish("a stop", machine.stop());
-  for (const [at, machine] of cluster.machines.entries()) {
-    erase(machine, 9 + 3 * at);
-    const images = [...machine.disk.inodes.keys()].filter((path) => path.endsWith(".image"));
-    machine.disk.place(images.sort().at(-1)!, new Uint8Array(0));
-  }
-  await assertWhole(cluster);
-  assert.equal(count(cluster, "moved the damaged log aside"), 3);
 });
 
 test("a leader gets a value whose last sound copies were set aside", async () => {

@@ -2,37 +2,10 @@
 // files lose their names. Method: the shortest history for each on the simulated disk, ending with a power loss.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { localProblems } from "../../member/health/problems.ts";
-import { encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { copiesOf } from "../check/damage.ts";
-import { putRequest } from "../client.ts";
 import type { Machine } from "../machine.ts";
-import { type Cluster, others, started } from "../testing/cluster.ts";
-
-const VALUE = "v".repeat(3000);
-const PUT = encodePutRequest(putRequest("unlucky", "u".repeat(3000)));
-
-async function prepared(members: number) {
-  const cluster = await started(members);
-  const leader = await cluster.leader();
-  await cluster.put(leader, "before", VALUE);
-  return { cluster, leader };
-}
-
-async function survivesPowerLoss(cluster: Cluster): Promise<void> {
-  await cluster.put(await cluster.leader(), "after", VALUE);
-  for (const machine of cluster.machines) machine.powerLoss();
-  await cluster.start();
-  const leader = await cluster.leader();
-  for (const key of ["before", "after"]) assert.equal(await cluster.get(leader, key), VALUE);
-  for (const { member } of cluster.machines) assert.equal(member.repairer.copiesTaken, 0);
-}
-
-async function remove({ disk }: Machine, pattern: RegExp): Promise<void> {
-  await Promise.all(
-    [...disk.inodes.keys()].filter((path) => pattern.test(path)).map((path) => disk.remove(path)),
-  );
-}
+import { others } from "../testing/cluster.ts";
+import { PUT, prepared, remove, survivesPowerLoss, VALUE } from "../testing/lost-files.ts";
 
 test("a restart after a failed fsync stores the records that only the page cache has", async () => {
   const { cluster, leader } = await prepared(1);
@@ -123,51 +96,3 @@ for (const members of [1, 3]) {
     await survivesPowerLoss(cluster);
   });
 }
-
-test("a request to write the files again does not count for a later deletion", async () => {
-  const { cluster, leader } = await prepared(1);
-  leader.disk.place("/data/REWRITE", new Uint8Array());
-  await cluster.finish("a deletion", remove(leader, /(?<!REWRITE)$/));
-  await cluster.pass(60_000);
-  assert.deepEqual([...leader.disk.inodes.keys()], []);
-});
-
-test("a member creates no file during a slow deletion", async () => {
-  const { cluster, leader } = await prepared(1);
-  for (const path of [...leader.disk.inodes.keys()].sort()) {
-    await cluster.finish("a deletion", leader.disk.remove(path));
-    await cluster.pass(3000);
-    await cluster.finish("a checkpoint", leader.member.housekeeping.checkpointNow());
-  }
-  assert.deepEqual([...leader.disk.inodes.keys()], []);
-});
-
-test("a single member that is stopped right after the deletion of a segment keeps its data", async () => {
-  const { cluster, leader } = await prepared(1);
-  await cluster.finish("a deletion", remove(leader, /segment$/));
-  await cluster.finish("a stop", leader.stop());
-  await cluster.start();
-  await survivesPowerLoss(cluster);
-});
-
-test("a member acknowledges nothing until its directory is moved back", async () => {
-  const { cluster, leader } = await prepared(1);
-  await cluster.finish("a move", leader.disk.rename("/data", "/away"));
-  await cluster.fails(leader, "KV/Put", PUT);
-  assert.match(localProblems(leader.member.replica).join(), /deleted, moved or replaced/);
-  assert.equal(await leader.disk.exists("/data"), false);
-  await cluster.finish("a move", leader.disk.rename("/away", "/data"));
-  await cluster.finish("an fsync", leader.disk.syncDirectory("/"));
-  await survivesPowerLoss(cluster);
-});
-
-test("a member never changes a directory that has taken the place of its own", async () => {
-  const { cluster, leader } = await prepared(1);
-  await cluster.finish("a deletion", remove(leader, /./));
-  const path = "/data/member/cairn/MANIFEST";
-  leader.disk.place(path, Uint8Array.of(1));
-  await cluster.fails(leader, "KV/Put", PUT);
-  await cluster.finish("a stop", leader.stop());
-  assert.deepEqual([...leader.disk.inodes.keys()], [path]);
-  assert.deepEqual(leader.disk.bytesOf(path), Uint8Array.of(1));
-});

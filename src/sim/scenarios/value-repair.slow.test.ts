@@ -7,36 +7,15 @@ import { errors } from "../../base/errors.ts";
 import { REPAIRS_PER_DAY_MAX } from "../../member/damage/repair/repair-history.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import {
-  AlarmAction,
-  AlarmType,
   createWatchCreateRequest,
   decodeWatchResponse,
-  encodeAlarmRequest,
   encodeWatchRequest,
 } from "../../wire/generated/etcdserverpb.ts";
-import { DATA_DIRECTORY, type Machine } from "../machine.ts";
-import type { Cluster } from "../testing/cluster.ts";
-import { COMPARING, evict, filled, NOTHING, READS, range, responseOf, valueOfKey } from "../testing/reads.ts";
+import { DATA_DIRECTORY } from "../machine.ts";
+import { flip, flipper, repaired } from "../testing/damaged-values.ts";
+import { evict, filled, READS, range, responseOf, valueOfKey } from "../testing/reads.ts";
 
 const DIRECTORY = logDirectory(DATA_DIRECTORY, "");
-
-/** Returns a function that flips a bit of the key's value, and returns the path of its file. */
-function flipper({ member, disk }: Machine, key: string): () => string {
-  const { store, log } = member.replica;
-  const slot = store.find(utf8ToBytes(key), store.currentRevision);
-  const [{ path }, offset] = [log.values.fileOf(store.fileOf(slot))!.disk, store.offsetOf(slot)];
-  return () => {
-    disk.flipBit(path, offset + 1, 2);
-    return path;
-  };
-}
-
-const flip = (machine: Machine, key: string): string => flipper(machine, key)();
-
-function repaired(cluster: Cluster, machine: Machine, files = 1): Promise<void> {
-  const { repairer } = machine.member;
-  return cluster.until("the repair", () => repairer.filesRepaired >= files && repairer.damagedFiles === 0);
-}
 
 for (const [what, method, request, large] of READS) {
   test(`${what} waits for a damaged value, and gets the same response`, async () => {
@@ -63,19 +42,6 @@ test("a watcher gets a damaged previous value", async () => {
     valueOfKey("k2"),
   );
   await repaired(cluster, follower);
-});
-
-test("a leader that cannot apply a compare hands over, and applies it once the value has arrived", async (t) => {
-  const { cluster, leader, follower } = await filled();
-  flip(leader, "k2");
-  const behind = t.mock.method(leader.member.replica.network.peers, "copies", async () =>
-    Array.from({ length: 10 }, () => ({ state: "behind" as const, bytes: NOTHING })),
-  );
-  assert.equal(await cluster.errorOf(follower, "KV/Txn", COMPARING), undefined);
-  await cluster.until("another leader", () => leader.leadsTerm === 0);
-  assert.notEqual(await cluster.leader(), leader);
-  behind.mock.restore();
-  assert.equal(await cluster.get(leader, "equal"), "yes");
 });
 
 for (const how of ["running", "stopped", "killed", "in a run"]) {
@@ -128,23 +94,6 @@ test("a single member serves what is sound, also after restarts", async () => {
     leader.kill();
   }
   assert.equal(cluster.lines.filter((line) => line.endsWith("damaged values have no sound copy")).length, 2);
-});
-
-test("nothing is fetched while the CORRUPT alarm is raised", async () => {
-  const { cluster, leader, follower } = await filled(3, { scrubMillis: 1000 });
-  const alarm = (action: AlarmAction) =>
-    cluster.errorOf(
-      leader,
-      "Maintenance/Alarm",
-      encodeAlarmRequest({ action, memberId: leader.id, alarm: AlarmType.CORRUPT }),
-    );
-  await alarm(AlarmAction.ACTIVATE);
-  await cluster.pass(200);
-  flip(follower, "k2");
-  await cluster.pass(5000);
-  assert.equal(follower.member.repairer.damagedFiles, 1);
-  await alarm(AlarmAction.DEACTIVATE);
-  await repaired(cluster, follower);
 });
 
 test("the scrubber finds damage in every file that a start needs, and few damaged files are kept", async () => {
