@@ -118,6 +118,21 @@ test("a synchronous flush during an asynchronous one makes both durable, and bot
   }
 });
 
+test("a second synchronous flush during an asynchronous one keeps the records of the first", async () => {
+  const { disk, gate, log, append } = await start(1);
+  append(5000);
+  gate.closed = true;
+  log.writer.flush(() => {});
+  for (const length of [100, 100]) {
+    append(length);
+    log.writer.flushSync();
+  }
+  disk.crash();
+  disk.restart();
+  gate.closed = false;
+  assert.equal(await lastAfterRestart(disk, gate), 3);
+});
+
 test("a power loss during overlapping flushes loses nothing acknowledged and is not mistaken for damage", async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const { disk, gate, log, append } = await start(seed);

@@ -272,8 +272,9 @@ export class Appender implements LogWriter {
     try {
       this.writtenMillis = 0;
       let isWritten = true;
-      for (const part of this.#inFlight) isWritten &&= this.#writeSync(part, mayDefer);
-      for (const part of parts) isWritten &&= this.#writeSync(part, mayDefer);
+      // Zeros behind the running flush would overwrite the records of an earlier synchronous one.
+      for (const part of this.#inFlight) isWritten &&= this.#writeSync(part, chunksOf, mayDefer);
+      for (const part of parts) isWritten &&= this.#writeSync(part, wholePagesOf, mayDefer);
       if (!isWritten) {
         this.#stagedParts = parts;
         return false;
@@ -294,10 +295,10 @@ export class Appender implements LogWriter {
   }
 
   /** Only a write may be deferred for lack of space. After a failed fsync it is unknown what the disk has. */
-  #writeSync(part: FlushPart, mayDefer: boolean): boolean {
+  #writeSync(part: FlushPart, bytesOf: typeof wholePagesOf, mayDefer: boolean): boolean {
     const started = this.#options.clock.now();
     try {
-      part.file.disk.writeSync(wholePagesOf(part, this.#options.cache), part.from);
+      part.file.disk.writeSync(bytesOf(part, this.#options.cache), part.from);
     } catch (error) {
       if (mayDefer && isDiskErrorCode(error, "ENOSPC")) return false;
       throw error;
