@@ -339,6 +339,8 @@ export class Appender implements LogWriter {
     this.#isAlone = false;
     this.#noteSafe(parts, end);
     const behind = this.#behind;
+    // This flush may have replaced the mark of a synchronous flush that has overtaken it.
+    if (behind.length > 0) this.#options.mark.writeNewestSync();
     this.#inFlight = [];
     this.#behind = [];
     if (parts.length > 0) this.#options.pace.notePooled(this.#options.clock.now() - started, bytes);
