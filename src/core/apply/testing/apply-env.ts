@@ -1,4 +1,4 @@
-// The environment of apply's data-driven tests: a store, a lessor, alarms, and an applier. Each command is
+// The environment of apply's tests: a store, a lessor, alarms, and an applier. Each command is
 // one log entry. Its response and the changed rows are returned as text. For tests only.
 import { assert, must } from "../../../base/assert.ts";
 import { clusterId, index, memberId, requestId, term } from "../../../base/brand.ts";
@@ -6,6 +6,7 @@ import { latin1FromBytes } from "../../../base/bytes.ts";
 import { isEtcdError } from "../../../base/errors.ts";
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
 import { encodeRequest, RequestField } from "../../../member/requests/request.ts";
+import type { Caller } from "../../../ports/call.ts";
 import {
   encodeAlarmRequest,
   encodeCompactionRequest,
@@ -23,7 +24,7 @@ import { Lessor } from "../../lease/lessor.ts";
 import type { FileNumber, Slot } from "../../mvcc/contract.ts";
 import { newSlotList } from "../../mvcc/slot-list.ts";
 import { Store } from "../../mvcc/store.ts";
-import { Applier, noEntry } from "../applier.ts";
+import { type Applied, Applier, noEntry } from "../applier.ts";
 import type { ApplyContext } from "../context.ts";
 import { OpCounts } from "../op-counts.ts";
 import { pickRows } from "../pick-rows.ts";
@@ -43,8 +44,8 @@ const ALARM_ACTIONS: Readonly<Record<string, number>> = {
 };
 
 export class ApplyEnv {
+  readonly context: ApplyContext;
   readonly #entries: Uint8Array[] = [new Uint8Array(0)];
-  readonly #context: ApplyContext;
   readonly #applier: Applier;
   #now = 0;
 
@@ -53,7 +54,7 @@ export class ApplyEnv {
       length === 0 ? new Uint8Array(0) : this.#entries[file]!.subarray(offset, offset + length);
     const lessor = new Lessor(1);
     lessor.promote(0, 0);
-    this.#context = {
+    this.context = {
       store: new Store({ seed: 1 }),
       reader: { readValue } as ApplyContext["reader"],
       lessor,
@@ -68,7 +69,7 @@ export class ApplyEnv {
       scratch: newSlotList(),
       entry: noEntry(0),
     };
-    this.#applier = new Applier(this.#context);
+    this.#applier = new Applier(this.context);
   }
 
   run(directive: Directive): string {
@@ -113,8 +114,9 @@ export class ApplyEnv {
     }
   }
 
-  #apply(field: RequestField, body: Uint8Array): string {
-    const data = encodeRequest(field, body, requestId(BigInt(this.#entries.length)));
+  /** Applies a request as the next entry of the log. */
+  commit(field: RequestField, body: Uint8Array, caller?: Caller): Applied {
+    const data = encodeRequest(field, body, requestId(BigInt(this.#entries.length)), caller);
     const file = this.#entries.length as FileNumber;
     this.#entries.push(data);
     const result = this.#applier.apply({
@@ -126,14 +128,20 @@ export class ApplyEnv {
       now: this.#now,
     });
     assert(result.id === BigInt(file), "a result carries its request's id");
+    return result;
+  }
+
+  #apply(field: RequestField, body: Uint8Array): string {
+    const result = this.commit(field, body);
     const lines: string[] = [];
     if (result.error !== undefined) lines.push(`error: ${result.error.message}`);
     if (result.response !== undefined) lines.push(...showResponse(result.response));
-    return [...lines, ...this.#events()].map((line) => `${line}\n`).join("");
+    return [...lines, ...this.events()].map((line) => `${line}\n`).join("");
   }
 
-  #events(): string[] {
-    const { store, changed } = this.#context;
+  /** The rows that the last entry has changed. */
+  events(): string[] {
+    const { store, changed } = this.context;
     return Array.from({ length: changed.length }, (_, i) => {
       const slot = changed.slots[i] as Slot;
       const at = `${store.mainOf(slot)}.${store.subOf(slot)}`;
@@ -143,7 +151,7 @@ export class ApplyEnv {
   }
 
   #row(slot: Slot): string {
-    const { store, reader } = this.#context;
+    const { store, reader } = this.context;
     const value = latin1FromBytes(
       reader.readValue(store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)),
     );
@@ -154,7 +162,7 @@ export class ApplyEnv {
   }
 
   #get(directive: Directive): string {
-    const { store, reader, scratch } = this.#context;
+    const { store, reader, scratch } = this.context;
     const request = rangeOf(directive.args);
     const at = readRevision(store, request.revision, store.currentRevision);
     if (isEtcdError(at)) return `error: ${at.message}\n`;
@@ -168,7 +176,7 @@ export class ApplyEnv {
   }
 
   #readTxn(input: string): string {
-    const response = readTxn(this.#context, parseTxn(input));
+    const response = readTxn(this.context, parseTxn(input));
     if (isEtcdError(response)) return `error: ${response.message}\n`;
     return showResponse(response)
       .map((line) => `${line}\n`)
@@ -180,12 +188,12 @@ export class ApplyEnv {
       RequestField.Compaction,
       encodeCompactionRequest({ revision, physical: false }),
     );
-    while (!this.#context.store.compactSlice(1000, this.#context.reader));
+    while (!this.context.store.compactSlice(1000, this.context.reader));
     return output;
   }
 
   #leases(): string {
-    const { lessor } = this.#context;
+    const { lessor } = this.context;
     const lines = lessor.leases().map((lease) => {
       const left = lessor.remainingSeconds(lease, this.#now);
       const keys = [...lease.keys].sort().join(" ");
