@@ -35,6 +35,11 @@ export class Inode {
     return this.data.length + this.#durable.length;
   }
 
+  /** The contents that every power loss leaves, as a view that is valid until the next fsync. */
+  get durableBytes(): Uint8Array {
+    return this.#durable.subarray(0, this.#durableSize);
+  }
+
   /** Drops the whole file from the page cache. */
   evict(): void {
     for (let page = 0; page * PAGE_BYTES < this.size; page++) this.#evicted.add(page);

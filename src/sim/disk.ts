@@ -167,6 +167,11 @@ export class SimDisk implements Disk {
     return this.#names;
   }
 
+  /** The files by the names that a power loss leaves if it undoes all changes that it may undo. */
+  get durableInodes(): ReadonlyMap<string, Inode> {
+    return this.#durableNames;
+  }
+
   sizeOf(path: string): number {
     return this.#inode(path).size;
   }
