@@ -59,6 +59,8 @@ export class SimMember {
   #writing: Ready | undefined = undefined;
   #appendWork: Message[] = [];
   #applyWork: Message[] = [];
+  /** The newest hard state that was handed out for writing. */
+  #hardState: HardState | undefined = undefined;
   /** Messages to other members; the simulated network collects them. */
   outbox: Message[] = [];
   /** Read states that the simulation has not collected yet. */
@@ -101,6 +103,7 @@ export class SimMember {
       // Applied entries are committed, even if the commit index was not stored before the crash.
       disk.setHardState(newHardState(hardState.term, hardState.vote, disk.applied));
     }
+    this.#hardState = hardState;
     const first = disk.firstIndex();
     const stored = disk.entries(first, (disk.lastIndex() + 1) as Index, Number.POSITIVE_INFINITY);
     assert(typeof stored !== "string", "the disk holds its log");
@@ -168,6 +171,13 @@ export class SimMember {
   }
 
   #recordReady(ready: Ready): void {
+    const before = this.#hardState;
+    const after = ready.hardState ?? before;
+    const isPromise =
+      ready.entries.length > 0 || after?.term !== before?.term || after?.vote !== before?.vote;
+    // This disk loses no finished write, so a crash would never reveal a missing fsync.
+    assert(ready.mustSync || !isPromise, "new entries, a new term and a new vote are fsynced");
+    this.#hardState = after;
     if (ready.snapshot !== undefined) this.#shadow.restart(ready.snapshot.metadata.index, []);
     this.#shadow.append(ready.entries);
     this.#safety.checkAppend(ready.entries, this.#shadow);
