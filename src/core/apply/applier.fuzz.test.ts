@@ -3,7 +3,9 @@
 // compared with a model that keeps one map of keys for each revision.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { leaseId } from "../../base/brand.ts";
 import { latin1ToBytes, latin1FromBytes as text } from "../../base/bytes.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { RequestField as Field } from "../../member/requests/request.ts";
 import type { SeededRandom } from "../../sim/random.ts";
@@ -11,6 +13,7 @@ import { forEachSeed } from "../../sim/testing/seeds.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { AlarmType, STOP_GROWTH_ACTION } from "../cluster/alarms.ts";
+import type { Slot } from "../mvcc/contract.ts";
 import { ApplyEnv } from "./testing/apply-env.ts";
 import * as draw from "./testing/random-requests.ts";
 import { readTxn } from "./txn.ts";
@@ -181,6 +184,7 @@ class History {
 
   constructor(random: SeededRandom) {
     this.#random = random;
+    this.#env.isCold = () => random.once(3);
   }
 
   step(): void {
@@ -188,9 +192,11 @@ class History {
     const roll = random.below(100);
     if (roll < 25) this.#request({ case: "requestPut", value: draw.randomPut(random) });
     else if (roll < 30) this.#request({ case: "requestDeleteRange", value: draw.randomDelete(random) });
+    else if (roll < 37) this.#request({ case: "requestTxn", value: this.#comparingValues() });
     else if (roll < 65) this.#request({ case: "requestTxn", value: this.#txn(2) });
     else if (roll < 73) this.#read();
     else if (roll < 74) this.#request({ case: "requestTxn", value: this.#manyPuts() });
+    else if (roll < 76) this.#checkpoint();
     else if (roll < 86) this.#grant(random.pick(draw.LEASES));
     else if (roll < 90) this.#revoke(random.pick(draw.LEASES));
     else if (roll < 94)
@@ -220,6 +226,18 @@ class History {
       draw.randomCompare(random, this.#model.current),
     );
     return { compare, success: branch(), failure: branch() };
+  }
+
+  /** The first compare holds for all keys, so that the others follow after waits for cold values. */
+  #comparingValues(): pb.TxnRequest {
+    const txn = this.#txn(1);
+    const first: pb.Compare = {
+      ...draw.spanOf("a", "e"),
+      result: pb.CompareResult.LESS,
+      target: pb.CompareTarget.VALUE,
+      targetUnion: { case: "value", value: latin1ToBytes("z") },
+    };
+    return { ...txn, compare: [first, ...txn.compare] };
   }
 
   /** From 64 keys on, deletes and revocations take other paths. */
@@ -282,6 +300,14 @@ class History {
     if (error === undefined) this.#model.leases.add(id);
   }
 
+  /** Some of the leases may have been revoked. */
+  #checkpoint(): void {
+    const checkpoints = draw.LEASES.map((id) => ({ id, remainingTtl: this.#random.below(60) }));
+    this.#commit(Field.LeaseCheckpoint, pb.encodeLeaseCheckpointRequest({ checkpoints }), undefined);
+    for (const { id, remainingTtl } of checkpoints.filter((each) => this.#model.leases.has(each.id)))
+      assert.equal(this.#env.context.lessor.lookup(leaseId(id))?.remainingTtl, remainingTtl);
+  }
+
   #revoke(id: bigint): void {
     const error =
       this.#model.refusal(false) ?? (this.#model.leases.has(id) ? undefined : errors.leaseNotFound);
@@ -331,8 +357,13 @@ class History {
   }
 
   #checkState(): void {
-    const { store, lessor } = this.#env.context;
+    const { store, lessor, changed, reader } = this.#env.context;
     const model = this.#model;
+    for (let i = 0; i < changed.length; i++) {
+      const slot = changed.slots[i] as Slot;
+      const value = reader.readValue(store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot));
+      if (!store.isTombstone(slot)) assert.equal(store.checksumOf(slot) >>> 0, crc32c(value));
+    }
     assert.deepEqual([store.currentRevision, store.keysAlive], [model.current, model.revisions.at(-1)!.size]);
     assert.equal(
       lessor
@@ -345,7 +376,7 @@ class History {
 }
 
 test("every request has the response and the effect that the model gives it", async () => {
-  await forEachSeed({ short: 12, long: 500 }, (random) => {
+  await forEachSeed({ short: 5, long: 500 }, (random) => {
     const history = new History(random);
     for (let step = 0; step < 250; step++) history.step();
   });

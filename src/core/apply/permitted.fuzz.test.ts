@@ -322,7 +322,7 @@ class History {
 }
 
 test("a request is applied exactly if its caller is permitted every part of it", async () => {
-  await forEachSeed({ short: 30, long: 1000 }, (random) => {
+  await forEachSeed({ short: 20, long: 1000 }, (random) => {
     const history = new History(random);
     for (let step = 0; step < 120; step++) history.step();
   });

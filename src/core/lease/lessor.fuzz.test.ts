@@ -201,7 +201,7 @@ test("no lease ends before its TTL, and every abandoned lease ends", async () =>
 });
 
 test("spreading the expiries of a crowd of leases shortens none", async () => {
-  await forEachSeed({ short: 4, long: 100 }, (random) => {
+  await forEachSeed({ short: 3, long: 100 }, (random) => {
     const history = new History(random);
     const common = random.pick(TTLS);
     const count = random.between(CROWD, 2 * CROWD);

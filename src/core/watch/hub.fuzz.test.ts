@@ -5,22 +5,27 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { revision as toRevision } from "../../base/brand.ts";
 import { latin1ToBytes, latin1FromBytes as text } from "../../base/bytes.ts";
-import { ColdDataError } from "../../base/cold-data.ts";
+
 import { RequestField } from "../../member/requests/request.ts";
 import type { SeededRandom } from "../../sim/random.ts";
 import { forEachSeed } from "../../sim/testing/seeds.ts";
 import { createPutRequest, encodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
-import { ApplyEnv } from "../apply/testing/apply-env.ts";
+import { ApplyEnv, Cold } from "../apply/testing/apply-env.ts";
 import {
   isWithin,
   KEYS,
   type Operation,
   randomDelete,
   randomSpan,
+  type Span,
+  spanOf,
 } from "../apply/testing/random-requests.ts";
 import type { Slot } from "../mvcc/contract.ts";
 import { newSlotList } from "../mvcc/slot-list.ts";
 import { type EventBatch, Filter, type Watcher, WatchHub, type WatchSink, watchRange } from "./hub.ts";
+
+/** More watchers than the hub makes unsynced in one turn. */
+const CROWD = 2100;
 
 /** `name` identifies the row. */
 type Change = {
@@ -29,16 +34,6 @@ type Change = {
   readonly revision: number;
   readonly filter: number;
 };
-
-class Cold extends ColdDataError {
-  add(): boolean {
-    return true;
-  }
-
-  whenRead(): boolean {
-    return true;
-  }
-}
 
 /** A stream with one watcher. */
 class Client implements WatchSink {
@@ -51,9 +46,8 @@ class Client implements WatchSink {
   /** True while only the disk can have held it back. */
   isSteady: boolean;
 
-  constructor(random: SeededRandom, hub: WatchHub, current: number) {
-    const { key, rangeEnd } = randomSpan(random);
-    const startRevision = random.once(2) ? 0 : Math.max(1, current + 3 - random.below(12));
+  constructor(random: SeededRandom, hub: WatchHub, current: number, { key, rangeEnd }: Span) {
+    const startRevision = random.once(2) ? 0 : Math.max(1, current + 4 - random.below(12));
     const options = { startRevision, filters: random.pick([0, 0, 1, 2]), prevKv: random.once(2) };
     this.isSteady = startRevision === 0;
     this.wants = (change) =>
@@ -138,8 +132,25 @@ class History {
     assert.ok(this.#store.compactSlice(100_000, undefined), "nothing holds the compaction back");
   }
 
-  #watch(): void {
-    const client = new Client(this.#random, this.#hub, this.#store.currentRevision);
+  /** A stalled stream with very many watchers makes the hub defer the other watchers of its range too. */
+  addCrowd(): void {
+    const span = spanOf("a", "\0");
+    const fail = (): never => assert.fail("a full sink gets nothing");
+    const stalled = { full: true, events: fail, compacted: fail, unreadable: fail };
+    const options = { startRevision: 0, filters: 0, prevKv: false };
+    const range = watchRange(span.key, span.rangeEnd);
+    const crowd = Array.from({ length: CROWD }, () => this.#hub.add(stalled, 1n, range, options));
+    for (let count = 0; count < 12; count++) this.#watch(span);
+    for (let count = 0; count < 2; count++) {
+      this.#write();
+      this.#hub.flush();
+    }
+    for (const client of this.#clients) client.isSteady = false;
+    for (const watcher of crowd) this.#hub.remove(watcher);
+  }
+
+  #watch(span = randomSpan(this.#random)): void {
+    const client = new Client(this.#random, this.#hub, this.#store.currentRevision, span);
     client.due.push(...this.#changes.filter(client.wants));
     this.#clients.push(client);
   }
@@ -188,9 +199,11 @@ class History {
 }
 
 test("each watcher gets exactly its events, despite stalled clients, cold values and compactions", async () => {
-  await forEachSeed({ short: 20, long: 1000 }, (random) => {
+  await forEachSeed({ short: 10, long: 1000 }, (random) => {
     const history = new History(random);
     for (let step = 0; step < 200; step++) history.step();
+    if (random.once(3)) history.addCrowd();
+    for (let step = 0; step < 10; step++) history.step();
     history.finish();
   });
 });

@@ -3,6 +3,7 @@
 import { assert, must } from "../../../base/assert.ts";
 import { clusterId, index, memberId, requestId, term } from "../../../base/brand.ts";
 import { latin1FromBytes } from "../../../base/bytes.ts";
+import { ColdDataError } from "../../../base/cold-data.ts";
 import { isEtcdError } from "../../../base/errors.ts";
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
 import { encodeRequest, RequestField } from "../../../member/requests/request.ts";
@@ -43,15 +44,30 @@ const ALARM_ACTIONS: Readonly<Record<string, number>> = {
   "stop-growth": STOP_GROWTH_ACTION,
 };
 
+/** The error for a value that the next attempt can read. */
+export class Cold extends ColdDataError {
+  add(): boolean {
+    return true;
+  }
+
+  whenRead(): boolean {
+    return true;
+  }
+}
+
 export class ApplyEnv {
   readonly context: ApplyContext;
   readonly #entries: Uint8Array[] = [new Uint8Array(0)];
   readonly #applier: Applier;
   #now = 0;
+  /** Decides for each value that a compare of a write reads whether it is cold. The entry is then applied again. */
+  isCold = (): boolean => false;
 
   constructor(quotaBytes: number = Number.POSITIVE_INFINITY) {
-    const readValue = (file: FileNumber, offset: number, length: number): Uint8Array =>
-      length === 0 ? new Uint8Array(0) : this.#entries[file]!.subarray(offset, offset + length);
+    const readValue = (file: FileNumber, offset: number, length: number): Uint8Array => {
+      if (this.context.compared !== undefined && this.isCold()) throw new Cold();
+      return length === 0 ? new Uint8Array(0) : this.#entries[file]!.subarray(offset, offset + length);
+    };
     const lessor = new Lessor(1);
     lessor.promote(0, 0);
     this.context = {
@@ -119,16 +135,16 @@ export class ApplyEnv {
     const data = encodeRequest(field, body, requestId(BigInt(this.#entries.length)), caller);
     const file = this.#entries.length as FileNumber;
     this.#entries.push(data);
-    const result = this.#applier.apply({
-      term: term(1),
-      index: index(file),
-      data,
-      file,
-      offset: 0,
-      now: this.#now,
-    });
-    assert(result.id === BigInt(file), "a result carries its request's id");
-    return result;
+    const entry = { term: term(1), index: index(file), data, file, offset: 0, now: this.#now };
+    for (;;) {
+      try {
+        const result = this.#applier.apply(entry);
+        assert(result.id === BigInt(file), "a result carries its request's id");
+        return result;
+      } catch (error) {
+        if (!(error instanceof Cold)) throw error;
+      }
+    }
   }
 
   #apply(field: RequestField, body: Uint8Array): string {
