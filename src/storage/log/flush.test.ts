@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { clusterId, index, memberId } from "../../base/brand.ts";
+import { clusterId, index, memberId, term } from "../../base/brand.ts";
 import { nodeClock } from "../../node/clock.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type OperationKind, SimDisk } from "../../sim/disk.ts";
@@ -14,7 +14,7 @@ import type { EntryLocation } from "./contract.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
 import { PAGE_BYTES } from "./files/format.ts";
 import type { Log } from "./log.ts";
-import { openTestLog } from "./testing/open-test-log.ts";
+import { flush, openTestLog } from "./testing/open-test-log.ts";
 import type { Appender } from "./write/appender.ts";
 
 const directory = "/data";
@@ -131,6 +131,37 @@ test("a second synchronous flush during an asynchronous one keeps the records of
   disk.restart();
   gate.closed = false;
   assert.equal(await lastAfterRestart(disk, gate), 3);
+});
+
+test("a failed fsync is fatal even if the disk was only full, because a second one would skip its pages", async () => {
+  for (const isInline of [false, true]) {
+    const { disk, log, append } = await start(1);
+    let failures = 1;
+    disk.fault = (kind, path) =>
+      kind === "sync" && path.endsWith(".segment") && failures-- > 0 ? { code: "ENOSPC" } : undefined;
+    append(100);
+    let isDone = false;
+    if (isInline) assert.throws(() => log.writer.tryFlushSync(), { code: "ENOSPC" });
+    else log.writer.flush(() => (isDone = true));
+    await turn();
+    assert.deepEqual([log.writer.failed, isDone], [true, false]);
+  }
+});
+
+test("a member of a cluster notices that its very last flush is lost", async () => {
+  for (const isInline of [false, true]) {
+    const { disk, gate, log, append } = await start(1);
+    log.writer.append([entryFor(1, 1, 100)], { term: term(1), vote: 11n, commit: index(0) });
+    log.writer.flushSync();
+    const { file, position } = (log.writer as Appender).end;
+    append(100);
+    if (isInline) log.writer.flushSync();
+    else await flush(log);
+    disk.killProcess();
+    disk.inodes.get(file.disk.path)!.damage({ kind: "zeroed block", from: position, to: PAGE_BYTES });
+    const options = { directory, disk: disk.attach(), clock: gate.clock, expected: identity, limits };
+    await assert.rejects(openTestLog({ ...options, tolerates: "all entries" }), { kind: "corrupt" });
+  }
 });
 
 test("a power loss during overlapping flushes loses nothing acknowledged and is not mistaken for damage", async () => {

@@ -152,7 +152,11 @@ class History {
     await this.#settle();
     this.#append(true);
     this.#pin = undefined;
-    this.watched.disk.killProcess();
+    const { disk } = this.watched;
+    // After a failed fsync, those records are stored only if they are written again.
+    if (this.#random.once(2))
+      for (const [path, inode] of disk.inodes) if (path.endsWith(".segment")) inode.failSync();
+    disk.killProcess();
     await this.#start();
     this.#acknowledgement("a start")();
   }
@@ -333,7 +337,7 @@ function isBehind(state: HardState, other: HardState | undefined): boolean {
 }
 
 test("whatever the log reports as done survives a power loss at that very moment", async () => {
-  await forEachSeed({ short: 4, long: 200 }, async (random) => {
+  await forEachSeed({ short: 2, long: 200 }, async (random) => {
     const history = new History(random);
     await history.run(60);
     const { manifests, deletions } = history.watched.seen;

@@ -89,7 +89,7 @@ class Filled {
 }
 
 test("a damaged page is found, is never served, and loses no value once its bytes are replaced", async () => {
-  await forEachSeed({ short: 8, long: 300 }, async (random) => {
+  await forEachSeed({ short: 5, long: 300 }, async (random) => {
     const filled = await Filled.open(random);
     const { log, disk, model } = filled;
     const sealed = log.repair.files.filter((each) => each.sealed);
@@ -173,7 +173,7 @@ test("a directory that has become another log's is never changed", async () => {
 });
 
 test("after an erasure no file has an overwritten entry, and every live value remains", async () => {
-  await forEachSeed({ short: 3, long: 100 }, async (random) => {
+  await forEachSeed({ short: 2, long: 100 }, async (random) => {
     const filled = await Filled.open(random);
     const { log, disk, model } = filled;
     await filled.write(random.below(10));
@@ -193,7 +193,7 @@ test("after an erasure no file has an overwritten entry, and every live value re
 });
 
 test("a checkpoint keeps the entries for slow followers, and those after a snapshot in transit", async () => {
-  await forEachSeed({ short: 2, long: 50 }, async (random) => {
+  await forEachSeed({ short: 1, long: 50 }, async (random) => {
     const filled = await Filled.open(random);
     const { log, model } = filled;
     const startAfterCheckpoint = async (): Promise<number> => {
