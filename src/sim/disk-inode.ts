@@ -19,6 +19,10 @@ export type Damage = {
 export class Inode {
   /** The damage that has been neither overwritten nor truncated. */
   damages: Damage[] = [];
+  /** True once a fault has changed any byte, even if that was overwritten later. */
+  wasDamaged = false;
+  /** Called when the durable contents may have changed from the offset `from` on. */
+  onDurableChange: ((from: number) => void) | undefined;
   data: Uint8Array = new Uint8Array(0);
   size = 0;
   #durable: Uint8Array = new Uint8Array(0);
@@ -35,8 +39,8 @@ export class Inode {
     return this.data.length + this.#durable.length;
   }
 
-  /** The contents that every power loss leaves, as a view that is valid until the next fsync. */
-  get durableBytes(): Uint8Array {
+  /** The bytes that survive any power loss. The view is valid until the next operation. */
+  get durable(): Uint8Array {
     return this.#durable.subarray(0, this.#durableSize);
   }
 
@@ -100,11 +104,14 @@ export class Inode {
       this.#durable = larger;
     }
     if (this.size < this.#durableSize) this.#durable.fill(0, this.size, this.#durableSize);
+    let from = Math.min(this.size, this.#durableSize);
     for (const sector of sectors) {
       this.#copySector(sector);
       this.#dirty.delete(sector);
+      from = Math.min(from, sector * SECTOR_BYTES);
     }
     this.#durableSize = this.size;
+    this.onDurableChange?.(from);
   }
 
   /**
@@ -127,12 +134,14 @@ export class Inode {
     this.#durable = data.slice();
     this.#durableSize = size;
     this.#dirty.clear();
+    this.onDurableChange?.(0);
     this.damages = this.damages.filter((damage) => this.#isStillThere(damage));
   }
 
   /** Damages the current and the durable contents. The bytes of a bad sector are lost too. */
   damage(damage: Damage): void {
     const { kind, from, to, bit = 0 } = damage;
+    this.wasDamaged = true;
     this.#sound.set(damage, this.data.slice(from, to));
     if (kind === "flipped bit") this.flip(from, bit);
     else for (const bytes of [this.data, this.#durable]) bytes.fill(0, from, to);
@@ -170,6 +179,7 @@ export class Inode {
 
   /** Flips one bit, in the durable contents too. */
   flip(offset: number, bit: number): void {
+    this.wasDamaged = true;
     this.data[offset] = this.data[offset]! ^ (1 << bit);
     if (offset < this.#durableSize) this.#durable[offset] = this.data[offset]!;
   }

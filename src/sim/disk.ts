@@ -5,6 +5,7 @@ import { type Clock, sleep } from "../ports/clock.ts";
 import { type Disk, DiskError, type DiskFile, type NameState } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 import { Inode } from "./disk-inode.ts";
+import { DiskNames, directoryOf } from "./disk-names.ts";
 
 /** In the message of every error that the code of a dead process gets, which runs on in a simulation. */
 export const PROCESS_IS_DEAD = "the process is dead";
@@ -47,26 +48,15 @@ export type SimDiskOptions = {
 /** `hit` is called instead of `block` for a synchronous read that the page cache serves. */
 type ColdReads = { wait(): Promise<void>; block(): void; hit?(): void };
 
-type NameChange = { readonly directory: string; readonly path: string; readonly inode: Inode | undefined };
-
-function directoryOf(path: string): string {
-  const slash = path.lastIndexOf("/");
-  return slash <= 0 ? "/" : path.slice(0, slash);
-}
-
 export class SimDisk implements Disk {
   readonly #options: SimDiskOptions;
   fault: SimDiskOptions["fault"];
   capacityBytes: number;
+  readonly names = new DiskNames();
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
   #operations = 0;
-  readonly #directories = new Set<string>(["/", "."]);
-  readonly #names = new Map<string, Inode>();
-  readonly #durableNames = new Map<string, Inode>();
-  /** Changes to directory entries that syncDirectory has not yet made durable, in order. */
-  #pendingNames: NameChange[] = [];
   readonly #locks = new Map<string, number>();
 
   constructor(options: SimDiskOptions) {
@@ -85,7 +75,7 @@ export class SimDisk implements Disk {
 
   get usedBytes(): number {
     let used = 0;
-    for (const inode of new Set(this.#names.values())) used += inode.size;
+    for (const inode of new Set(this.names.current.values())) used += inode.size;
     return used;
   }
 
@@ -94,19 +84,9 @@ export class SimDisk implements Disk {
     if (this.#crashed) return;
     this.#crashed = true;
     const { random } = this.#options;
-    const kept = random.below(this.#pendingNames.length + 1);
-    for (const change of this.#pendingNames.slice(0, kept)) this.#applyDurable(change);
-    for (const { path, inode } of this.#pendingNames.slice(kept).reverse()) {
-      const [from, to] = path.split("\0");
-      if (to !== undefined && inode === undefined) this.#moveDirectories(to, from!);
-    }
-    this.#pendingNames = [];
+    const inodes = this.names.crash(random);
     const keepNone = random.below(4) === 0;
-    for (const inode of new Set([...this.#durableNames.values(), ...this.#names.values()])) {
-      inode.crash(random, keepNone);
-    }
-    this.#names.clear();
-    for (const [path, inode] of this.#durableNames) this.#names.set(path, inode);
+    for (const inode of inodes) inode.crash(random, keepNone);
     this.#locks.clear();
     this.#generation++;
   }
@@ -146,16 +126,12 @@ export class SimDisk implements Disk {
 
   /** Replaces the disk of a machine that is off with an empty one. */
   wipe(): void {
-    this.#names.clear();
-    this.#durableNames.clear();
-    this.#pendingNames = [];
-    this.#directories.clear();
-    this.#directories.add("/").add(".");
+    this.names.wipe();
   }
 
   /** Empties the page cache. */
   evict(): void {
-    for (const inode of this.#names.values()) inode.evict();
+    for (const inode of this.names.current.values()) inode.evict();
   }
 
   flipBit(path: string, offset: number, bit: number): void {
@@ -164,12 +140,7 @@ export class SimDisk implements Disk {
 
   /** All files by path, also while the machine is off. */
   get inodes(): ReadonlyMap<string, Inode> {
-    return this.#names;
-  }
-
-  /** The files by the names that a power loss leaves if it undoes all changes that it may undo. */
-  get durableInodes(): ReadonlyMap<string, Inode> {
-    return this.#durableNames;
+    return this.names.current;
   }
 
   sizeOf(path: string): number {
@@ -186,9 +157,7 @@ export class SimDisk implements Disk {
     const inode = new Inode();
     inode.write(bytes, 0);
     inode.sync();
-    this.#addDirectories(directoryOf(path));
-    this.#names.set(path, inode);
-    this.#durableNames.set(path, inode);
+    this.names.place(path, inode);
   }
 
   async open(
@@ -198,28 +167,28 @@ export class SimDisk implements Disk {
   ): Promise<DiskFile> {
     await this.step("open", path);
     this.#checkProcess(generation, path);
-    let inode = this.#names.get(path);
+    let inode = this.names.current.get(path);
     if (inode !== undefined && mode === "create") throw new DiskError("EEXIST", path, `${path} exists`);
     if (inode === undefined) {
       if (mode === "read") throw new DiskError("ENOENT", path, `${path} does not exist`);
-      if (!this.#directories.has(directoryOf(path)))
+      if (!this.names.directories.has(directoryOf(path)))
         throw new DiskError("ENOENT", path, `no directory for ${path}`);
       inode = new Inode();
-      this.#changeName(path, inode);
+      this.names.change(path, inode);
     }
     return new SimFile(this, path, inode, this.#generation, this.#options);
   }
 
   async exists(path: string): Promise<boolean> {
-    return this.#names.has(path) || this.#directories.has(path);
+    return this.names.current.has(path) || this.names.directories.has(path);
   }
 
   async list(directory: string): Promise<string[]> {
     this.#checkPower(directory);
-    if (!this.#directories.has(directory))
+    if (!this.names.directories.has(directory))
       throw new DiskError("ENOENT", directory, `${directory} does not exist`);
     const names: string[] = [];
-    for (const path of this.#names.keys()) {
+    for (const path of this.names.current.keys()) {
       if (directoryOf(path) === directory) names.push(path.slice(directory.length + 1));
     }
     return names.sort();
@@ -228,43 +197,25 @@ export class SimDisk implements Disk {
   async rename(from: string, to: string, generation: number = this.#generation): Promise<void> {
     await this.step("rename", from);
     this.#checkProcess(generation, from);
-    if (this.#directories.has(from)) {
-      this.#renameDirectory(from, to);
-      return;
-    }
-    const inode = this.#inode(from);
-    // Recorded as a single change, because a rename is atomic on a real disk too.
-    this.#names.delete(from);
-    this.#names.set(to, inode);
-    this.#pendingNames.push({ directory: directoryOf(to), path: `${from}\0${to}`, inode });
+    this.names.rename(from, to, this.names.directories.has(from) ? undefined : this.#inode(from));
   }
 
   async remove(path: string, generation: number = this.#generation): Promise<void> {
     await this.step("remove", path);
     this.#checkProcess(generation, path);
     this.#inode(path);
-    this.#changeName(path, undefined);
+    this.names.change(path, undefined);
   }
 
   async makeDirectory(directory: string): Promise<void> {
     this.#checkPower(directory);
-    this.#addDirectories(directory);
-  }
-
-  #addDirectories(directory: string): void {
-    for (let path = directory; !this.#directories.has(path); path = directoryOf(path))
-      this.#directories.add(path);
+    this.names.addDirectories(directory);
   }
 
   async syncDirectory(directory: string, generation: number = this.#generation): Promise<void> {
     await this.step("syncDirectory", directory);
     this.#checkProcess(generation, directory);
-    const rest: NameChange[] = [];
-    for (const change of this.#pendingNames) {
-      if (change.directory === directory) this.#applyDurable(change);
-      else rest.push(change);
-    }
-    this.#pendingNames = rest;
+    this.names.sync(directory);
   }
 
   async lock(path: string): Promise<{ unlock(): Promise<void> }> {
@@ -292,12 +243,6 @@ export class SimDisk implements Disk {
     const wait = delay(kind, path);
     if (wait > 0) await sleep(clock, wait);
     this.#checkPower(path);
-  }
-
-  /** Like stepNow, but blocks the process for as long as an asynchronous operation would take. */
-  stepBlocking(kind: OperationKind, path: string): void {
-    this.stepNow(kind, path);
-    this.#options.busy?.(kind);
   }
 
   stepNow(kind: OperationKind, path: string): void {
@@ -334,48 +279,9 @@ export class SimDisk implements Disk {
   }
 
   #inode(path: string): Inode {
-    const inode = this.#names.get(path);
+    const inode = this.names.current.get(path);
     if (inode === undefined) throw new DiskError("ENOENT", path, `${path} does not exist`);
     return inode;
-  }
-
-  /** The rename is atomic: one change covers everything in the directory. */
-  #renameDirectory(from: string, to: string): void {
-    moveNames(this.#names, from, to);
-    this.#moveDirectories(from, to);
-    this.#pendingNames.push({ directory: directoryOf(to), path: `${from}\0${to}`, inode: undefined });
-  }
-
-  #moveDirectories(from: string, to: string): void {
-    for (const path of [...this.#directories]) {
-      if (path !== from && !path.startsWith(`${from}/`)) continue;
-      this.#directories.delete(path);
-      this.#directories.add(to + path.slice(from.length));
-    }
-  }
-
-  #changeName(path: string, inode: Inode | undefined): void {
-    if (inode === undefined) this.#names.delete(path);
-    else this.#names.set(path, inode);
-    this.#pendingNames.push({ directory: directoryOf(path), path, inode });
-  }
-
-  #applyDurable(change: NameChange): void {
-    const [first, second] = change.path.split("\0");
-    if (second !== undefined && change.inode === undefined) moveNames(this.#durableNames, first!, second);
-    else if (second !== undefined) {
-      this.#durableNames.delete(first!);
-      this.#durableNames.set(second, change.inode!);
-    } else if (change.inode === undefined) this.#durableNames.delete(first!);
-    else this.#durableNames.set(first!, change.inode);
-  }
-}
-
-function moveNames(names: Map<string, Inode>, from: string, to: string): void {
-  for (const [path, inode] of [...names]) {
-    if (!path.startsWith(`${from}/`)) continue;
-    names.delete(path);
-    names.set(to + path.slice(from.length), inode);
   }
 }
 
@@ -384,6 +290,7 @@ class SimFile implements DiskFile {
   readonly #disk: SimDisk;
   readonly #inode: Inode;
   readonly #generation: number;
+  readonly #busy: SimDiskOptions["busy"];
   readonly #coldReads: ColdReads | undefined;
   readonly #counts: DiskCounts;
   #closed = false;
@@ -393,10 +300,11 @@ class SimFile implements DiskFile {
     path: string,
     inode: Inode,
     generation: number,
-    { coldReads, counts }: SimDiskOptions,
+    { busy, coldReads, counts }: SimDiskOptions,
   ) {
     this.#counts = counts ?? { readBytes: 0, writtenBytes: 0, openFiles: 0 };
     this.#counts.openFiles++;
+    this.#busy = busy;
     this.#coldReads = coldReads;
     this.#disk = disk;
     this.path = path;
@@ -412,7 +320,7 @@ class SimFile implements DiskFile {
 
   writeSync(chunks: readonly Uint8Array[], position: number): void {
     this.#check();
-    this.#disk.stepBlocking("write", this.path);
+    this.#stepBlocking("write");
     this.#put(chunks, position);
   }
 
@@ -430,7 +338,7 @@ class SimFile implements DiskFile {
   fsyncBlocking(): void {
     this.#check();
     try {
-      this.#disk.stepBlocking("sync", this.path);
+      this.#stepBlocking("sync");
     } catch (error) {
       this.#failSync(error);
     }
@@ -525,6 +433,12 @@ class SimFile implements DiskFile {
   async #step(kind: OperationKind): Promise<void> {
     this.#check();
     await this.#disk.step(kind, this.path);
+  }
+
+  /** Blocks the process for as long as an asynchronous operation would take. */
+  #stepBlocking(kind: OperationKind): void {
+    this.#disk.stepNow(kind, this.path);
+    this.#busy?.(kind);
   }
 
   #check(): void {

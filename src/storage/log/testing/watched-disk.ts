@@ -17,9 +17,7 @@ const MANIFEST = `${DIRECTORY}/${MANIFEST_NAME}`;
 const MARK = `${DIRECTORY}/${FLUSH_MARK_NAME}`;
 
 function isDurable(inode: Inode | undefined, bytes = inode?.size ?? 0): boolean {
-  return (
-    inode !== undefined && equalBytes(inode.durableBytes.subarray(0, bytes), inode.data.subarray(0, bytes))
-  );
+  return inode !== undefined && equalBytes(inode.durable.subarray(0, bytes), inode.data.subarray(0, bytes));
 }
 
 /** The files of a manifest, each with the number of bytes that it relies on; undefined means all. */
@@ -80,8 +78,8 @@ export class WatchedDisk {
   /** The worst that a power loss can leave now: no write without an fsync, except to the flush mark. */
   afterPowerLoss(random: SeededRandom): SimDisk {
     const copy = new SimDisk({ random });
-    for (const [path, inode] of this.disk.durableInodes)
-      copy.place(path, path === MARK ? inode.data.subarray(0, inode.size) : inode.durableBytes);
+    for (const [path, inode] of this.disk.names.durable)
+      copy.place(path, path === MARK ? inode.data.subarray(0, inode.size) : inode.durable);
     return copy;
   }
 
@@ -95,9 +93,9 @@ export class WatchedDisk {
   }
 
   #noteNeeded(): void {
-    const inode = this.disk.durableInodes.get(MANIFEST);
+    const inode = this.disk.names.durable.get(MANIFEST);
     if (inode !== undefined && inode !== this.#manifest?.inode) {
-      const manifest = decodeManifest(MANIFEST, inode.durableBytes, this.#digest);
+      const manifest = decodeManifest(MANIFEST, inode.durable, this.#digest);
       this.#manifest = { inode, files: filesOf(manifest), nextFile: manifest.nextFile };
     }
     for (const path of this.#manifest?.files.keys() ?? []) this.#neededAt.set(path, this.#clock.now());
@@ -107,7 +105,7 @@ export class WatchedDisk {
     const path = filePath(DIRECTORY, file, "segment");
     const inode = this.disk.inodes.get(path);
     if (offset <= HEADER_BYTES || inode === undefined) return;
-    const isSound = this.disk.durableInodes.has(path) && inode.durableBytes[offset - 1] === END_BYTE;
+    const isSound = this.disk.names.durable.has(path) && inode.durable[offset - 1] === END_BYTE;
     assert.ok(isSound, `the flush mark names offset ${offset} of ${path}, which is not durable`);
   }
 
@@ -116,9 +114,9 @@ export class WatchedDisk {
     assert.ok(isDurable(inode), `${path} is renamed before its contents are durable`);
     if (!path.startsWith(MANIFEST)) return;
     this.seen.manifests++;
-    for (const [listed, bytes] of filesOf(decodeManifest(path, inode!.durableBytes, this.#digest)))
+    for (const [listed, bytes] of filesOf(decodeManifest(path, inode!.durable, this.#digest)))
       assert.ok(
-        isDurable(this.disk.durableInodes.get(listed), bytes),
+        isDurable(this.disk.names.durable.get(listed), bytes),
         `a manifest lists ${listed}, which is not durable`,
       );
   }
