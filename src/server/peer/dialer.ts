@@ -40,6 +40,8 @@ export type DialerOptions = {
   readonly tls: DialTls;
   readonly clock: Pick<Clock, "after">;
   readonly timings: PeerTimings;
+  /** Replaces TCP and TLS, for tests. */
+  readonly openSocket?: ((authority: string, onread: OnReadOpts | undefined) => Socket) | undefined;
 };
 
 /** etcd keeps up to 1,024 idle connections per host; this is enough for the renewals that are forwarded at once. */
@@ -156,9 +158,11 @@ export class Dialer {
       target.socketPath === undefined
         ? { ...host, port: target.port, ...from, ...KEEPALIVE }
         : { path: target.socketPath };
-    const socket = attempt(target, () =>
-      target.secure ? this.#secure({ ...where, ...reading }, target) : netConnect({ ...where, ...reading }),
-    );
+    const socket =
+      this.#options.openSocket?.(target.authority, reading.onread) ??
+      attempt(target, () =>
+        target.secure ? this.#secure({ ...where, ...reading }, target) : netConnect({ ...where, ...reading }),
+      );
     socket.setNoDelay(true);
     if (!isPaced) deadline(socket, "connect", dialTimeoutMillis, "i/o timeout");
     if (target.secure) {

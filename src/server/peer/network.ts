@@ -1,6 +1,7 @@
 // The network between members: listeners on the peer URLs, the Transport for raft messages, and a client for
 // other requests. The client works before the member exists; `connect` attaches the member.
 
+import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { InputAccount } from "../../base/input-account.ts";
 import type { OnLimit } from "../../base/limits.ts";
@@ -22,7 +23,7 @@ import { PeerAccess } from "./access.ts";
 import { HttpPeerClient } from "./client.ts";
 import type { Introduction } from "./compatibility.ts";
 import { DialTls } from "./dial-tls.ts";
-import { Dialer } from "./dialer.ts";
+import { Dialer, type DialerOptions } from "./dialer.ts";
 import { PeerGate } from "./gate.ts";
 import { createPeerHandler, notStarted } from "./handler.ts";
 import { BODIES_BYTES_MAX, type PeerTimings, peerTimings } from "./limits.ts";
@@ -71,6 +72,7 @@ export type PeerNetworkOptions = {
   /** Replaces default timings, for tests. */
   readonly timings?: Partial<PeerTimings>;
   readonly resolver?: Resolver;
+  readonly openSocket?: DialerOptions["openSocket"];
 };
 
 export class PeerNetwork {
@@ -109,6 +111,7 @@ export class PeerNetwork {
       localAddress: options.localAddress,
       tls: this.#dialTls,
       clock: options.clock,
+      openSocket: options.openSocket,
       timings,
     });
     this.#client = new HttpPeerClient(this.#dialer, logger);
@@ -150,10 +153,7 @@ export class PeerNetwork {
             address,
             tls: secure ? this.#tls : undefined,
             onHttp2: undefined,
-            onHttp1: (socket) => {
-              this.#access?.identify(socket);
-              this.#server.emit("connection", socket);
-            },
+            onHttp1: (socket) => this.accept(socket),
             logger,
             endpoint: "peer",
             account: this.#account,
@@ -168,6 +168,12 @@ export class PeerNetwork {
       this.#listeners.length = 0;
       throw error;
     }
+  }
+
+  /** Serves a connection to the peer port. */
+  accept(socket: Socket): void {
+    this.#access?.identify(socket);
+    this.#server.emit("connection", socket);
   }
 
   /**
