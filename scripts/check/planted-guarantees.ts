@@ -129,7 +129,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/server/peer/snapshot-sender.ts",
     from: "this.#options.onReport(true);",
     to: "",
-    test: "src/server/peer/snapshot.slow.test.ts",
+    test: "src/server/peer/snapshot.test.ts",
     words: "above the limit",
   },
   {

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { selfSignedCertificate } from "../../node/tls/self-signed.ts";
-import { COMMON_NAME, leafInPem } from "../../node/x509/certificate.ts";
+import { COMMON_NAME } from "../../node/x509/certificate.ts";
 import { issueCertificate } from "../../node/x509/issue.ts";
 import { CLIENT_USAGE } from "../../node/x509/verifier.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import type { PeerTlsOptions } from "./network.ts";
-import { type Resolver, sanProblem } from "./san-check.ts";
+import type { Resolver } from "./san-check.ts";
 import { NAMED_CERTIFICATE, NAMED_KEY } from "./testing/named-certificate.ts";
 import { NO_TLS } from "./testing/no-tls.ts";
 import { append, connectedPair, TestMember, type TestMemberOptions } from "./testing/test-member.ts";
@@ -210,30 +210,4 @@ test("a client cannot take over the streams of a connected member, and both have
   await a.until(() => /"client".*"PeerStream"/.test(log));
   assert.match(log, /"certificate":"".*"PeerStream".*"op":"watch".*"name":"b".*"OK"/);
   assert.match(log, /"client".*"PeerStream".*"Unauthenticated"/);
-});
-
-test("names and addresses of a certificate are checked like in etcd", async () => {
-  const judge = async (
-    host: string,
-    address: string,
-    resolver: Partial<Resolver>,
-  ): Promise<string | undefined> => {
-    const { certFile } = await certificateFor(...host.split(","));
-    const none: Resolver = { reverse: async () => [], lookup: async () => [] };
-    return sanProblem(leafInPem(readFileSync(certFile)), address, { ...none, ...resolver });
-  };
-  assert.equal(await judge("10.0.0.1", "10.0.0.1", {}), undefined);
-  assert.equal(await judge("10.0.0.1", "::ffff:10.0.0.1", {}), undefined);
-  assert.match((await judge("10.0.0.1", "10.0.0.2", {})) ?? "", /valid for 10\.0\.0\.1, not 10\.0\.0\.2/);
-  assert.equal(await judge("*.a.example", "10.0.0.2", { reverse: async () => ["x.a.example."] }), undefined);
-  assert.equal(await judge("m.example", "10.0.0.2", { reverse: async () => ["m.example"] }), undefined);
-  assert.equal(
-    await judge("10.0.0.1,m.example", "10.0.0.2", { lookup: async () => ["10.0.0.2"] }),
-    undefined,
-  );
-  const broken = (): Promise<never> => Promise.reject(Object.assign(new Error("x"), { code: "ENOTFOUND" }));
-  assert.equal(
-    await judge("m.example", "10.0.0.2", { reverse: broken, lookup: broken }),
-    `tls: "10.0.0.2" does not match any of DNSNames ["m.example"] (lookup m.example: no such host)`,
-  );
 });

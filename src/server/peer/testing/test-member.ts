@@ -1,5 +1,5 @@
-// A member without raft, for the tests in this directory: a real network on a loopback port that records what it
-// receives. Tests wait for events: a log line, a message, a report.
+// A member without raft, for the tests in this directory: a real network, on a loopback port or on links in memory,
+// that records what it receives. Tests wait for events: a log line, a message, a report.
 
 import { join } from "node:path";
 import { type ClusterId, type LeaseId, type MemberId, memberId } from "../../../base/brand.ts";
@@ -14,6 +14,7 @@ import type {
   CopyRequest,
   Holdings,
   LeaseTimeToLive,
+  LineageCheck,
   PeerHash,
   PeerService,
   TransportReceiver,
@@ -27,6 +28,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { Fields, Logger } from "../../../ports/logger.ts";
 import { Metronome } from "../../../ports/metronome.ts";
 import type { AuditSink } from "../../../service/audit/auditor.ts";
+import type { DialerOptions } from "../dialer.ts";
 import { PEER_TIMINGS, type PeerTimings } from "../limits.ts";
 import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../network.ts";
 import type { Resolver } from "../san-check.ts";
@@ -48,6 +50,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   readonly clusterId: ClusterId;
   readonly localId: MemberId;
   readonly serverVersion: string;
+  readonly lineage: LineageCheck | undefined;
   readonly debugEnabled = true;
   readonly metrics = new MetricsRegistry();
   readonly network: PeerNetwork;
@@ -60,7 +63,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   storageVersion: string | undefined = "3.7.0";
   traits: CairnTraits | undefined;
   /** Awaited before each chunk of a received snapshot. */
-  snapshotGate: Promise<void> = Promise.resolve();
+  snapshotGate = (): Promise<void> => Promise.resolve();
   snapshotChunks = 0;
   readonly #events: Event[] = [];
   readonly #waiting = new Set<{ readonly check: () => boolean; readonly done: () => void }>();
@@ -69,6 +72,8 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     this.localId = memberId(id);
     this.clusterId = options.clusterId ?? CLUSTER;
     this.serverVersion = options.serverVersion ?? SERVER_VERSION;
+    this.lineage = options.lineage;
+    this.#givenUrl = options.memory?.url;
     this.secure = options.tls !== undefined;
     this.metrics.declare(ETCD_METRICS);
     const address = options.unix
@@ -80,6 +85,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
       peerUrls: options.peerUrls ?? [],
       tls: options.tls ?? NO_TLS,
       audit: options.audit,
+      openSocket: options.memory?.openSocket,
       dialTimeoutMillis: 2000,
       clock: options.clock ?? nodeClock(),
       metronome: new Metronome(nodeClock()),
@@ -95,6 +101,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   }
 
   readonly #unixPath: string | undefined;
+  readonly #givenUrl: string | undefined;
 
   async start(): Promise<this> {
     await this.network.listen();
@@ -103,6 +110,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   }
 
   get url(): string {
+    if (this.#givenUrl !== undefined) return this.#givenUrl;
     const scheme = this.#unixPath === undefined ? "http" : "unix";
     return `${scheme}${this.secure ? "s" : ""}://${this.#unixPath ?? `127.0.0.1:${this.network.ports[0]}`}`;
   }
@@ -142,8 +150,8 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   async receiveSnapshot(message: Message, body: AsyncIterable<Uint8Array>): Promise<void> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of body) {
-      await this.snapshotGate;
-      chunks.push(Uint8Array.from(chunk));
+      await this.snapshotGate();
+      chunks.push(Buffer.from(chunk));
       this.snapshotChunks++;
       this.event("chunk", {});
     }
@@ -295,6 +303,9 @@ export type TestMemberOptions = {
   readonly resolver?: Resolver;
   readonly audit?: AuditSink;
   readonly clock?: Clock;
+  readonly lineage?: LineageCheck;
+  /** Set by MemoryNetwork. */
+  readonly memory?: { readonly url: string } & Pick<DialerOptions, "openSocket">;
 };
 
 /** Two members that know each other, with all streams connected. */

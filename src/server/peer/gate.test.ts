@@ -65,3 +65,15 @@ test("a refusal checks for a rotated certificate, which neither admits a client 
   state.time = 62_000;
   assert.ok(gate.admits(CLIENT), "the member has not come back with its previous certificate");
 });
+
+test("each member's stream counts on its own, and an empty name is no member's name", () => {
+  const { state, gate } = connected();
+  state.ids.push(3n, 4n);
+  const socket = { destroyed: false, destroy: () => {} };
+  gate.streamOpened(memberId(3n), { ...MEMBER, commonName: "" }, socket);
+  gate.streamOpened(memberId(4n), { ...MEMBER, commonName: "last" }, socket);
+  const admitted = ["member", "last", "", "client"].map((commonName) =>
+    gate.admits({ ...CLIENT, commonName }),
+  );
+  assert.deepEqual(admitted, [true, true, false, false]);
+});

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberId } from "../../base/brand.ts";
 import { type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { StreamError } from "./frame-buffer.ts";
 import {
@@ -16,7 +17,7 @@ import {
 } from "./message-codec.ts";
 import { MsgAppDecoder, MsgAppEncoder } from "./msgapp-codec.ts";
 
-const runs = Number(process.env["FUZZ_RUNS"] ?? 200);
+const runs = fuzzRuns({ short: 40, long: 2000 });
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 
 const LEADER = 0xa1n as MemberId;
@@ -111,6 +112,8 @@ function anyMessages(random: SeededRandom): Message[] {
     message.reject = random.below(2) === 0;
     message.rejectHint = random.below(1000);
     message.context = bytesOf(random, 20);
+    for (const field of ["logTerm", "commit", "leaderFlushed", "receivedIndex"] as const)
+      message[field] = random.below(2 ** 45);
     message.entries = Array.from({ length: random.below(4) }, (_, n) =>
       newEntry(1, n, 0, bytesOf(random, 40)),
     );
