@@ -5,8 +5,10 @@ import type { RequestListener } from "node:http";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import { type Message, MessageType, newEntry } from "../../core/raft/message.ts";
+import { messageToWire } from "../../core/raft/wire-message.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
+import { encodeMessage } from "../../wire/generated/raftpb.ts";
 import { PEER_TIMINGS, peerTimings, STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MESSAGES_MAX } from "./limits.ts";
 import { LINK_WINDOW_BYTES, type MemoryLink } from "./testing/memory-link.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
@@ -315,4 +317,20 @@ test("the first attempt that connects ends the others, and no further one starts
     network.linksOf(MESSAGES).map((link) => link.isOpen),
     [true, false, false, true],
   );
+});
+
+test("nothing behind an invalid frame is delivered, even if it arrives in the same packet", async (t) => {
+  const network = new MemoryNetwork(t);
+  const b = network.member(0xbn);
+  const valid = Buffer.from(encodeMessage(messageToWire(message(MessageType.MsgHeartbeat, b, b))));
+  const chunks = [valid, Buffer.of(0xff), valid].map(
+    (frame) =>
+      `${(8 + frame.length).toString(16)}\r\n${"\0".repeat(7)}${String.fromCharCode(frame.length, ...frame)}\r\n`,
+  );
+  const head = "HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.5\r\nTransfer-Encoding: chunked\r\n\r\n";
+  const url = network.serve("a", ({ socket }) => socket.write(head + chunks.join(""), "latin1"));
+  network.onDial = (link) => link.request.startsWith(APPENDS) && "lost";
+  b.network.transport.addPeer(memberId(0xan), [url]);
+  await network.advance();
+  assert.deepEqual([b.messages.length, b.count(LOST)], [1, 1]);
 });
