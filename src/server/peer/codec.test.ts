@@ -60,7 +60,7 @@ function cut(bytes: Buffer, random: SeededRandom): Uint8Array[] {
   const longest = 1 + random.below(random.below(2) === 0 ? 8 : 5000);
   for (let at = 0; at < bytes.length; ) {
     const length = Math.min(bytes.length - at, 1 + random.below(longest));
-    chunks.push(Uint8Array.prototype.slice.call(bytes, at, at + length));
+    chunks.push(new Uint8Array(bytes.subarray(at, at + length)));
     at += length;
   }
   return chunks;
@@ -204,10 +204,10 @@ test("the bytes after a snapshot message are returned as the start of the databa
   const bytes = Buffer.concat([encode(new MessageEncoder(), [message]), Buffer.from("database")]);
   for (let at = 1; at < bytes.length; at++) {
     const decoder = new MessageDecoder();
-    let head = decoder.first(Uint8Array.prototype.slice.call(bytes, 0, at));
+    let head = decoder.first(new Uint8Array(bytes.subarray(0, at)));
     let behind = bytes.subarray(at);
     if (head === undefined) {
-      head = decoder.first(Uint8Array.prototype.slice.call(behind));
+      head = decoder.first(new Uint8Array(behind));
       behind = Buffer.alloc(0);
     }
     assert.equal(Buffer.concat([head!.rest, behind]).toString(), "database");
