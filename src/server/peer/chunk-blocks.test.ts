@@ -26,3 +26,20 @@ test("a message that was not taken survives a rewind", () => {
   write(blocks, "two");
   assert.equal(blocks.take().join(""), "00000006\r\nonetwo\r\n");
 });
+
+test("chunks are framed completely, wherever a message ends near the end of its block", () => {
+  for (const isTakenBetween of [false, true])
+    for (let length = 65_490; length <= 65_540; length++) {
+      const blocks = new ChunkBlocks();
+      write(blocks, "first");
+      const chunks = isTakenBetween ? blocks.take() : [];
+      write(blocks, "x".repeat(length));
+      let total = 0;
+      for (const chunk of [...chunks, ...blocks.take()]) {
+        const size = Number.parseInt(chunk.toString("latin1", 0, 8), 16);
+        assert.equal(chunk.toString("latin1", 10 + size), "\r\n");
+        total += size;
+      }
+      assert.equal(total, "first".length + length);
+    }
+});

@@ -139,10 +139,14 @@ test("a full queue drops and reports messages, omits empty appends silently, and
 test("the bytes that wait for a member that does not read are bounded, whether or not they were flushed", async (t) => {
   const network = new MemoryNetwork(t);
   const [a, b] = await network.pair();
+  // Bytes that were delivered no longer count.
+  const small = appendOf(a, b, 0, new Uint8Array(100_000));
+  a.network.transport.send([small]);
+  await network.advance();
   network.linksOf(APPENDS)[0]!.stall();
-  const large = appendOf(a, b, 0, new Uint8Array(STREAM_QUEUE_BYTES_MAX / 4));
+  const large = appendOf(a, b, 0, new Uint8Array(STREAM_QUEUE_BYTES_MAX / 4 - 10_000));
   a.network.transport.send([large, large]);
-  a.network.transport.send([large, large, large]);
+  a.network.transport.send([large, large, small, small]);
   assert.equal(a.count(DROPPED), 1);
 });
 

@@ -220,9 +220,14 @@ test("a removed peer and a closed transport have no connections, dial nothing an
     const { transport } = a.network;
     if (how === "removed") transport.removePeer(b.localId);
     else await transport.close();
+    b.network.transport.send([append(b, a, 1, "lost")]);
+    await network.advance();
+    assert.ok(
+      network.links.every((link) => !link.isOpen),
+      "without help from the other member",
+    );
     if (how === "closed") a.knows(b);
     transport.send([append(a, b, 1, "lost")]);
-    b.network.transport.send([append(b, a, 1, "lost")]);
     b.network.transport.removePeer(a.localId);
     await network.advance(10_000);
     assert.deepEqual(
