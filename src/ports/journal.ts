@@ -150,7 +150,7 @@ export interface Journal {
   /**
    * Records the random mark of a process as the newest one, under its replica's name. It may be repeated, and is
    * allowed while an alarm exists. Older marks beyond MARKS_PER_REPLICA and MARKS_MAX are deleted, so a process whose
-   * mark is missing adds it again.
+   * mark is missing adds it again. A repair announces its rows with marks too (member/journal/repair-marks.ts).
    */
   addMark(mark: bigint, replica: string): Promise<void>;
   /** Makes later calls reconnect, starting with the next host, because the current one may be a former primary. */

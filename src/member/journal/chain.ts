@@ -1,7 +1,7 @@
 // One replica's view of the hash chain of journal rows. A readable row may still be lost in a database failover, so a
 // row is applied only with proof that it is durable. There are three proofs: this process committed the row or a later
 // row, the row's writer sent it, or a later row records it as acknowledged. Every read also checks that the database
-// still has all acknowledged rows, and appends them again if it can (decision 172).
+// still has all acknowledged rows, and appends them again if it can (docs/design/journal.md).
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import {
@@ -16,6 +16,7 @@ import {
 import { advice, CannotContinueError } from "../membership/advice.ts";
 import { type LocalLog, type Position, positionOf } from "./local-log.ts";
 import type { RecentRows } from "./recent-rows.ts";
+import { ANNOUNCED_ROWS_MAX, announceRepair } from "./repair-marks.ts";
 import {
   decodeRow,
   follows,
@@ -61,7 +62,7 @@ export class MissingRowsError extends DivergenceError {
 }
 
 export type ChainOptions = {
-  readonly journal: Pick<Journal, "read" | "append" | "snapshots">;
+  readonly journal: Pick<Journal, "read" | "append" | "addMark" | "snapshots">;
   readonly identity: JournalIdentity;
   readonly hasher: Hasher;
   readonly local: LocalLog;
@@ -306,7 +307,12 @@ export class Chain {
     const end = stored && decodeRow(stored);
     if (end === undefined || !follows(end, decodeRow(first)!, hasher)) return false;
     let previous: JournalRow = end;
+    let announced = last;
     for (let row: JournalRow | undefined = first; row !== undefined; row = recent.at(row.seq + 1)) {
+      if (row.seq > announced) {
+        announced = Math.min(row.seq + ANNOUNCED_ROWS_MAX - 1, this.head!.seq);
+        await announceRepair(journal, announced);
+      }
       if ((await journal.append(row, previous.hash)) === "refused") break;
       this.restored.rows++;
       this.restored.entries += decodeRow(row)!.entries.length;

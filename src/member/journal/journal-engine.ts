@@ -1,7 +1,7 @@
-// The replicated log in a database (decision 171). The leader appends one row at a time, and sends each acknowledged
-// row to the other replicas. The row number provides fencing: the replica that commits the next row with a higher epoch
-// is the leader. Clocks only decide when a takeover is tried, and how long leases are renewed without confirming
-// leadership.
+// The replicated log in a database (docs/design/journal.md). The leader appends one row at a time, and sends each
+// acknowledged row to the other replicas. The row number provides fencing: the replica that commits the next row with a
+// higher epoch is the leader. Clocks only decide when a takeover is tried, and how long leases are renewed without
+// confirming leadership.
 import type { MemberId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
@@ -31,6 +31,7 @@ import {
 import { ProposalQueue } from "./proposal-queue.ts";
 import { RecentRows } from "./recent-rows.ts";
 import type { Registry } from "./registry.ts";
+import { isUnderRepair } from "./repair-marks.ts";
 import { type Hasher, nextRow, type Proposal, type Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
@@ -144,6 +145,7 @@ export class JournalEngine implements Engine {
           return page;
         },
         append: (row, previousHash) => this.#health.watch("append", journal.append(row, previousHash)),
+        addMark: (mark, name) => this.#health.watch("append", journal.addMark(mark, name)),
         snapshots: journal.snapshots,
       },
       snapshots: {
@@ -163,10 +165,12 @@ export class JournalEngine implements Engine {
     this.#survey = new Survey({
       clock,
       electionMillis: replica.options.electionMillis,
-      others: () => registry.others.map(({ id }) => id),
+      others: () => registry.listed,
       ask: (to, askedAt) => {
         const nextSeq = this.#health.canRead || this.#survey.isWaitingForRows ? this.#lastStored + 1 : 0;
         this.#send(to, { kind: "question", askedAt, nextSeq });
+        // A leader asks nobody, and would acknowledge writes on its fork until the alarm.
+        if (this.#survey.missesRows) this.#sendPosition(to);
       },
     });
     this.#reads = new ReadRounds({
@@ -268,9 +272,8 @@ export class JournalEngine implements Engine {
   reportConnected(id: MemberId): void {
     const { head } = this.#chain;
     if (!this.isLeader || head === undefined) return;
-    const { position } = this.#local;
     this.#send(id, { kind: "row", row: head });
-    this.#send(id, { kind: "position", position, askedAt: 0, hasNextRow: false, isBlind: false });
+    this.#sendPosition(id);
   }
 
   reportUnreachable(id: MemberId): void {
@@ -409,11 +412,18 @@ export class JournalEngine implements Engine {
   #respond(to: MemberId, { askedAt, nextSeq }: Question): void {
     const { position } = this.#local;
     const { isBlind } = this.#options.marks;
-    const hasNextRow = nextSeq > 0 && this.#recent.at(nextSeq) !== undefined;
+    // Two replicas whose rows no longer fit would otherwise wait for each other forever.
+    const hasNextRow = nextSeq > 0 && this.#recent.at(nextSeq) !== undefined && !this.#survey.missesRows;
     this.#send(to, { kind: "position", position, askedAt, hasNextRow, isBlind });
     if (!hasNextRow || position === undefined || position.seq < nextSeq) return;
     this.#chain.recheck();
     this.#endBackoff();
+  }
+
+  /** Without a question, the position is never that of a blind replica, so only a verified receiver acts on it. */
+  #sendPosition(to: MemberId): void {
+    const { position } = this.#local;
+    this.#send(to, { kind: "position", position, askedAt: 0, hasNextRow: false, isBlind: false });
   }
 
   #receivePosition(from: MemberId, { position, askedAt, hasNextRow }: PositionReport): void {
@@ -553,7 +563,7 @@ export class JournalEngine implements Engine {
       this.#health.failed("read", error);
       // The second connection may point to a former primary, which does not have the newer snapshots.
       if (error instanceof BadSnapshotError) this.#options.journal.reconnect();
-      this.#survey.stopWaiting();
+      this.#survey.stopWaiting(false);
       const backoff = backoffMillis(this.#health.outageMillis, this.#options.random);
       this.#pause(error instanceof JournalError ? backoff : this.#elections(Elections.Check));
     } else this.#replica.fatal(error);
@@ -597,7 +607,7 @@ export class JournalEngine implements Engine {
   }
 
   async #read(): Promise<void> {
-    const { marks } = this.#options;
+    const { marks, registry } = this.#options;
     const { clock } = this.#replica;
     this.#readAt = clock.now();
     marks.wanted = undefined;
@@ -609,7 +619,8 @@ export class JournalEngine implements Engine {
       if (!(error instanceof DivergenceError)) throw error;
       return this.#diverged(error);
     }
-    this.#survey.stopWaiting();
+    this.#survey.stopWaiting(!this.#chain.needsRead);
+    if (tail !== undefined) registry.expect(tail);
     this.#rival.expire();
     if (this.#survey.isHeld || this.#rival.isSuspected) {
       this.#health.failed("read", new Error(this.#rival.isSuspected ? TWO_PRIMARIES : HELD));
@@ -647,7 +658,10 @@ export class JournalEngine implements Engine {
   async #diverged(error: DivergenceError): Promise<void> {
     const { journal, registry } = this.#options;
     this.#health.failed("read", error);
-    if (error instanceof MissingRowsError && this.#survey.expectsRowsAfter(error.page.last))
+    if (
+      error instanceof MissingRowsError &&
+      this.#survey.expectsRowsAfter(error.page.last, isUnderRepair(error.page))
+    )
       return this.#awaitRows();
     await this.#health.diverged(error, journal, registry.hasRegistered);
     this.#stepDown();
@@ -674,6 +688,7 @@ export class JournalEngine implements Engine {
   #progressed(): void {
     this.#progressAt = this.#replica.clock.now();
     this.#takeover.saw(this.#chain.head!);
+    this.#options.registry.expect([]);
     this.#health.worked("append");
     this.#reportLeader(false);
     this.#reads.applied(this.appliedIndex);

@@ -20,7 +20,7 @@ import {
 } from "../membership/member-change.ts";
 import type { MemberRequests } from "../membership/reconfiguration.ts";
 import type { Replica } from "../replica.ts";
-import type { Proposal } from "./row.ts";
+import type { Proposal, Row } from "./row.ts";
 
 const ABSENT_MILLIS_MAX = 600_000;
 const DEFAULT_URL = /^https?:\/\/(?:localhost:\d{1,5}|127\.0\.0\.1:2380)$/;
@@ -45,6 +45,8 @@ export class Registry implements ChangeApplier {
   readonly #absentSince = new Map<MemberId, number>();
   /** Index of each member's last registration that this process has applied. */
   readonly #registeredAt = new Map<MemberId, number>();
+  /** The peer URLs that are registered only in rows which this replica has read, but must not apply yet. */
+  #expected = new Map<MemberId, readonly string[]>();
 
   constructor(replica: Replica, mark: bigint) {
     this.#replica = replica;
@@ -54,6 +56,41 @@ export class Registry implements ChangeApplier {
   get others(): readonly ClusterMember[] {
     const { membership, localId } = this.#replica;
     return membership.members().filter(({ id }) => id !== localId);
+  }
+
+  /** The other replicas that the database lists, also in its last rows. Each may have rows that the database has lost. */
+  get listed(): readonly MemberId[] {
+    return [...new Set([...this.others.map(({ id }) => id), ...this.#expected.keys()])];
+  }
+
+  /**
+   * Takes the rows that the database has after the applied ones, and connects to the replicas that register in them. A
+   * failover may still remove those rows, so each call undoes the previous one.
+   */
+  expect(tail: readonly Row[]): void {
+    if (tail.length === 0 && this.#expected.size === 0) return;
+    const { membership, localId, options, network } = this.#replica;
+    const { transport } = network;
+    const before = this.#expected;
+    this.#expected = new Map();
+    for (const { type, data } of tail.flatMap(({ entries }) => entries)) {
+      const member = type === EntryType.ConfChange ? memberWithUrls(data) : undefined;
+      if (member === undefined || member.id === localId || sharesUrl(member, options)) continue;
+      if (`${member.peerUrls}` !== `${membership.member(member.id)?.peerUrls}`)
+        this.#expected.set(member.id, member.peerUrls);
+    }
+    for (const id of before.keys()) {
+      if (this.#expected.has(id)) continue;
+      const applied = membership.member(id);
+      if (applied === undefined || sharesUrl(applied, options)) transport.removePeer(id);
+      else transport.updatePeer(id, applied.peerUrls);
+    }
+    for (const [id, peerUrls] of this.#expected) {
+      if (`${peerUrls}` === `${before.get(id)}`) continue;
+      // The transport may or may not know that replica already.
+      transport.addPeer(id, peerUrls);
+      transport.updatePeer(id, peerUrls);
+    }
   }
 
   /** True if that replica advertises this replica's peer URL, as sidecars in different pods do. */

@@ -1,6 +1,6 @@
-// Detects a leader on another database primary after this replica has restarted (decision 172). That leader cannot find
-// the new process's mark and treats this replica as a copy, but still sends it rows. So only this replica can detect
-// the split. It stops itself, and never the leader, because it may really be running on a copy.
+// Detects a leader on another database primary after this replica has restarted (docs/design/journal.md). That leader
+// cannot find the new process's mark and treats this replica as a copy, but still sends it rows. So only this replica
+// can detect the split. It stops itself, and never the leader, because it may really be running on a copy.
 import type { Clock } from "../../ports/clock.ts";
 import { type Chain, DivergenceError } from "./chain.ts";
 import { positionOf } from "./local-log.ts";

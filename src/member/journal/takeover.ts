@@ -46,7 +46,7 @@ export class TakeoverRule {
       );
     // The leader is an older process with this replica's name. If that process still appends, take over: nothing else
     // can stop it. If it is dead, wait, so that other replicas can put back any rows that the database has lost.
-    return newest.seq > this.#start.seq || registry.others.length === 0;
+    return newest.seq > this.#start.seq || registry.listed.length === 0;
   }
 
   saw(row: Row): void {

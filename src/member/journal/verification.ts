@@ -1,6 +1,6 @@
-// Decides how far a replica may trust a peer's message (decision 172). A message is verified if this replica's database
-// has the sender's mark, and the message names this process's mark. Nothing from a replica on a copy of the database
-// may ever count as verified.
+// Decides how far a replica may trust a peer's message (docs/design/journal.md). A message is verified if this replica's
+// database has the sender's mark, and the message names this process's mark. Nothing from a replica on a copy of the
+// database may ever count as verified.
 import { EntryType } from "../../storage/log/contract.ts";
 import type { Marks } from "./marks.ts";
 import { type Envelope, type JournalMessage, shortMark } from "./messages.ts";
