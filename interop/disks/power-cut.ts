@@ -120,9 +120,15 @@ export async function cutPower(cut: Cut): Promise<Outcome> {
   for (const volume of volumes) conditions.push(await volume.powerOn(keptShare, random.below(1e9)));
   const neededFsck = conditions.some((condition) => condition !== "clean");
   const facts = { activity, keptShare, neededFsck, wereFilesChanging: load.filesChangedAt > honouredUntil };
+  // Only a disk that ignores flushes may cost the file system, or flushed writes in it.
+  const mayLose = cut.ignoredMillis > 0;
   // Otherwise a member whose file system is lost starts on its empty mount point, as on a new disk.
   if (conditions.every((condition) => condition === "unmountable"))
-    return { ...facts, result: "unmountable", detail: "no repair has made a file system mountable" };
+    return {
+      ...facts,
+      result: mayLose ? "unmountable" : "failed",
+      detail: "no repair has made a file system mountable",
+    };
   const expected: Expected = {
     durable: PREPARED_WRITES + load.acknowledgedAt.filter((time) => time < honouredUntil).length,
     attempted: PREPARED_WRITES + load.acknowledgedAt.length + 1,
@@ -137,6 +143,7 @@ export async function cutPower(cut: Cut): Promise<Outcome> {
     // A deletion has no value to search for, so the next put stands in.
     const value = writeOf(number).value ?? writeOf(number + 1).value!;
     return (
+      mayLose &&
       (neededFsck || areReadable.includes(false)) &&
       number >= PREPARED_WRITES &&
       findText(saved, value) === undefined

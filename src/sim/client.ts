@@ -117,6 +117,8 @@ export class SimClient {
 
   async compact(revision: number, physical: boolean): Promise<void> {
     const request = { revision, physical };
+    const { history } = this.#sim;
+    history.compacted = Math.max(history.compacted, revision);
     const record = begin({ type: "compact", request, outcome: LOST });
     await this.#record(record, "KV/Compact", encodeCompactionRequest(request), (bytes) => {
       decodeCompactionResponse(bytes);

@@ -71,6 +71,8 @@ export class History {
   /** HashKV responses by compacted and hashed revision. */
   readonly hashes = new Map<string, number>();
   newestRevision = 1;
+  /** The newest compaction that a client has requested so far. */
+  compacted = 0;
   #tick = 0;
 
   tick(): number {

@@ -314,6 +314,7 @@ class Simulation {
       await this.#options.turn();
       for (let i = 0; i < this.#checks.length; i++) this.#checks[i]!.look(this.#machines);
       if (this.#sim.damage !== undefined) this.#checkNoAlarm();
+      if (this.#durable?.hasForked || this.#durable?.hasStopped) this.#checkSoFar();
       if (this.#durable?.hasForked) return this.#endAfterFork(this.#durable);
       if (this.#durable?.hasStopped) {
         this.#sim.database!.count("stops after a loss beyond repair");
@@ -325,7 +326,7 @@ class Simulation {
   }
 
   /**
-   * Acknowledged rows were lost and replaced while no replica could help, so the history cannot be checked. What remains
+   * Acknowledged rows were lost and replaced while no replica could help, so the history ends here. What remains
    * to be shown is that the cluster stops if a replica still has such a row.
    */
   async #endAfterFork(check: DurableCheck): Promise<SimulationResult> {
@@ -343,10 +344,11 @@ class Simulation {
       }
       await this.#options.turn();
       check.look(this.#machines);
+      const [silent] = check.silentWitnesses(this.#machines);
+      if (silent === undefined) continue;
+      violations.push(`${silent} has a row that the database has replaced, and raises no alarm`);
+      break;
     }
-    if (!check.hasStopped)
-      for (const { process } of check.witnesses(this.#machines))
-        violations.push(`${process} has a row that the database has replaced, and raises no alarm`);
     database!.count(check.hasStopped ? "forks that raised the alarm" : "forks without a witness");
     return { ...this.#result(), violations };
   }
@@ -376,10 +378,8 @@ class Simulation {
     else await this.#awaitRepairs(sim.damage);
     await this.#until(QUIET_MILLIS, () => sim.callsWaiting === 0 && sim.members.every(hasNoLease));
     if (sim.callsWaiting > 0) this.#history.outage(`${sim.callsWaiting} calls never got a response`);
-    if (this.#history.outages.length > 0) {
-      this.#history.isCutShort = true;
-      this.#check([]);
-    } else if (this.#history.violations.length === 0) await this.#checkEnd();
+    if (this.#history.outages.length > 0) this.#checkSoFar();
+    else if (this.#history.violations.length === 0) await this.#checkEnd();
     // A journal always has a sound copy, so its replicas have no excuse.
     if (this.#history.outages.length > 0 && sim.database === undefined) this.#excuse = sim.damage?.excuse();
     if (this.#excuse !== undefined) await this.#operator.recover();
@@ -392,8 +392,7 @@ class Simulation {
     if (!(await awaitCalm(sim, LEADERLESS_MILLIS_MAX)))
       return this.#history.violation("the cluster does not recover after its faults have ended");
     observer.close();
-    this.#history.isCutShort = true;
-    this.#check([]);
+    this.#checkSoFar();
     this.#finished = true;
     if (this.#history.violations.length > 0) return;
     await new Liveness(sim, new SeededRandom(this.#options.seed ^ LIVENESS_SALT)).run((line) =>
@@ -687,7 +686,7 @@ class Simulation {
       each.memberIfAny?.replica.applyContext.alarms.stopsWrites === true;
     if (sim.database !== undefined) await this.#until(QUIET_MILLIS, () => !sim.members.some(hasAlarm));
     const written = await client.put(putRequest("end", "written"));
-    if (written.kind === "error" && !this.#hasQuota)
+    if (written.kind === "error" && !(this.#hasQuota && written.error.message.endsWith("space exceeded")))
       this.#history.violation(`the final put was rejected: ${written.error.message}`);
     await this.#until(2000, () => this.#haveAllApplied);
     const revision = sim.observed;
@@ -742,16 +741,19 @@ class Simulation {
     this.#history.violation(`leases do not expire: ${left.response.leases.map(({ id }) => id).join(" ")}`);
   }
 
+  /** Checks a history that has no final state. */
+  #checkSoFar(): void {
+    this.#history.isCutShort = true;
+    this.#check([]);
+  }
+
   #check(rows: readonly string[]): void {
     const history = this.#history;
-    let compacted = 0;
-    for (const record of history.records)
-      if (record.type === "compact") compacted = Math.max(compacted, record.request.revision);
     const { revocations } = checkKeyValues(history, rows);
     checkCompactions(history);
     if (this.#isCluster) checkMonotone(history);
     checkLeases(history, this.#sim.leases, revocations);
-    checkWatches(history, this.#sim.watches, compacted);
+    checkWatches(history, this.#sim.watches);
   }
 
   #reportMemberError(error: unknown): void {

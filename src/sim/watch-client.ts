@@ -146,19 +146,24 @@ export class WatchClient {
     }
   }
 
-  /** Resumes after the compaction. The events of `compactRevision` itself may already be incomplete. */
+  /** Resumes at the compacted revision, whose events must still be complete. */
   #overtaken(response: WatchResponse): void {
     if (response.compactRevision === 0) {
       this.#sim.history.outage(`a watch was canceled: ${response.cancelReason}`);
       return;
     }
-    this.record.skippedTo = response.compactRevision;
-    this.#next = response.compactRevision + 1;
+    const { history } = this.#sim;
+    if (response.compactRevision > history.compacted)
+      history.violation(
+        `a watch was canceled for a compaction at ${response.compactRevision} that nobody requested`,
+      );
+    this.record.skippedTo = Math.max(this.record.skippedTo, response.compactRevision - 1);
+    this.#next = Math.max(this.#next, response.compactRevision);
     this.#create();
   }
 
   #events(response: WatchResponse): void {
-    for (const event of response.events) this.#partial.push(delivered(event));
+    for (const event of response.events) this.#partial.push(delivered(event, this.#sim.history.compacted));
     if (response.fragment) return;
     const whole = this.#partial;
     this.#partial = [];
@@ -168,12 +173,13 @@ export class WatchClient {
   }
 }
 
-function delivered(event: Event): Delivered {
+function delivered(event: Event, compacted: number): Delivered {
   const { prevKv } = event;
   return {
     revision: event.kv!.modRevision,
     change: changeOf(event),
     previous: prevKv === undefined ? undefined : rowOf(prevKv),
+    compacted,
   };
 }
 

@@ -19,6 +19,8 @@ export type Delivered = {
   readonly revision: number;
   readonly change: Change;
   readonly previous: Row | undefined;
+  /** The newest compaction that had been requested when it arrived. */
+  readonly compacted: number;
 };
 
 export type WatchRecord = {
@@ -27,7 +29,7 @@ export type WatchRecord = {
   readonly deliveries: Delivered[][];
   /** The first revision that must be delivered; 0 until the first "created" response. */
   from: number;
-  /** Events up to this revision may be missing because of a compaction. */
+  /** The server has reported the events up to this revision as compacted. */
   skippedTo: number;
   /** Progress notifications: all events up to `revision` were sent before delivery number `after`. */
   readonly progress: { readonly revision: number; readonly after: number }[];

@@ -165,23 +165,32 @@ test("missing, duplicate, reordered and split watch events are reported, and so 
     [put(row("a", "2", 2, 3, 2))],
   );
   const all = (history.revisions.get(2) ?? []).map(
-    (change): Delivered => ({ revision: 2, change, previous: undefined }),
+    (change): Delivered => ({ revision: 2, change, previous: undefined, compacted: 2 }),
   );
-  const last: Delivered = { revision: 3, change: history.revisions.get(3)![0]!, previous: undefined };
-  const seen = (deliveries: Delivered[][], progress: WatchRecord["progress"][number][] = []): string => {
+  const last: Delivered = {
+    revision: 3,
+    change: history.revisions.get(3)![0]!,
+    previous: undefined,
+    compacted: 2,
+  };
+  const seen = (
+    deliveries: Delivered[][],
+    progress: WatchRecord["progress"][number][] = [],
+    prevKv = false,
+  ): string => {
     history.violations.length = 0;
     const options = {
       key: "\0",
       end: "\0",
       startRevision: 1,
-      prevKv: false,
+      prevKv,
       fragment: false,
       progressNotify: false,
       noPut: false,
       noDelete: false,
       weight: 1,
     };
-    checkWatches(history, [{ options, deliveries, from: 1, skippedTo: 0, progress, closed: false }], 0);
+    checkWatches(history, [{ options, deliveries, from: 1, skippedTo: 0, progress, closed: false }]);
     return history.violations.join("\n");
   };
   assert.equal(seen([all, [last]]), "");
@@ -191,6 +200,8 @@ test("missing, duplicate, reordered and split watch events are reported, and so 
   assert.match(seen([[last], all]), /missed/);
   assert.match(seen([[all[0]!], [all[1]!], [last]]), /at revision 2 instead of/);
   assert.match(seen([all, [last]], [{ revision: 3, after: 1 }]), /progress notification/);
+  assert.match(seen([all, [last]], [], true), /received none as the value of a before 3/);
+  assert.equal(seen([all, [{ ...last, compacted: 3 }]], [], true), "");
 });
 
 test("a lease that expires too early is reported, a revoked one is not", () => {

@@ -29,6 +29,8 @@ export class DamageCheck {
   /** The machines that have started with more damage than flipped bits in values, and with the end of a segment erased. */
   readonly #badStarts = new Set<Machine>();
   readonly #erasedEnds = new Set<Machine>();
+  /** The machines that have then exited, because a leader had counted the erased entries. */
+  readonly #exitedForErased = new Set<Machine>();
   readonly #hitSinceStart = new Set<Machine>();
 
   constructor(history: History, machines: readonly Machine[], log: (line: string) => void) {
@@ -96,6 +98,7 @@ export class DamageCheck {
   starting(machine: Machine): void {
     const { disk } = machine;
     this.#hitSinceStart.delete(machine);
+    this.#noteExit(machine);
     for (const path of dataFiles(machine))
       for (const damage of disk.inodes.get(path)!.damages) {
         if (!this.#withinValues.has(damage)) this.#badStarts.add(machine);
@@ -126,10 +129,15 @@ export class DamageCheck {
       return "known limit: the last sound copy of a value was in a superseded file";
     if (this.#isAnyWritten(this.#unverifiable()))
       return "known limit: the last intact copy of a value was on a damaged page";
-    const { outages } = this.#history;
-    if (this.#erasedEnds.size > 0 && outages[0]?.includes("tocommit"))
+    for (const machine of this.#machines) this.#noteExit(machine);
+    if (this.#exitedForErased.size > 0 && this.#history.outages[0]?.includes("tocommit"))
       return "known limit: the last write before a crash was erased";
     return undefined;
+  }
+
+  #noteExit(machine: Machine): void {
+    if (this.#erasedEnds.has(machine) && machine.fatal?.message.includes("tocommit"))
+      this.#exitedForErased.add(machine);
   }
 
   /** The damaged values whose only sound copies are now in logs that members have given up for a whole copy. */

@@ -2,14 +2,13 @@
 // stream; progress notifications are accurate and previous values are correct.
 import { type History, type Row, showChanges, showRow } from "../history.ts";
 import { byRevision } from "../watch-client.ts";
-import type { WatchRecord } from "../watch-record.ts";
+import type { Delivered, WatchRecord } from "../watch-record.ts";
 
-/** Checks every watcher against the known revisions. `compacted` is the newest compaction that was requested. */
-export function checkWatches(history: History, watches: readonly WatchRecord[], compacted: number): number {
+/** Checks every watcher against the known revisions. */
+export function checkWatches(history: History, watches: readonly WatchRecord[]): number {
   const previous = previousRows(history);
   let events = 0;
-  for (const [at, watch] of watches.entries())
-    events += new WatchCheck(history, watch, at, compacted, previous).run();
+  for (const [at, watch] of watches.entries()) events += new WatchCheck(history, watch, at, previous).run();
   return events;
 }
 
@@ -30,7 +29,6 @@ class WatchCheck {
   readonly #history: History;
   readonly #watch: WatchRecord;
   readonly #name: string;
-  readonly #compacted: number;
   readonly #previous: ReadonlyMap<string, Row | undefined>;
   /** The last revision that has been checked. */
   #at: number;
@@ -39,14 +37,12 @@ class WatchCheck {
     history: History,
     watch: WatchRecord,
     number: number,
-    compacted: number,
     previous: ReadonlyMap<string, Row | undefined>,
   ) {
     this.#history = history;
     this.#watch = watch;
     const { key, end } = watch.options;
     this.#name = `watch ${number} of ${key}..${end} from ${watch.options.startRevision}`;
-    this.#compacted = compacted;
     this.#previous = previous;
     this.#at = watch.from - 1;
   }
@@ -63,9 +59,7 @@ class WatchCheck {
       if (response === undefined) break;
       events += response.length;
       for (const [revision, changes] of byRevision(response)) this.#revision(revision, showChanges(changes));
-      if (this.#watch.options.prevKv)
-        for (const { revision, change, previous } of response)
-          this.#checkPrevious(revision, change.key, previous);
+      if (this.#watch.options.prevKv) for (const event of response) this.#checkPrevious(event);
     }
     if (!this.#watch.closed && !this.#history.isCutShort)
       this.#requireUpTo(this.#history.newestRevision, "although the watch stayed open until the end");
@@ -80,9 +74,7 @@ class WatchCheck {
     }
     this.#requireUpTo(revision - 1, `and then saw ${revision}`);
     const expected = this.#expected(revision);
-    // At the compacted revision itself, the replaced values may already be gone.
-    if (shown !== expected && revision > this.#compacted)
-      this.#violation(`saw ${shown} at revision ${revision} instead of ${expected}`);
+    if (shown !== expected) this.#violation(`saw ${shown} at revision ${revision} instead of ${expected}`);
     this.#at = revision;
   }
 
@@ -107,10 +99,10 @@ class WatchCheck {
     return showChanges(matching);
   }
 
-  #checkPrevious(revision: number, key: string, shown: Row | undefined): void {
+  #checkPrevious({ revision, change: { key }, previous: shown, compacted }: Delivered): void {
     if (this.#isUnknown(revision)) return;
     const expected = this.#previous.get(`${revision}/${key}`);
-    if (shown === undefined && revision - 1 < this.#compacted) return;
+    if (shown === undefined && revision <= compacted) return;
     if (showRow(shown) !== showRow(expected))
       this.#violation(
         `received ${showRow(shown)} as the value of ${key} before ${revision}, expected ${showRow(expected)}`,

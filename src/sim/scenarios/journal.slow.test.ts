@@ -7,7 +7,9 @@ import { setImmediate as turn } from "node:timers/promises";
 import { isSameRow } from "../../member/journal/row.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { Journal, JournalError, JournalRow } from "../../ports/journal.ts";
+import { countFault, type FaultKind } from "../context.ts";
 import { failover } from "../fault/database.ts";
 import { type SimulationOptions, type SimulationResult, simulate } from "../simulation.ts";
 import { registers } from "../workload/registers.ts";
@@ -30,6 +32,41 @@ test("replicas keep their guarantees on a hostile journal", async () => {
 
 test("the same seed gives the same history on a journal", async () => {
   assert.deepEqual(await run(5, { members: 2, seconds: 2 }), await run(5, { members: 2, seconds: 2 }));
+});
+
+/** Loses many rows, and starts the replica that has them only after a rebuilt one, which it cannot reach, has forked. */
+const lateWitness: FaultKind = {
+  name: "late witness",
+  inject: async (sim) => {
+    const [rebuilt, witness] = [sim.machines[0]!, sim.machines[1]!];
+    const database = sim.database!;
+    // Each list of faults has its own injector, and one is enough.
+    if (sim.faults.has("late witness")) return sleep(sim.clock, 1000);
+    countFault(sim, "late witness");
+    // A leader with a follower appends rows even while it is idle.
+    while (witness.memberIfAny?.replica.membership.members().length !== 2) await sleep(sim.clock, 50);
+    const lagging = database.primary.durable;
+    while (database.primary.durable.rows.length < lagging.rows.length + 100) await sleep(sim.clock, 50);
+    sim.held.add(witness);
+    for (const machine of sim.machines) machine.kill();
+    rebuilt.disk.wipe();
+    database.promote(lagging).state = "down";
+    while (sim.running) await sleep(sim.clock, 50);
+    // The end of the faults heals the network, so the link is cut for good.
+    sim.network!.heal = () => sim.network!.partition([[rebuilt.id], [witness.id]]);
+    sim.held.delete(witness);
+  },
+};
+
+test("a fork stops once a replica with the lost rows runs, long before it reaches their numbers", async () => {
+  const { violations, faults } = await run(FIRST, {
+    members: 2,
+    seconds: 60,
+    workloads: [registers],
+    faults: [lateWitness],
+  });
+  assert.deepEqual(violations, []);
+  assert.equal(faults.get("journal: forks that raised the alarm"), 1);
 });
 
 async function isReadable(journal: Journal, row: JournalRow): Promise<boolean> {
