@@ -156,7 +156,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/survey.ts",
     from: "others().every(isSettled)",
     to: "others().some(isSettled)",
-    test: "src/sim/scenarios/journal-repair.slow.test.ts",
+    test: "src/member/journal/lost-rows.test.ts",
     words: "another responds first",
   },
   {
@@ -165,7 +165,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/chain.ts",
     from: "reported(from: MemberId, position: Position): void {",
     to: "reported(from: MemberId, position: Position): void { return;",
-    test: "src/sim/scenarios/journal-repair.slow.test.ts",
+    test: "src/member/journal/lost-rows.test.ts",
     words: "a deposed leader that wakes up",
   },
   {

@@ -5,7 +5,10 @@ import { test } from "node:test";
 import type { Journal } from "../../ports/journal.ts";
 import { others } from "../../sim/testing/cluster.ts";
 import { beginGet, beginPut, names, responseOf } from "../../sim/testing/replicas.ts";
-import { encodeLeaseGrantRequest } from "../../wire/generated/etcdserverpb.ts";
+import { encodeLeaseGrantRequest, encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
+import { encodeRequest, RequestField } from "../requests/request.ts";
+import { JournalEngine } from "./journal-engine.ts";
+import { decodeEnvelope, shortMark } from "./messages.ts";
 import { ELECTION_MILLIS, quickReplicas, restart } from "./testing/replicas.ts";
 
 for (const outcome of ["kept", "lost"])
@@ -89,4 +92,65 @@ test("a replica that registers with the peer URL of another takes its place in t
   await cluster.until("its registration", () => names(follower).includes("renamed"));
   for (const machine of cluster.machines)
     assert.deepEqual(names(machine), [leader.memberOptions.name, "renamed"]);
+});
+
+test("a takeover in doubt confirms none of the rows that the dead leader has left in doubt", async () => {
+  const { cluster, database, leader, follower } = await quickReplicas(2);
+  const { primary } = database;
+  primary.hasStandby = false;
+  database.conditions.warningOneIn = 1;
+  beginPut(leader, "k", "new");
+  await cluster.pass(50);
+  leader.kill();
+  const { epoch } = primary.tables.rows.at(-1)!;
+  await cluster.until("a takeover", () => primary.tables.rows.at(-1)!.epoch > epoch);
+  await cluster.pass(2 * ELECTION_MILLIS);
+  assert.equal(await responseOf(cluster, beginGet(follower, "k", true)), "old");
+  assert.equal(follower.leadsTerm, 0);
+});
+
+test("an expiry that waits for the next row is dropped when the database fails, because its lease is extended", async () => {
+  const { cluster, database, leader } = await quickReplicas(1, { timeoutMillis: 400 });
+  await cluster.call(leader, "Lease/LeaseGrant", encodeLeaseGrantRequest({ id: 1n, ttl: 2 }), () => {});
+  database.primary.state = "silent";
+  beginPut(leader, "k", "new");
+  await cluster.pass(10);
+  const { replica } = leader.member;
+  const expiry = encodeRequest(
+    RequestField.LeaseRevoke,
+    encodeLeaseRevokeRequest({ id: 1n }),
+    replica.nextRequestId(),
+  );
+  assert.equal(replica.engine.proposeAsLeader(expiry), undefined);
+  await cluster.pass(500);
+  database.heal();
+  await cluster.put(leader, "other", "");
+  assert.equal(replica.lessor.size, 1);
+});
+
+test("a follower accepts a read index only from the process that wrote its last row", async (context) => {
+  const { cluster, database, leader } = await quickReplicas(3);
+  const [reader, other] = others(cluster, leader);
+  const { engine, network } = reader!.member.replica;
+  const send = context.mock.method(network.transport, "send", () => {});
+  const get = beginGet(reader!, "k");
+  await cluster.pass(10);
+  const asked = decodeEnvelope(send.mock.calls[0]!.arguments[0]![0]!)!;
+  assert.ok(asked.message.kind === "read" && engine instanceof JournalEngine);
+  const message = { kind: "read response", round: asked.message.round, readIndex: 1 } as const;
+  for (const sender of [other!, leader]) {
+    const { mark } = database.primary.tables.marks.find(
+      ({ replica }) => replica === sender.memberOptions.name,
+    )!;
+    engine.receive({
+      ...asked,
+      from: sender.id,
+      to: asked.from,
+      mark,
+      receiverMark: shortMark(asked.mark),
+      message,
+    });
+    await cluster.pass(10);
+    assert.equal(get.done, sender === leader);
+  }
 });

@@ -2,10 +2,19 @@
 // soon after a replica that has seen them runs. Method: scripted failovers of simulated replicas.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Journal } from "../../ports/journal.ts";
 import { lastSeq } from "../../sim/journal/tables.ts";
 import { others } from "../../sim/testing/cluster.ts";
-import { beginGet, beginPut, refuses, responseOf, statusOf } from "../../sim/testing/replicas.ts";
-import { ELECTION_MILLIS, quickReplicas, restart, writeAhead } from "./testing/replicas.ts";
+import {
+  assertRepaired,
+  beginGet,
+  beginPut,
+  refuses,
+  responseOf,
+  statusOf,
+  writeAhead,
+} from "../../sim/testing/replicas.ts";
+import { ELECTION_MILLIS, quickReplicas, restart } from "./testing/replicas.ts";
 
 const LOST_ROWS = 40;
 
@@ -73,4 +82,81 @@ test("a rebuilt replica waits for one that only the database's last row register
   database.heal();
   await cluster.leader();
   assert.equal(await cluster.get(leader, "k"), "new");
+});
+
+test("a deposed leader that wakes up does not append in the place of its successor's lost rows", async () => {
+  const all = await quickReplicas(2);
+  const { cluster, database, leader, follower } = all;
+
+  leader.pause();
+  cluster.network.partition([[leader.id], [follower.id]]);
+  await cluster.pass(100);
+  const lagging = database.primary.tables;
+  await cluster.leader([follower]);
+  await cluster.put(follower, "k", "new");
+  database.cutOff.add(follower.memberOptions.name);
+  // A pooler hides the failover, so the old leader sees no failure.
+  database.primary.commit(lagging);
+  cluster.network.heal();
+  const get = beginGet(leader, "k");
+  leader.resume();
+  assert.notEqual(await responseOf(cluster, get), "old");
+  database.heal();
+  await assertRepaired(all);
+});
+
+test("a deposed leader waits for the replica with the lost rows, even if another responds first", async () => {
+  const all = await quickReplicas(3);
+  const { cluster, database, follower } = all;
+  const behind = cluster.machines.filter((machine) => machine !== follower);
+  for (const machine of behind) machine.pause();
+  cluster.network.partition([behind.map(({ id }) => id), [follower.id]]);
+  await cluster.pass(100);
+  const lagging = database.primary.tables;
+  await cluster.leader([follower]);
+  await cluster.put(follower, "k", "new");
+  follower.pause();
+  await cluster.pass(100);
+  database.primary.commit(lagging);
+  cluster.network.heal();
+  for (const machine of behind) machine.resume();
+  await cluster.pass(ELECTION_MILLIS / 2);
+  assert.equal(lastSeq(database.primary.tables), lastSeq(lagging));
+  follower.resume();
+  await assertRepaired(all);
+});
+
+test("lost rows without entries are no loss, even if other rows have taken their place", async () => {
+  const all = await quickReplicas(2);
+  const { cluster, database, leader, follower } = all;
+  await cluster.put(leader, "k", "new");
+  const lagging = database.primary.tables;
+  await cluster.pass(3 * ELECTION_MILLIS);
+  assert.ok(lastSeq(database.primary.tables) > lastSeq(lagging));
+  follower.pause();
+  leader.kill();
+  database.promote(lagging).state = "down";
+  await cluster.finish("a start", leader.start());
+  await cluster.leader([leader]);
+  await cluster.put(leader, "other", "");
+  follower.resume();
+  await assertRepaired(all);
+});
+
+test("no alarm is raised for rows that return between the last read and the alarm's commit", async () => {
+  let beforeAlarm = (): void => {};
+  const wrap = (journal: Journal): Journal => ({
+    ...journal,
+    raiseAlarm: (...alarm) => {
+      beforeAlarm();
+      return journal.raiseAlarm(...alarm);
+    },
+  });
+  const all = await quickReplicas(1, { wrap });
+  const promote = await writeAhead(all);
+  const { tables } = all.database.primary;
+  beforeAlarm = () => all.database.primary.commit(tables);
+  promote();
+  await restart(all, all.leader);
+  assert.equal(await all.cluster.get(await all.cluster.leader(), "k"), "new");
 });

@@ -7,6 +7,7 @@ import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
 import { proposal } from "./testing/rows.ts";
 
+const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const BYTES = new Uint8Array(2 << 20);
 
 test("batches have exactly the proposals that are still wanted, and one that exceeds 1 MiB is alone", () => {
@@ -43,6 +44,6 @@ test("batches have exactly the proposals that are still wanted, and one that exc
       while (!queue.isEmpty) take();
       assert.deepEqual(model, []);
     }),
-    { numRuns: fuzzRuns({ short: 50, long: 2000 }) },
+    { numRuns: fuzzRuns({ short: 50, long: 2000 }), seed: SEED },
   );
 });

@@ -8,6 +8,8 @@ import type { JournalRow } from "../../ports/journal.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { RecentRows } from "./recent-rows.ts";
 
+const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
+
 test("the rows of the last five minutes are kept as copies, unless a gap or a rewind cuts them off", () => {
   const step = fc.tuple(fc.constantFrom(1, 1, 1, 1, 2, 0, -2), fc.constantFrom(0, 1, 100_000));
   fc.assert(
@@ -28,6 +30,6 @@ test("the rows of the last five minutes are kept as copies, unless a gap or a re
         assert.deepEqual(recent.at(model[0]!.seq), model[0]);
       }
     }),
-    { numRuns: fuzzRuns({ short: 30, long: 2000 }) },
+    { numRuns: fuzzRuns({ short: 30, long: 2000 }), seed: SEED },
   );
 });

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lastSeq } from "../../sim/journal/tables.ts";
 import type { Machine } from "../../sim/machine.ts";
-import type { Replicas } from "../../sim/testing/replicas.ts";
+import { type Replicas, writeAhead } from "../../sim/testing/replicas.ts";
 import { JournalEngine } from "./journal-engine.ts";
 import { storedPosition } from "./local-log.ts";
 import { shortHash } from "./row.ts";
-import { quickReplicas, restart, writeAhead } from "./testing/replicas.ts";
+import { quickReplicas, restart } from "./testing/replicas.ts";
 
 const SETTINGS = { snapshotBytes: 2000 };
 

@@ -9,6 +9,7 @@ import { ManualClock } from "../../sim/manual-clock.ts";
 import { ANNOUNCED_ROWS_MAX, isUnderRepair } from "./repair-marks.ts";
 import { Survey } from "./survey.ts";
 
+const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const [A, B, STRANGER] = [1n, 2n, 3n] as [MemberId, MemberId, MemberId];
 const numRuns = fuzzRuns({ short: 50, long: 2000 });
 
@@ -115,7 +116,7 @@ for (const isAnnounced of [true, false])
           assert.ok(!survey.missesRows);
           assert.ok(survey.expectsRowsAfter(last + 1, false), "a later loss gets a new wait");
         }),
-        { numRuns },
+        { numRuns, seed: SEED },
       );
     },
   );

@@ -9,6 +9,8 @@ import { follows, type Row } from "./row.ts";
 import { Tenure } from "./tenure.ts";
 import { FIRST_ROW, hasher, proposal, rowAfter } from "./testing/rows.ts";
 
+const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
+
 test("each batch is committed once, and no row confirms one that a failover could still remove", () => {
   const outcomes = fc.array(fc.constantFrom("committed", "lost", "in doubt", "failover"), { minLength: 8 });
   fc.assert(
@@ -38,7 +40,7 @@ test("each batch is committed once, and no row confirms one that a failover coul
       }
       assert.deepEqual(applied, [...Array(batches).keys()]);
     }),
-    { numRuns: fuzzRuns({ short: 30, long: 2000 }) },
+    { numRuns: fuzzRuns({ short: 30, long: 2000 }), seed: SEED },
   );
 });
 

@@ -6,10 +6,10 @@ import { nodeDigest } from "../../node/digest.ts";
 import type { Journal } from "../../ports/journal.ts";
 import { encodeLeaseGrantRequest } from "../../wire/generated/etcdserverpb.ts";
 import { SimDatabase } from "../journal/database.ts";
-import { lastSeq } from "../journal/tables.ts";
 import { Machine } from "../machine.ts";
 import { SeededRandom } from "../random.ts";
 import {
+  assertRepaired,
   beginGet,
   beginPut,
   converges,
@@ -20,28 +20,8 @@ import {
   replicas,
   responseOf,
   statusOf,
+  writeAhead,
 } from "../testing/replicas.ts";
-
-/** Sets "k" to "new". The returned function promotes a standby that does not have that write. */
-async function writeAhead({ cluster, database, leader }: Replicas): Promise<() => void> {
-  const lagging = database.primary.tables;
-  await cluster.put(leader, "k", "new");
-  await cluster.pass(200);
-  return () => {
-    database.promote(lagging).state = "down";
-  };
-}
-
-async function assertRepaired({ cluster, database }: Replicas): Promise<void> {
-  await converges(cluster);
-  assert.deepEqual(database.primary.tables.alarms, []);
-  for (const machine of cluster.machines) {
-    machine.kill();
-    machine.disk.wipe();
-  }
-  await cluster.start();
-  assert.equal(await cluster.get(await cluster.leader(), "k"), "new");
-}
 
 for (const count of [1, 3]) {
   test(`${count} replicas append lost rows again, and log and count them`, async () => {
@@ -86,65 +66,6 @@ for (const disk of ["its disk", "an empty disk"])
       database.heal();
       await assertRepaired(all);
     });
-
-test("a deposed leader that wakes up does not append in the place of its successor's lost rows", async () => {
-  const all = await replicas(2);
-  const { cluster, database, leader, follower } = all;
-
-  leader.pause();
-  cluster.network.partition([[leader.id], [follower.id]]);
-  await cluster.pass(100);
-  const lagging = database.primary.tables;
-  await cluster.leader([follower]);
-  await cluster.put(follower, "k", "new");
-  database.cutOff.add(follower.memberOptions.name);
-  // A pooler hides the failover, so the old leader sees no failure.
-  database.primary.commit(lagging);
-  cluster.network.heal();
-  const get = beginGet(leader, "k");
-  leader.resume();
-  assert.notEqual(await responseOf(cluster, get), "old");
-  database.heal();
-  await assertRepaired(all);
-});
-
-test("a deposed leader waits for the replica with the lost rows, even if another responds first", async () => {
-  const all = await replicas(3);
-  const { cluster, database, follower } = all;
-  const behind = cluster.machines.filter((machine) => machine !== follower);
-  for (const machine of behind) machine.pause();
-  cluster.network.partition([behind.map(({ id }) => id), [follower.id]]);
-  await cluster.pass(100);
-  const lagging = database.primary.tables;
-  await cluster.leader([follower]);
-  await cluster.put(follower, "k", "new");
-  follower.pause();
-  await cluster.pass(100);
-  database.primary.commit(lagging);
-  cluster.network.heal();
-  for (const machine of behind) machine.resume();
-  await cluster.pass(500);
-  assert.equal(lastSeq(database.primary.tables), lastSeq(lagging));
-  follower.resume();
-  await assertRepaired(all);
-});
-
-test("lost rows without entries are no loss, even if other rows have taken their place", async () => {
-  const all = await replicas(2);
-  const { cluster, database, leader, follower } = all;
-  await cluster.put(leader, "k", "new");
-  const lagging = database.primary.tables;
-  await cluster.pass(5000);
-  assert.ok(lastSeq(database.primary.tables) > lastSeq(lagging));
-  follower.pause();
-  leader.kill();
-  database.promote(lagging).state = "down";
-  await cluster.finish("a start", leader.start());
-  await cluster.leader([leader]);
-  await cluster.put(leader, "other", "");
-  follower.resume();
-  await assertRepaired(all);
-});
 
 test("rows that no running replica has stop the cluster, and the directories are kept", async () => {
   const all = await replicas(1);

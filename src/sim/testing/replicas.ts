@@ -127,3 +127,25 @@ export async function refusal(cluster: Cluster, machine: Machine): Promise<strin
   assert.ok(error instanceof CannotContinueError, String(error));
   return JSON.stringify(error.fields);
 }
+
+/** Sets "k" to "new" in each of `rows` rows. The returned function promotes a standby that has none of them. */
+export async function writeAhead({ cluster, database, leader }: Replicas, rows = 1): Promise<() => void> {
+  const lagging = database.primary.tables;
+  for (let n = 0; n < rows; n++) await cluster.put(leader, "k", "new");
+  await cluster.pass(200);
+  return () => {
+    database.promote(lagging).state = "down";
+  };
+}
+
+/** Asserts that there is no alarm, and that the database alone has the write of "new". */
+export async function assertRepaired({ cluster, database }: Replicas): Promise<void> {
+  await converges(cluster);
+  assert.deepEqual(database.primary.tables.alarms, []);
+  for (const machine of cluster.machines) {
+    machine.kill();
+    machine.disk.wipe();
+  }
+  await cluster.start();
+  assert.equal(await cluster.get(await cluster.leader(), "k"), "new");
+}

@@ -17,13 +17,3 @@ export function restart(
   if (disk === "wiped") machine.disk.wipe();
   return cluster.finish("a start", machine.start());
 }
-
-/** Sets "k" to "new" in each of `rows` rows. The returned function promotes a standby that has none of them. */
-export async function writeAhead({ cluster, database, leader }: Replicas, rows = 1): Promise<() => void> {
-  const lagging = database.primary.tables;
-  for (let n = 0; n < rows; n++) await cluster.put(leader, "k", "new");
-  await cluster.pass(200);
-  return () => {
-    database.promote(lagging).state = "down";
-  };
-}
