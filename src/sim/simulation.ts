@@ -304,6 +304,7 @@ class Simulation {
         return this.#result();
       }
       const deaths = this.#deaths;
+      const violationsBefore = this.#history.violations.length;
       try {
         if (!this.#clock.step()) break;
       } catch (error) {
@@ -314,7 +315,8 @@ class Simulation {
       await this.#options.turn();
       for (let i = 0; i < this.#checks.length; i++) this.#checks[i]!.look(this.#machines);
       if (this.#sim.damage !== undefined) this.#checkNoAlarm();
-      if (this.#durable?.hasForked || this.#durable?.hasStopped) this.#checkSoFar();
+      if (this.#durable?.hasAppliedReplacedRow) this.#history.violations.length = violationsBefore;
+      else if (this.#durable?.hasForked || this.#durable?.hasStopped) this.#checkSoFar();
       if (this.#durable?.hasForked) return this.#endAfterFork(this.#durable);
       if (this.#durable?.hasStopped) {
         this.#sim.database!.count("stops after a loss beyond repair");

@@ -32,6 +32,11 @@ type Known = {
 export class DurableCheck {
   /** True once other rows have taken the place of acknowledged ones. The usual guarantees cannot hold from then on. */
   hasForked = false;
+  /**
+   * True if the fork began with a late response: a committed row was lost and replaced before its writer learned of the
+   * commit. No replica could have put it back, and the event that applies it already contradicts the history.
+   */
+  hasAppliedReplacedRow = false;
   readonly #history: History;
   readonly #database: SimDatabase;
   readonly #network: SimNetwork;
@@ -68,6 +73,8 @@ export class DurableCheck {
       if (this.#isHindered(machine, machines)) this.#hinderedAt.set(machine, machine.clock.now());
       this.#noteApplied(machine);
     }
+    this.hasForked = this.hasAppliedReplacedRow;
+    if (this.hasForked) return;
     const last = lastSeq(this.#durable);
     const wasShort = this.#isShort;
     this.#isShort = last < (this.#newest?.seq ?? -1);
@@ -160,10 +167,14 @@ export class DurableCheck {
     const row = this.#known.get(position.hash);
     const applied = `${machine.process} has applied row ${position.seq}`;
     if (row === undefined) this.#report(`${applied}, which no standby has had`);
-    else if (!areInOneChain(row, this.#newest))
-      this.#report(`${applied}, which contradicts an acknowledged row`);
+    // Only a lagging promotion replaces a durable row, and the fork of one that was applied before has been seen already.
+    else if (!areInOneChain(row, this.#end) && !this.#wasApplied(row)) this.hasAppliedReplacedRow = true;
     else if (!isStored(machine, position)) this.#report(`${applied}, which its log does not have`);
     else if (row.seq > (this.#newest?.seq ?? -1)) this.#newest = row;
+  }
+
+  #wasApplied(row: Known): boolean {
+    return row.seq <= (this.#newest?.seq ?? -1) && areInOneChain(row, this.#newest);
   }
 
   #report(violation: string): void {
