@@ -94,7 +94,7 @@ async function atTime(
   let wasAhead = false;
   let after: { revision: number; arrived: number } | undefined;
   let last = full.revision;
-  for await (const delta of deltasAround(catalog, full, kept ?? next?.revision)) {
+  for await (const delta of deltasAround(catalog, full, kept)) {
     for (const [revision, arrived] of delta.times) {
       if (arrived > future && delta.last <= full.revision) continue;
       if (arrived > time) after ??= { revision, arrived };
@@ -106,6 +106,8 @@ async function atTime(
       if (arrived <= future) latest = Math.max(latest, arrived);
     }
     last = delta.last;
+    // A snapshot has the time at which its download ended, so later revisions than its own may have arrived before it.
+    if (kept === undefined && after !== undefined && last >= (next?.revision ?? Infinity)) break;
   }
   if (wasBehind || wasAhead || (after !== undefined && after.arrived > future))
     throw new BackupError(
