@@ -11,7 +11,8 @@ import { startTestServer } from "../../server/embed/testing/test-server.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { Catalog } from "./catalog.ts";
 import { prune, windowOf } from "./retention.ts";
-import { HOUR, Rig, WORK } from "./testing/rig.ts";
+import { HOUR, WORK } from "./testing/memory-store.ts";
+import { Rig } from "./testing/rig.ts";
 
 async function change(client: Client, random: SeededRandom): Promise<void> {
   const key = Uint8Array.of(0xff, random.below(3), random.below(4));

@@ -18,7 +18,8 @@ import { pack, unpack } from "./format/packing.ts";
 import { deltaName } from "./format/records.ts";
 import { Repository } from "./repository.ts";
 import { prune } from "./retention.ts";
-import { Rig, WORK } from "./testing/rig.ts";
+import { WORK } from "./testing/memory-store.ts";
+import { Rig } from "./testing/rig.ts";
 
 /** Creates full snapshots at revisions 2, 3 and 4, and deltas for 3 and 4. */
 async function threeRounds(rig: Rig): Promise<Cairn> {

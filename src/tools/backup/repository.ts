@@ -6,7 +6,7 @@ import { bytesSource } from "../../storage/bbolt/reader.ts";
 import { BackupError, DamageError, isExpected, isStoreError } from "./errors.ts";
 import { type Delta, decodeDelta, encodeDelta } from "./format/delta.ts";
 import type { Key } from "./format/key.ts";
-import { pack, packStream, sha256, unpack, unpackStream } from "./format/packing.ts";
+import { PACKING, sha256 } from "./format/packing.ts";
 import {
   decodeRecord,
   deltaName,
@@ -27,11 +27,13 @@ const CHUNK_BYTES = 1 << 20;
 export class Repository {
   readonly store: Store;
   readonly #key: Key | undefined;
+  readonly #packing: typeof PACKING;
 
-  /** Objects are not encrypted if `key` is undefined. */
-  constructor(store: Store, key: Key | undefined) {
+  /** Objects are not encrypted if `key` is undefined. Tests pass a `packing` that needs no thread pool. */
+  constructor(store: Store, key: Key | undefined, packing = PACKING) {
     this.store = store;
     this.#key = key;
+    this.#packing = packing;
   }
 
   async readRecord<K extends Kind>(kind: K, number: number): Promise<Stored<Records[K]>> {
@@ -78,7 +80,7 @@ export class Repository {
     // Buffer in a file, because a store needs the size in advance, and the same bytes for each attempt.
     return ScratchFile.with(async (file) => {
       const hash = createHash("sha256");
-      await packStream(chunks(), this.#key, (bytes) => {
+      await this.#packing.packStream(chunks(), this.#key, (bytes) => {
         hash.update(bytes);
         file.append(bytes);
       });
@@ -106,7 +108,7 @@ export class Repository {
       isChecked = true;
     });
     try {
-      await unpackStream(chunks, this.#key, take);
+      await this.#packing.unpackStream(chunks, this.#key, take);
       // If the object was replaced, gunzip may finish before the object's end, so the checksum was never checked.
       if (!isChecked) throw new DamageError(`${full.snapshot} does not match its checksum`);
     } catch (error) {
@@ -146,12 +148,12 @@ export class Repository {
   async #read(name: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.store.read(name)) chunks.push(chunk);
-    return unpack(name, Buffer.concat(chunks), this.#key);
+    return this.#packing.unpack(name, Buffer.concat(chunks), this.#key);
   }
 
   async #write(name: string, content: Buffer): Promise<void> {
     try {
-      await this.store.create(name, bytesSource(await pack(name, content, this.#key)));
+      await this.store.create(name, bytesSource(await this.#packing.pack(name, content, this.#key)));
     } catch (error) {
       if (!isStoreError(error, "exists")) throw error;
       if (!content.equals(await this.#read(name)))

@@ -14,7 +14,8 @@ import { restoredIdentity } from "../host/copies/origin.ts";
 import { Catalog } from "./catalog.ts";
 import { recordRestore } from "./newest-point.ts";
 import { rebuild } from "./rebuild.ts";
-import { Rig, WORK } from "./testing/rig.ts";
+import { WORK } from "./testing/memory-store.ts";
+import { Rig } from "./testing/rig.ts";
 
 /** Backs up a cluster with the keys a and b, at revision 3. */
 async function production(context: TestContext) {

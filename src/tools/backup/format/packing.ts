@@ -95,6 +95,9 @@ export async function unpackStream(chunks: Chunks, key: Key | undefined, take: T
   await pipeline(packed, createGunzip(LARGE), sink(take));
 }
 
+/** The functions that turn content into stored objects, and back. */
+export const PACKING = { pack, unpack, packStream, unpackStream };
+
 function sink(take: Take): Writable {
   return new Writable({
     write(bytes, _encoding, done) {

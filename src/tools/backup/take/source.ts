@@ -34,8 +34,9 @@ export class Source {
   readonly #members: readonly ServiceClient[];
   #chosen = 0;
 
-  constructor(options: ClientOptions) {
-    this.#members = clientsOf(options);
+  /** `members` has a client for each endpoint. */
+  constructor(options: ClientOptions, members: readonly ServiceClient[] = clientsOf(options)) {
+    this.#members = members;
   }
 
   get member(): ServiceClient {

@@ -15,7 +15,6 @@ import { ROOT as RESTORE_KEYS } from "../../restore-keys/main.ts";
 import { Catalog } from "../catalog.ts";
 import { ROOT } from "../main.ts";
 import { findPoint, type Wish } from "../point.ts";
-import type { Work } from "../progress.ts";
 import { type Point, rebuild } from "../rebuild.ts";
 import { Repository } from "../repository.ts";
 import { DirectoryStore } from "../store/directory.ts";
@@ -23,13 +22,10 @@ import { type Body, StoreError } from "../store/store.ts";
 import { Backup } from "../take/backup.ts";
 import type { BackupSettings } from "../take/settings.ts";
 import { Source } from "../take/source.ts";
-
-export const WORK: Work = { signal: new AbortController().signal, progress: () => {} };
-export const HOUR = 3_600_000;
+import { type Fault, HOUR, WORK } from "./memory-store.ts";
 
 export class FaultyStore extends DirectoryStore {
-  /** Returns whether a change fails "before" or "after" it takes effect. */
-  fault: (name: string) => "before" | "after" | undefined = () => undefined;
+  fault: Fault = () => undefined;
 
   override create(name: string, body: Body): Promise<void> {
     return this.#change(name, () => super.create(name, body));

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Condition, whenAborted } from "../../../client/background.ts";
+import { useVirtualTime } from "../../host/testing/virtual-time.ts";
 import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { Shipper } from "./shipper.ts";
@@ -15,7 +16,8 @@ for (const [members, expected] of [
   [1, "the event is stored"],
   [3, "the cluster behind the proxy has a new term"],
 ] as const)
-  test(`after an election among ${members} responding members, ${expected}`, async () => {
+  test(`after an election among ${members} responding members, ${expected}`, async (t) => {
+    useVirtualTime(t);
     const stop = new AbortController();
     const polled = new Condition();
     let polls = 0;
