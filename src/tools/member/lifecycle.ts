@@ -1,7 +1,7 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
 
-import { setTimeout as pause } from "node:timers/promises";
 import { sh } from "../../base/shell.ts";
+import { sleep } from "../../client/clock.ts";
 import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
@@ -36,7 +36,7 @@ export async function stop(procedure: Procedure): Promise<void> {
   const staysStopped: Step = {
     text: "Check that nothing starts it again.",
     async run() {
-      await pause(restartMillisOf(local));
+      await sleep(restartMillisOf(local));
       if (await isRunning(local))
         throw new Refusal(
           `${local.name} was started again by a supervisor that this command does not know`,

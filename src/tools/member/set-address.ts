@@ -11,7 +11,7 @@ import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { declared, requireOwnFiles, withFiles } from "../cert/local-member.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
-import { dial } from "../host/cluster/dial.ts";
+import { networkOf } from "../host/cluster/ask.ts";
 import { nameOf, nodeOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
 import { firstNode, listedOf } from "../host/procedure/caller.ts";
@@ -153,7 +153,7 @@ export async function setAddress(given: Procedure): Promise<void> {
 function listeningStep({ local, access, here }: Pick<Procedure, "local" | "access" | "here">): Step {
   const url = local.peerUrls[0]!;
   const run = async (): Promise<void> => {
-    const { isOpen, failure } = await dial(url, access.timeoutMillis);
+    const { isOpen, failure } = await networkOf(access).dial(url, access.timeoutMillis);
     if (isOpen) return;
     throw new Refusal(
       `${local.name} runs, but cannot be reached at ${url} (${failure?.text}). If that address is right, add it to the member's --listen-peer-urls and --listen-client-urls, and restart the member`,

@@ -1,6 +1,7 @@
 // `cairn member start`, and the steps before and after a start that other commands share. A start can overwrite the
 // local data or form a second cluster, so it is never harmless.
 import { sh } from "../../base/shell.ts";
+import { systemClock } from "../../client/clock.ts";
 import { findJoinMarker } from "../../member/membership/join-marker.ts";
 import { guardedDisk } from "../../node/guarded/disk.ts";
 import { type Access, withClient } from "../host/cluster/ask.ts";
@@ -47,10 +48,10 @@ export function startWithOrWithoutQuorum(
   let waitingSince: number | undefined;
   return startSteps(procedure, hasCompany ? "it serves" : "it runs", async ({ name, state, failure }) => {
     if (state === "serving") return undefined;
-    waitingSince = state === "waiting" ? (waitingSince ?? performance.now()) : undefined;
+    waitingSince = state === "waiting" ? (waitingSince ?? systemClock.now()) : undefined;
     const patience = others.some((peer) => peer.state === "waiting") ? ELECTION_MILLIS : 0;
-    if (!hasCompany && performance.now() - (waitingSince ?? Infinity) >= patience) return undefined;
-    if (performance.now() - (waitingSince ?? Infinity) > 6 * ELECTION_MILLIS + loadMillis)
+    if (!hasCompany && systemClock.now() - (waitingSince ?? Infinity) >= patience) return undefined;
+    if (systemClock.now() - (waitingSince ?? Infinity) > 6 * ELECTION_MILLIS + loadMillis)
       throw new Refusal(`${name} runs, but does not serve: ${failure?.text}`, doctorOn(name));
     return `${name} does not serve: ${failure?.text}`;
   });

@@ -2,11 +2,10 @@
 // another version, exits at its start, after the member has already been removed. So both are settled before that.
 
 import { RpcError } from "../../client/errors.ts";
-import { httpGet } from "../../client/transport/http-get.ts";
 import { experimentalFlag } from "../../config/experimental-flags.ts";
 import { OLDEST_PEER } from "../../core/cluster/versions.ts";
 import { DowngradeAction } from "../../wire/generated/etcdserverpb.ts";
-import { type Access, orProblem, releaseOf, withClient } from "../host/cluster/ask.ts";
+import { type Access, networkOf, orProblem, releaseOf, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -65,7 +64,11 @@ export async function serverOf(access: Access, peer: Peer): Promise<"etcd" | "ca
 }
 
 async function clusterMinorAt(access: Access, { endpoint }: Peer): Promise<number | undefined> {
-  const page = await httpGet(`${endpoint}/version`, access.timeoutMillis, access.options.tls);
+  const page = await networkOf(access).httpGet(
+    `${endpoint}/version`,
+    access.timeoutMillis,
+    access.options.tls,
+  );
   return minorOf((page.ok && /"etcdcluster":"([\d.]+)"/.exec(page.body)?.[1]) || "");
 }
 

@@ -20,7 +20,21 @@ export type Access = {
   /** The member's own peer certificate. */
   readonly peerTls: TlsOptions | undefined;
   readonly timeoutMillis: number;
+  /** For tests: replaces the sockets. */
+  readonly network?: Network;
 };
+
+export type Network = {
+  readonly connect: (options: ClientOptions) => ServiceClient;
+  readonly dial: typeof dial;
+  readonly httpGet: typeof httpGet;
+};
+
+const SOCKETS: Network = { connect: (options) => new ServiceClient(options), dial, httpGet };
+
+export function networkOf({ network = SOCKETS }: Access): Network {
+  return network;
+}
 
 /** The calls that decide whether a member serves. */
 export type Calls = {
@@ -32,11 +46,11 @@ const NO_LEADER: Failure = { kind: "error", text: "it has no leader" };
 
 /** Runs `use` with a client for one endpoint. */
 export async function withClient<T>(
-  { options }: Access,
+  access: Access,
   endpoint: string,
   use: (client: ServiceClient) => Promise<T>,
 ): Promise<T> {
-  const client = new ServiceClient({ ...options, endpoints: [endpoint] });
+  const client = networkOf(access).connect({ ...access.options, endpoints: [endpoint] });
   try {
     return await use(client);
   } finally {
@@ -102,7 +116,11 @@ async function ask(calls: Calls): Promise<Omit<ClientAnswer, "isOpen">> {
 export async function askPeerPort(url: string, access: Access): Promise<PeerAnswer> {
   const failure = await whyClosed(url, access);
   if (failure !== undefined) return { isOpen: false, failure };
-  const page = await httpGet(`${url.replace(/\/$/, "")}/members`, access.timeoutMillis, access.peerTls);
+  const page = await networkOf(access).httpGet(
+    `${url.replace(/\/$/, "")}/members`,
+    access.timeoutMillis,
+    access.peerTls,
+  );
   try {
     if (!page.ok || page.code !== 200) throw new Error(page.ok ? `HTTP status ${page.code}` : page.error);
     const members = parseBigJson(page.body);
@@ -114,19 +132,20 @@ export async function askPeerPort(url: string, access: Access): Promise<PeerAnsw
 }
 
 /** Resolves to undefined if the port accepts a connection. */
-async function whyClosed(url: string, { options, timeoutMillis }: Access): Promise<Failure | undefined> {
+async function whyClosed(url: string, access: Access): Promise<Failure | undefined> {
   const address = /^unix|:\d+\/?$/.test(url) ? url : `${url.replace(/\/$/, "")}:2379`;
-  const { failure } = await dial(address, options.dialTimeoutMillis ?? timeoutMillis);
+  const { failure } = await networkOf(access).dial(
+    address,
+    access.options.dialTimeoutMillis ?? access.timeoutMillis,
+  );
   return failure?.kind === "refused" ? { ...failure, text: "connection refused" } : failure;
 }
 
 /** Reads a member's metrics; "" if it serves none. */
-export async function metricsAt(
-  endpoint: string,
-  { options: { tls }, timeoutMillis }: Access,
-): Promise<string> {
+export async function metricsAt(endpoint: string, access: Access): Promise<string> {
+  const { tls } = access.options;
   const url = endpoint.includes("://") ? endpoint : `${tls === undefined ? "http" : "https"}://${endpoint}`;
-  const page = await httpGet(`${url}/metrics`, timeoutMillis, tls);
+  const page = await networkOf(access).httpGet(`${url}/metrics`, access.timeoutMillis, tls);
   return page.ok && page.code === 200 ? page.body : "";
 }
 
@@ -141,7 +160,7 @@ export async function releaseOf(access: Access, peer: Peer): Promise<string | un
   const page = endpoint === undefined ? "" : await metricsAt(endpoint, access);
   if (page !== "") return /^cairn_/m.test(page) ? `Cairn ${releaseIn(page)}` : etcd;
   for (const url of peerUrls) {
-    const answer = await httpGet(`${url}/version`, access.timeoutMillis, access.peerTls);
+    const answer = await networkOf(access).httpGet(`${url}/version`, access.timeoutMillis, access.peerTls);
     if (!answer.ok || answer.code !== 200) continue;
     return PEER_HEADERS.version.name in answer.headers
       ? `Cairn ${answer.headers[PEER_HEADERS.version.name]}`

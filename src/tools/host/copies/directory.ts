@@ -9,9 +9,14 @@ import type { CopySource, OpenCopy } from "./sources.ts";
 import { statesOf } from "./store-states.ts";
 
 export function directoryCopy(
-  directories: MemberDirectories & { readonly settings?: MemberSettings | undefined },
+  directories: MemberDirectories & {
+    readonly settings?: MemberSettings | undefined;
+    /** For tests: replaces the reading of the member's files. */
+    readonly modelCopy?: CopySource;
+  },
   name?: string,
 ): CopySource {
+  if (directories.modelCopy !== undefined) return directories.modelCopy;
   return async () => {
     let open: ((copy: OpenCopy["copy"]) => OpenCopy) | undefined;
     const facts = await inspectDirectory(

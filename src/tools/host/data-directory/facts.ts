@@ -4,7 +4,12 @@ import type { ClusterId, MemberId } from "../../../base/brand.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 
 /** A member's --data-dir and --wal-dir; `walDirectory` is "" if it has none. */
-export type MemberDirectories = { readonly dataDirectory: string; readonly walDirectory: string };
+export type MemberDirectories = {
+  readonly dataDirectory: string;
+  readonly walDirectory: string;
+  /** For tests: replaces the reading of the member's files, and the search for its processes. */
+  readonly modelFacts?: () => DirectoryFacts;
+};
 
 /**
  * - absent: there is no such directory.

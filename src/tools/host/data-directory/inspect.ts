@@ -45,6 +45,7 @@ export async function inspectDirectory(
   directories: DirectoriesWithSettings,
   onKeys?: Reading["onKeys"],
 ): Promise<DirectoryFacts> {
+  if (directories.modelFacts !== undefined) return directories.modelFacts();
   const outside = { owner: ownerOf(directories), use: await useOf(directories) };
   let before = databaseStats(directories);
   let found = await read(directories, onKeys);

@@ -11,7 +11,8 @@ import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import type { MemberDirectories, Use } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 
-export async function useOf({ dataDirectory, walDirectory }: MemberDirectories): Promise<Use> {
+export async function useOf({ dataDirectory, walDirectory, modelFacts }: MemberDirectories): Promise<Use> {
+  if (modelFacts !== undefined) return modelFacts().use;
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);
   const locks = [`${dataDirectory}/member/snap/db`, ...[...logs].map((log) => join(log, LOCK_NAME))];
   const wal = walDirectory || `${dataDirectory}/member/wal`;

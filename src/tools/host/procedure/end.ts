@@ -1,5 +1,5 @@
 // The last step of a plan, which confirms its end with a new survey. A command must never print "Done" without it.
-import { setTimeout as pause } from "node:timers/promises";
+import { sleep } from "../../../client/clock.ts";
 import { withHealth } from "../cluster/ask-health.ts";
 import { impairmentOf } from "../cluster/health.ts";
 import { nameOf, type Peer } from "../cluster/peer.ts";
@@ -57,7 +57,7 @@ export async function endSteps({ local, access }: Reach, end: () => Ending): Pro
   const run: Step["run"] = async (report) => {
     const ending = end();
     const before = await processesOf(local);
-    await pause(restartMillisOf(local));
+    await sleep(restartMillisOf(local));
     const after = await processesOf(local);
     const doctor = doctorOn(name);
     if (!after.isRunning || (before.pids.length > 0 && !after.pids.some((pid) => before.pids.includes(pid))))

@@ -2,8 +2,9 @@
 // where its files cannot be trusted. A command must read the directory again once it has stopped the member.
 
 import { clusterId, memberId } from "../../../base/brand.ts";
-import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
+import { networkOf } from "../cluster/ask.ts";
 import { type Listed, listed, numericId } from "../cluster/peer.ts";
 import { probe } from "../cluster/survey.ts";
 import { memberCopy } from "../copies/cluster.ts";
@@ -63,7 +64,7 @@ export async function withLocalCopy<T>(
     if (stored !== undefined && stored.copy.problem !== KEEPS_CHANGING) return stored;
     const own = await probe(listedOf(local), access);
     if (own.endpoint !== undefined) {
-      client ??= new ServiceClient({ ...access.options, endpoints: [own.endpoint] });
+      client ??= networkOf(access).connect({ ...access.options, endpoints: [own.endpoint] });
       const served = await memberCopy(client, own, access)();
       if (served.copy.problem === undefined) return served;
       // A member without a quorum does not show its users, but its files then stay unchanged while they are read.

@@ -2,8 +2,8 @@
 // prints its plan and what would be lost, acts only with --apply, and ends by naming the next command and its node.
 
 import { hostname } from "node:os";
-import { setTimeout as pause } from "node:timers/promises";
 import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
+import { sleep, systemClock } from "../../../client/clock.ts";
 
 /** Prints one line. */
 export type Print = (line: string) => void;
@@ -143,16 +143,16 @@ export async function waitUntil(
   seconds: number,
   report: Print,
 ): Promise<void> {
-  const start = performance.now();
+  const start = systemClock.now();
   for (let reported = 0; ; ) {
-    const missing = await obstacle(performance.now() - start);
+    const missing = await obstacle(systemClock.now() - start);
     if (missing === undefined) return;
-    const waited = performance.now() - start;
+    const waited = systemClock.now() - start;
     if (waited > seconds * 1000) throw new Refusal(`after ${Math.round(waited / 1000)} s, ${missing}`);
     if (waited - reported > REPORT_MILLIS) {
       report(`Waiting (${Math.round(waited / 1000)} s): ${missing}.`);
       reported = waited;
     }
-    await pause(POLL_MILLIS);
+    await sleep(POLL_MILLIS);
   }
 }

@@ -103,7 +103,7 @@ export async function processesOf(
   directories: MemberDirectories,
 ): Promise<{ isRunning: boolean; pids: number[] }> {
   const { state, pids, doubt } = await useOf(directories);
-  const starting = (await runningMembers(directories))
+  const starting = (directories.modelFacts === undefined ? await runningMembers(directories) : [])
     .filter(({ dataDirectory }) => isSamePath(dataDirectory, directories.dataDirectory))
     .map(({ pid }) => pid!);
   const all = [...new Set([...pids, ...starting])];

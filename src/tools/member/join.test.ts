@@ -1,0 +1,163 @@
+// Goal: a join never costs the quorum, gives up writes only if the operator has accepted that, never deletes the old
+// data, and can be repeated after any interruption. Method: the command against a cluster in memory.
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { test } from "node:test";
+import { memberId } from "../../base/brand.ts";
+import { sleep } from "../../client/clock.ts";
+import { Refusal } from "../host/procedure/plan.ts";
+import { useVirtualTime } from "../host/testing/virtual-time.ts";
+import { join } from "./join.ts";
+import { LocalNode } from "./testing/local-node.ts";
+import { clientUrlOf, peerUrlOf } from "./testing/memory-cluster.ts";
+import { inSituations } from "./testing/situations.ts";
+
+const REPLACED = "remove a1, add, start, promote";
+
+function assertJoined({ cluster, node, dataDirectory }: LocalNode): void {
+  assert.deepEqual([cluster.entry(node)?.isLearner, node.state, node.history], [false, "up", undefined]);
+  assert.equal(cluster.voters.length, cluster.nodes.length);
+  assert.equal(cluster.members.length, cluster.nodes.length);
+  assert.ok(!existsSync(`${dataDirectory}/member/cairn-heal.json`));
+}
+
+test("a member is replaced exactly if the others keep the quorum, and no write is lost unasked", (t) => {
+  useVirtualTime(t);
+  return inSituations(80, ["healthy", "refused", "lossy", "replaced"], async (found) => {
+    const { local, random, own, data, healthy, quorum, unreachable } = found;
+    const [acceptsLoss, isAccounted, isDryRun] = [random.once(2), !random.once(3), random.once(8)];
+    const leads = local.cluster.leader === local.node;
+    const { refusal, actions, text } = await local.run(join, {
+      acceptsLoss,
+      isDryRun,
+      gone: isAccounted ? unreachable : [],
+    });
+    if (own === "up" && data === "same") {
+      assert.equal(actions, "");
+      return "healthy";
+    }
+    const isSafe = healthy >= quorum && (isAccounted || unreachable.length === 0);
+    const loses = ["ahead", "forked", "foreign"].includes(data);
+    if (isSafe)
+      assert.deepEqual([/^Lost: /m.test(text), /^Nothing will be lost/m.test(text)], [loses, !loses]);
+    if (!isSafe || isDryRun || (loses && !acceptsLoss)) {
+      assert.deepEqual([actions, refusal === undefined], ["", isSafe && isDryRun]);
+      return isSafe && loses ? "lossy" : "refused";
+    }
+    assert.deepEqual(
+      [refusal, actions],
+      [undefined, `${leads ? "transfer, " : ""}${own === "up" ? "stop, " : ""}${REPLACED}`],
+    );
+    assert.deepEqual(local.copies, data === "none" ? [] : ["member.healed-a1"]);
+    assertJoined(local);
+    return "replaced";
+  });
+});
+
+function corruptLeader(): LocalNode {
+  const local = new LocalNode({ own: "up", others: ["up", "up"], leads: true });
+  local.cluster.corrupt.add(local.node.id);
+  return local;
+}
+
+test("a join that is interrupted after any change is completed by the next one", async (t) => {
+  useVirtualTime(t);
+  const all = `transfer, stop, ${REPLACED}, disarm`;
+  assert.equal((await corruptLeader().run(join)).actions, all);
+  for (const last of all.split(", ")) {
+    const local = corruptLeader();
+    local.cluster.onAction = (action) => {
+      if (action === last) throw new Refusal("interrupted");
+    };
+    assert.equal((await local.run(join)).refusal, "interrupted");
+    local.cluster.onAction = () => {};
+    const { refusal, actions } = await local.run(join);
+    // The id of a learner is lost unless it was written to the directory.
+    const rest =
+      last === "add" ? "remove 101, add, start, promote, disarm" : (all.split(`${last}, `)[1] ?? "");
+    assert.deepEqual([refusal, actions, local.copies.length], [undefined, rest, 1], last);
+    assertJoined(local);
+  }
+});
+
+test("a write that only this member gets before it has stopped prevents its removal", async (t) => {
+  useVirtualTime(t);
+  const local = corruptLeader();
+  local.cluster.onAction = (action) =>
+    action === "stop" && local.node.history!.write({ key: "late", value: "" });
+  const { refusal, actions } = await local.run(join);
+  assert.match(refusal!, /the data has changed meanwhile/);
+  assert.equal(actions, "transfer, stop");
+});
+
+test("a learner is promoted only once it can write, and the alarms of other members stay", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up", "up", "up"] });
+  const { cluster, node } = local;
+  cluster.corrupt.add(0xa2n);
+  local.nextStart = { state: "stalled" };
+  cluster.onAction = (action) =>
+    action === "start" && sleep(3000).then(() => Object.assign(node, { state: "up" }));
+  const { actions, text } = await local.run(join);
+  assert.deepEqual([actions, [...cluster.corrupt]], [REPLACED, [0xa2n]]);
+  assert.match(text, /Next, on a: cairn doctor/);
+});
+
+const learner = {
+  id: memberId(9n),
+  name: "",
+  peerUrls: [peerUrlOf("10.0.0.9")],
+  clientUrls: [],
+  isLearner: true,
+};
+
+const REFUSALS: [RegExp, (local: LocalNode) => unknown][] = [
+  [/there would be no quorum/, ({ cluster }) => cluster.corrupt.add(0xa2n)],
+  [/one at a time/, ({ cluster }) => cluster.members.push(learner)],
+  [/another member named a/, ({ cluster }) => cluster.edit(0xa2n, { name: "a" })],
+  [
+    /serve different clusters/,
+    ({ cluster }) => cluster.nodes[1]!.clusterId++ && cluster.members.splice(0, 2),
+  ],
+  [/cannot be read/, (local) => Object.assign(local.facts, { condition: "unreadable" })],
+  [/needs --accept-loss/, (local) => Object.assign(local.facts, { condition: "damaged" })],
+  [/^wrong place/, (local) => Object.assign(local.facts, { isMisplaced: true, problem: "wrong place" })],
+  [/^newer format/, (local) => Object.assign(local.facts, { hasOtherFormat: true, problem: "newer format" })],
+  [/^restoring/, (local) => Object.assign(local.facts, { isRestoring: true, problem: "restoring" })],
+  [
+    /belongs to a replica/,
+    (local) => Object.assign(local.settings, { flags: { "journal-url": "postgres://db" } }),
+  ],
+  [/cannot join members that all run 3.7/, (local) => Object.assign(local.settings, { image: "etcd:3.6.5" })],
+  [
+    // The directory is a copy of a member that runs elsewhere, behind a firewall.
+    /is connected to/,
+    ({ cluster, node }) => {
+      cluster.nodes.push({ ...node, host: "10.0.0.9", state: "hidden" });
+      cluster.edit(node.id, { peerUrls: [peerUrlOf("10.0.0.9")], clientUrls: [clientUrlOf("10.0.0.9")] });
+    },
+  ],
+];
+
+test("each reason against a join is found before anything is changed", async (t) => {
+  useVirtualTime(t);
+  for (const [reason, arrange] of REFUSALS) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+    arrange(local);
+    const { refusal = "", actions } = await local.run(join);
+    assert.match(refusal, reason);
+    assert.equal(actions, "");
+  }
+});
+
+test("only the node's own entry is replaced, whatever ids and addresses its old data has", async (t) => {
+  useVirtualTime(t);
+  const moved = new LocalNode({ own: "stopped", others: ["up", "up"] });
+  moved.cluster.edit(0xa1n, { peerUrls: [peerUrlOf("10.0.0.9")], clientUrls: [] });
+  const foreign = new LocalNode({ own: "stopped", others: ["up", "up"], data: "foreign" });
+  foreign.node.id = 0xa2n;
+  for (const local of [moved, foreign]) {
+    assert.equal((await local.run(join, { acceptsLoss: true })).actions, REPLACED);
+    assertJoined(local);
+  }
+});

@@ -1,0 +1,149 @@
+// Goal: a switch of the program and a change of the address keep the quorum and the data, and run their steps in a safe
+// order. Method: the commands against a cluster in memory.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { useVirtualTime } from "../host/testing/virtual-time.ts";
+import { setAddress } from "./set-address.ts";
+import { switchServer } from "./switch.ts";
+import { LocalNode, type Situation } from "./testing/local-node.ts";
+import { peerUrlOf, type State } from "./testing/memory-cluster.ts";
+import { inSituations } from "./testing/situations.ts";
+
+const HEALTHY: Situation = { own: "up", others: ["up", "up"] };
+
+/** A static pod whose manifest names this image. */
+function withImage(local: LocalNode, image: string): LocalNode {
+  local.settings = { image, pod: { manifest: local.settingsFile, aside: "" } };
+  return local;
+}
+
+test("a running member is switched only if the others keep the quorum: to Cairn in place, to etcd as a new member", (t) => {
+  useVirtualTime(t);
+  return inSituations(80, ["other", "refused", "cairn", "etcd"], async (found) => {
+    const { local, random, own, data, healthy, quorum, unreachable } = found;
+    const { leader } = local.cluster;
+    if (own !== "up" || leader === undefined) return "other";
+    const server = data === "forked" ? "etcd" : random.pick(["cairn", "etcd"] as const);
+    local.node.server = server === "etcd" ? "cairn" : "etcd";
+    local.nextStart = { server };
+    const { refusal, actions } = await local.run(switchServer, { args: [server], gone: unreachable });
+    const isSafe = healthy >= quorum && data === "same";
+    const steps = `${leader === local.node ? "transfer, " : ""}stop, ${server === "cairn" ? "start" : "remove a1, add, start, promote"}`;
+    assert.deepEqual([refusal === undefined, actions], [isSafe, isSafe ? steps : ""], refusal);
+    if (isSafe) assert.equal((await local.run(switchServer, { args: [server] })).actions, "");
+    return isSafe ? server : "refused";
+  });
+});
+
+test("the cluster's version is lowered before the member is stopped, and only while all members run Cairn", async (t) => {
+  useVirtualTime(t);
+  const run = (minor: number, arrange: (local: LocalNode) => unknown = () => {}) => {
+    const local = withImage(new LocalNode(HEALTHY), `etcd:3.${minor}.1`);
+    local.nextStart = { server: "etcd", minor };
+    arrange(local);
+    return local.run(switchServer, { args: ["etcd"] });
+  };
+  for (const minor of [7, 6, 5])
+    assert.equal(
+      (await run(minor)).actions,
+      `${"downgrade, ".repeat(7 - minor)}stop, remove a1, add, start, promote`,
+    );
+  assert.match(
+    (await run(6, ({ cluster }) => Object.assign(cluster.nodes[2]!, { state: "stopped" }))).refusal!,
+    /all members serve/,
+  );
+  assert.match(
+    (await run(6, ({ cluster }) => Object.assign(cluster.nodes[2]!, { server: "etcd" }))).refusal!,
+    /switch c to Cairn first/,
+  );
+});
+
+test("an image is pulled while the member serves, and is set while it is stopped and still a member", async (t) => {
+  useVirtualTime(t);
+  const plan = async (situation: Situation, server: "etcd" | "cairn"): Promise<string> => {
+    const images = { etcd: "etcd:3.7.1", cairn: "etcd:3.7.1-cairn" };
+    const old = server === "etcd" ? "cairn" : "etcd";
+    const local = withImage(new LocalNode({ ...situation, leads: true }), images[old]);
+    local.node.server = old;
+    const options = { args: [server], flags: { image: images[server] }, isDryRun: true };
+    const { text } = await local.run(switchServer, options);
+    return [...text.matchAll(/^ {2}\d+\. (\w+)/gm)].map(([, verb]) => verb).join(" ");
+  };
+  assert.equal(await plan(HEALTHY, "cairn"), "Pull Transfer Stop Set Start Check");
+  assert.equal(
+    await plan(HEALTHY, "etcd"),
+    "Pull Transfer Stop Compare Set Remove Add Rename Start Promote Check",
+  );
+  assert.equal(
+    await plan({ own: "stopped", others: ["stopped", "stopped"] }, "cairn"),
+    "Pull Stop Keep Set Start Check",
+  );
+  // Without a quorum of the others, only a restore can convert the data.
+  for (const others of [[], ["up"]] as State[][])
+    assert.equal(await plan({ own: "up", others }, "etcd"), "Pull Stop Set");
+});
+
+test("data that Cairn would not import, or that the cluster lacks, prevents a switch to Cairn", async (t) => {
+  useVirtualTime(t);
+  const cases: [RegExp, Partial<Situation>, LocalNode["facts"]][] = [
+    [/does not serve: move or delete/, {}, { uncarried: "3 keys of the v2 API" }],
+    [/upgrade it to etcd 3.5/, {}, { clusterVersion: "3.4.0" }],
+    [/would not import/, {}, { condition: "damaged", problem: "damaged" }],
+    [/^two histories/, {}, { hasTwoHistories: true, problem: "two histories" }],
+    [/a start could overwrite it/, { own: "stopped", data: "ahead" }, {}],
+  ];
+  for (const [reason, situation, facts] of cases) {
+    const local = Object.assign(new LocalNode({ ...HEALTHY, ...situation }), { facts });
+    local.node.server = "etcd";
+    assert.match((await local.run(switchServer, { args: ["cairn"] })).refusal!, reason);
+    assert.deepEqual(local.cluster.actions, []);
+  }
+});
+
+test("a switch fails if the member comes back with the old program", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode(HEALTHY);
+  local.node.server = "etcd";
+  assert.match((await local.run(switchServer, { args: ["cairn"] })).refusal!, /was started with etcd/);
+});
+
+test("a new address replaces only the member's own URLs, and is listed as soon as there is a quorum", async (t) => {
+  useVirtualTime(t);
+  const cases: [Situation, string][] = [
+    [HEALTHY, "stop, update, start"],
+    [{ own: "stopped", others: ["up", "up"] }, "update, start"],
+    [{ own: "stopped", others: ["up", "stopped"] }, "start, update"],
+    [{ own: "up", others: ["up"] }, "stop, start, update"],
+    [{ own: "up", others: [] }, "stop, start, update"],
+    [{ own: "up", others: ["off", "off"] }, "stop"],
+  ];
+  for (const [situation, expected] of cases) {
+    const local = new LocalNode(situation);
+    const [, ...others] = local.cluster.members;
+    const { refusal, actions, text } = await local.run(setAddress, { args: ["10.0.1.1"] });
+    assert.deepEqual([refusal, actions], [undefined, expected]);
+    assert.equal(
+      readFileSync(local.settingsFile, "utf8"),
+      "own=http://10.0.1.1:2380,http://10.0.1.1:2379 other=http://10.0.0.1:9 http://10.0.0.11:2380",
+    );
+    const [own, ...rest] = local.cluster.members;
+    assert.deepEqual(rest, others);
+    if (expected === "stop") assert.match(text, /Next, on a: restore --from-member --gone=b,c/);
+    else assert.deepEqual(own!.peerUrls, [peerUrlOf("10.0.1.1")]);
+  }
+});
+
+test("an address is not changed if it is taken, or if the start would endanger the data", async (t) => {
+  useVirtualTime(t);
+  const cases: [RegExp, Partial<Situation>, string][] = [
+    [/^b is running at/, {}, "10.0.0.2"],
+    [/does not say which member this is/, { own: "stopped", data: "none" }, "10.0.1.1"],
+    [/a start could overwrite it/, { own: "stopped", data: "forked" }, "10.0.1.1"],
+  ];
+  for (const [reason, situation, address] of cases) {
+    const local = new LocalNode({ ...HEALTHY, ...situation });
+    assert.match((await local.run(setAddress, { args: [address] })).refusal!, reason);
+    assert.deepEqual(local.cluster.actions, []);
+  }
+});
