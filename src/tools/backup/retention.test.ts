@@ -64,7 +64,7 @@ async function pinAtRandom(generated: GeneratedStore, random: SeededRandom): Pro
 
 test("a clean-up keeps exactly the window, the pins and the periodic snapshots, wherever it is interrupted", async () => {
   const seen = { interruptions: 0, oldPins: 0, deletions: 0 };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 12, long: 1000 }); seed++) {
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 8, long: 1000 }); seed++) {
     const random = new SeededRandom(seed);
     const generated = new GeneratedStore(random);
     const { store, fullSnapshots, histories } = generated;

@@ -51,6 +51,9 @@ test("after a power loss at any disk operation, a second run leaves what both se
         marker !== undefined || (await disk.exists("/data/member/cairn/MANIFEST")),
         "Cairn must not start empty",
       );
+      const hasOldData = await disk.exists("/data/member/cairn/MANIFEST");
+      const hasNewLog = await disk.exists(`/data/member/wal/${EMPTY_WAL}`);
+      if (marker?.step === "ready") assert.ok(hasNewLog && !hasOldData, "the marker is ready too early");
       await prepare(disk);
     }
     assert.deepEqual(await readJoinMarker(disk.attach(), "/data"), { ...MARKER, step: "ready" });

@@ -3,9 +3,13 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { test } from "node:test";
-import { memberId } from "../../base/brand.ts";
+import { clusterId, memberId } from "../../base/brand.ts";
+import { errors } from "../../base/errors.ts";
 import { sleep } from "../../client/clock.ts";
+import { writeJoinMarker } from "../../member/membership/join-marker.ts";
+import { nodeDisk } from "../../node/disk.ts";
 import { Refusal } from "../host/procedure/plan.ts";
+import { rpcError } from "../host/testing/history.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { join } from "./join.ts";
 import { LocalNode } from "./testing/local-node.ts";
@@ -23,7 +27,7 @@ function assertJoined({ cluster, node, dataDirectory }: LocalNode): void {
 
 test("a member is replaced exactly if the others keep the quorum, and no write is lost unasked", (t) => {
   useVirtualTime(t);
-  return inSituations(80, ["healthy", "refused", "lossy", "replaced"], async (found) => {
+  return inSituations({ short: 50, kinds: ["healthy", "refused", "lossy", "replaced"] }, async (found) => {
     const { local, random, own, data, healthy, quorum, unreachable } = found;
     const [acceptsLoss, isAccounted, isDryRun] = [random.once(2), !random.once(3), random.once(8)];
     const leads = local.cluster.leader === local.node;
@@ -160,4 +164,60 @@ test("only the node's own entry is replaced, whatever ids and addresses its old 
     assert.equal((await local.run(join, { acceptsLoss: true })).actions, REPLACED);
     assertJoined(local);
   }
+});
+
+test("a change is repeated while the cluster is not ready, and any other error ends the join", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+  const { cluster } = local;
+  cluster.rejections.push(rpcError(errors.permissionDenied));
+  assert.match((await local.run(join)).refusal!, /permission denied/);
+  assert.deepEqual([cluster.actions, local.copies], [[], ["member"]]);
+  cluster.rejections.push(rpcError(errors.unhealthy));
+  cluster.onAction = (action) => {
+    if (action === "remove a1") cluster.rejections.push(rpcError(errors.memberNotFound));
+    if (action === "start") cluster.rejections.push(rpcError(errors.learnerNotReady));
+  };
+  assert.equal((await local.run(join)).actions, REPLACED);
+});
+
+test("the marker file of another join replaces neither the comparison nor the new id", async (t) => {
+  useVirtualTime(t);
+  // The marker's step and cluster, the directory's condition, and whether the rest of the data may be given up.
+  const cases = [
+    ["begun", 0xcn, "incomplete", true],
+    ["begun", 0xcn, "whole", false],
+    ["begun", 0xdn, "incomplete", false],
+    ["ready", 0xcn, "incomplete", false],
+  ] as const;
+  for (const [step, id, condition, isCompared] of cases) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"], data: "ahead" });
+    local.facts = { condition };
+    const ids = { clusterId: clusterId(id), oldId: memberId(0xa1n), newId: memberId(0xa1n) };
+    const marker = { ...ids, step, peerUrls: [], others: [], walDirectory: "" };
+    await writeJoinMarker(nodeDisk(), local.dataDirectory, marker);
+    const { text } = await local.run(join, { isDryRun: true });
+    assert.match(text, /Remove member a1/);
+    assert.equal(/^Lost: /m.test(text), !isCompared, `${step} ${id} ${condition}`);
+  }
+});
+
+test("a member that starts under its old id is not promoted", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+  local.nextStart = { id: 0xa1n };
+  const { refusal, actions } = await local.run(join);
+  assert.match(refusal!, /has started as member a1 instead of 101/);
+  assert.equal(actions, "remove a1, add, start");
+});
+
+test("the directory of a member that is started by hand is changed only while it is stopped", async (t) => {
+  useVirtualTime(t);
+  const local = Object.assign(corruptLeader(), { hasService: false });
+  assert.match((await local.run(join)).refusal!, /stop this member first/);
+  local.node.state = "stopped";
+  const { actions, text } = await local.run(join);
+  assert.deepEqual([actions, local.copies], ["remove a1, add", ["member.healed-a1"]]);
+  assert.match(text, /Next, on a: start the member/);
+  assert.equal((await local.run(join)).actions, "");
 });

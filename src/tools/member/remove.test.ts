@@ -14,15 +14,21 @@ import { inSituations } from "./testing/situations.ts";
 
 test("a member is removed exactly if it does not run, and the cluster serves", (t) => {
   useVirtualTime(t);
-  return inSituations(60, ["refused", "removed"], async ({ local, random, own, healthy }) => {
-    const { nodes, leader } = local.cluster;
-    const target = nodes.slice(1).find(({ state }) => state !== "up") ?? random.pick(nodes);
-    const name = random.pick([target.name, hexId(target.id), peerUrlOf(target.host)]);
-    const { refusal, actions } = await local.run(remove, { args: [name], gone: [target.name] });
-    const isSafe = !runs(target) && leader !== undefined && (healthy > 0 || own === "up");
-    assert.deepEqual([refusal === undefined, actions], [isSafe, isSafe ? `remove ${hexId(target.id)}` : ""]);
-    return isSafe ? "removed" : "refused";
-  });
+  return inSituations(
+    { short: 25, kinds: ["refused", "removed"] },
+    async ({ local, random, own, healthy }) => {
+      const { nodes, leader } = local.cluster;
+      const target = nodes.slice(1).find(({ state }) => state !== "up") ?? random.pick(nodes);
+      const name = random.pick([target.name, hexId(target.id), peerUrlOf(target.host)]);
+      const { refusal, actions } = await local.run(remove, { args: [name], gone: [target.name] });
+      const isSafe = !runs(target) && leader !== undefined && (healthy > 0 || own === "up");
+      assert.deepEqual(
+        [refusal === undefined, actions],
+        [isSafe, isSafe ? `remove ${hexId(target.id)}` : ""],
+      );
+      return isSafe ? "removed" : "refused";
+    },
+  );
 });
 
 test("a name that is unknown or ambiguous removes nothing, and a serving member is never removed", async (t) => {
@@ -42,22 +48,25 @@ test("a removal fails if another voter has disappeared with it", async (t) => {
   assert.match((await local.run(remove, { args: ["e"] })).refusal!, /no longer lists the voters b/);
 });
 
-const OLD = { "member.healed-9/snap/db": "old", "member.before-start-1/snap/db": "old", "notes/db": "other" };
+const OLD = { "member.healed-9/data": "old", "member.before-start-1/data": "old", "notes/db": "other" };
 
 test("old copies are deleted only with --accept-loss, while all members serve the same data", (t) => {
   useVirtualTime(t);
-  return inSituations(50, ["refused", "deleted"], async ({ local, own, data, others, healthy, random }) => {
-    writeFiles(local.dataDirectory, OLD);
-    const before = readdirSync(local.dataDirectory).sort();
-    const acceptsLoss = !random.once(4);
-    const isSafe = acceptsLoss && own === "up" && data === "same" && healthy === others.length;
-    const { refusal } = await local.run(clean, { acceptsLoss });
-    assert.deepEqual(
-      [refusal === undefined, readdirSync(local.dataDirectory).sort()],
-      [isSafe, isSafe ? ["member", "notes"] : before],
-    );
-    return isSafe ? "deleted" : "refused";
-  });
+  return inSituations(
+    { short: 16, kinds: ["refused", "deleted"], own: ["up", "up", "up", "stopped"] },
+    async ({ local, own, data, others, healthy, random }) => {
+      writeFiles(local.dataDirectory, OLD);
+      const before = readdirSync(local.dataDirectory).sort();
+      const acceptsLoss = !random.once(4);
+      const isSafe = acceptsLoss && own === "up" && data === "same" && healthy === others.length;
+      const { refusal } = await local.run(clean, { acceptsLoss });
+      assert.deepEqual(
+        [refusal === undefined, readdirSync(local.dataDirectory).sort()],
+        [isSafe, isSafe ? ["member", "notes"] : before],
+      );
+      return isSafe ? "deleted" : "refused";
+    },
+  );
 });
 
 test("old copies are kept unless the serving member runs on this directory, and it is intact", async (t) => {

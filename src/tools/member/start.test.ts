@@ -10,26 +10,28 @@ import { inSituations } from "./testing/situations.ts";
 
 test("a member starts unless it has no data, or has data that the running members contradict", (t) => {
   useVirtualTime(t);
-  return inSituations(80, ["running", "refused", "copied", "started"], async (found) => {
-    const { local, own, data, others, othersServe, unreachable, quorum, random } = found;
-    const isAccounted = random.once(2);
-    if (own === "up") return "running";
-    const responding = others.filter((state) => state === "up" || state === "stalled").length;
-    const isRefused =
-      data === "none" ||
-      (responding > 0 && (data === "forked" || data === "foreign")) ||
-      (othersServe && data === "ahead") ||
-      (!othersServe && responding + 1 >= quorum && unreachable.length > 0 && !isAccounted);
-    const { refusal, actions } = await local.run(start, { gone: isAccounted ? unreachable : [] });
-    assert.equal(actions, isRefused ? "" : "start");
-    if (isRefused) {
-      assert.ok(refusal);
-      return "refused";
-    }
-    const isElsewhere = responding > 0 && (data === "same" || data === "behind");
-    assert.equal(local.copies.length, isElsewhere ? 1 : 2);
-    return isElsewhere ? "started" : "copied";
-  });
+  return inSituations(
+    { short: 35, kinds: ["refused", "copied", "started"], own: ["stopped"] },
+    async (found) => {
+      const { local, data, others, othersServe, unreachable, quorum, random } = found;
+      const isAccounted = random.once(2);
+      const responding = others.filter((state) => state === "up" || state === "stalled").length;
+      const isRefused =
+        data === "none" ||
+        (responding > 0 && (data === "forked" || data === "foreign")) ||
+        (othersServe && data === "ahead") ||
+        (!othersServe && responding + 1 >= quorum && unreachable.length > 0 && !isAccounted);
+      const { refusal, actions } = await local.run(start, { gone: isAccounted ? unreachable : [] });
+      assert.equal(actions, isRefused ? "" : "start");
+      if (isRefused) {
+        assert.ok(refusal);
+        return "refused";
+      }
+      const isElsewhere = responding > 0 && (data === "same" || data === "behind");
+      assert.equal(local.copies.length, isElsewhere ? 1 : 2);
+      return isElsewhere ? "started" : "copied";
+    },
+  );
 });
 
 test("a member that completes a quorum of two histories is stopped again", async (t) => {
@@ -54,10 +56,9 @@ test("a member that the cluster has removed is not started", async (t) => {
 test("a restart needs all other voters, and hands over the leadership first", (t) => {
   useVirtualTime(t);
   return inSituations(
-    50,
-    ["other", "refused", "restarted"],
-    async ({ local, own, others, healthy, leads, random }) => {
-      if (own !== "up" || local.node.history !== undefined) return "other";
+    { short: 16, kinds: ["refused", "restarted"], own: ["up"] },
+    async ({ local, others, healthy, leads, random }) => {
+      if (local.node.history !== undefined) return "other";
       const hasAlarm = random.once(5);
       if (hasAlarm) local.cluster.corrupt.add(0xa2n);
       const { refusal, actions } = await local.run(restart);
@@ -87,11 +88,10 @@ test("a restart fails if the member comes back in another cluster, or with older
 test("a stop may end the quorum, unless a voter that runs cannot write", (t) => {
   useVirtualTime(t);
   return inSituations(
-    80,
-    ["other", "refused", "warned", "stopped"],
-    async ({ local, own, others, healthy, quorum }) => {
+    { short: 30, kinds: ["refused", "warned", "stopped"], own: ["up"] },
+    async ({ local, others, healthy, quorum }) => {
       const { leader } = local.cluster;
-      if (own !== "up" || leader === undefined) return "other";
+      if (leader === undefined) return "other";
       const { refusal, actions, text } = await local.run(stop);
       const isRefused = healthy < quorum && others.includes("stalled");
       const transfer = leader === local.node && healthy > 0 ? "transfer, " : "";

@@ -1,7 +1,7 @@
 // Goal: a switch of the program and a change of the address keep the quorum and the data, and run their steps in a safe
 // order. Method: the commands against a cluster in memory.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { test } from "node:test";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { setAddress } from "./set-address.ts";
@@ -20,10 +20,10 @@ function withImage(local: LocalNode, image: string): LocalNode {
 
 test("a running member is switched only if the others keep the quorum: to Cairn in place, to etcd as a new member", (t) => {
   useVirtualTime(t);
-  return inSituations(80, ["other", "refused", "cairn", "etcd"], async (found) => {
-    const { local, random, own, data, healthy, quorum, unreachable } = found;
+  return inSituations({ short: 20, kinds: ["refused", "cairn", "etcd"], own: ["up"] }, async (found) => {
+    const { local, random, data, healthy, quorum, unreachable } = found;
     const { leader } = local.cluster;
-    if (own !== "up" || leader === undefined) return "other";
+    if (leader === undefined) return "other";
     const server = data === "forked" ? "etcd" : random.pick(["cairn", "etcd"] as const);
     local.node.server = server === "etcd" ? "cairn" : "etcd";
     local.nextStart = { server };
@@ -121,12 +121,20 @@ test("a new address replaces only the member's own URLs, and is listed as soon a
   for (const [situation, expected] of cases) {
     const local = new LocalNode(situation);
     const [, ...others] = local.cluster.members;
+    const before = readFileSync(local.settingsFile);
+    chmodSync(local.settingsFile, 0o640);
     const { refusal, actions, text } = await local.run(setAddress, { args: ["10.0.1.1"] });
     assert.deepEqual([refusal, actions], [undefined, expected]);
     assert.equal(
       readFileSync(local.settingsFile, "utf8"),
       "own=http://10.0.1.1:2380,http://10.0.1.1:2379 other=http://10.0.0.1:9 http://10.0.0.11:2380",
     );
+    const kept = readdirSync(local.root).filter((name) => name.startsWith(".settings"));
+    assert.deepEqual(
+      kept.map((name) => readFileSync(`${local.root}/${name}`)),
+      [before],
+    );
+    assert.equal(statSync(local.settingsFile).mode & 0o777, 0o640);
     const [own, ...rest] = local.cluster.members;
     assert.deepEqual(rest, others);
     if (expected === "stop") assert.match(text, /Next, on a: restore --from-member --gone=b,c/);

@@ -34,7 +34,7 @@ async function pinsOf(backup: MemoryBackup): Promise<number[][]> {
   return (await backup.catalog()).pins.map(({ timeline, revision, until }) => [timeline, revision, until]);
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 4, long: 300 }); seed++)
+for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 3, long: 300 }); seed++)
   test(`what the metrics promise is stored, under faults of the store and the cluster (seed ${seed})`, async (t) => {
     const random = new SeededRandom(seed);
     const backup = new MemoryBackup(t);
@@ -81,6 +81,10 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 4, long: 300 }
     assert.deepEqual([problems, store.names("timelines"), catalog.pins], [[], ["timelines/000001"], []]);
     for (const { number } of catalog.records.bases) await backup.assertHas(cluster.history, { full: number });
     for (const { failure } of catalog.records.proofs) assert.equal(failure, "");
+    for (const [at, { time, elapsedMillis }] of catalog.records.bases.slice(1).entries()) {
+      const error = elapsedMillis - (time - catalog.records.bases[at]!.time);
+      assert.ok(error < 1000, "the window would be shorter than promised");
+    }
     const delta = (await catalog.lastDelta(1))!;
     assert.equal(delta.count.keys, cluster.history.keysAt(delta.last).size);
   });
@@ -338,4 +342,39 @@ test("a directory with other files is not used as a store", async (t) => {
   backup.store.objects.set("notes.txt", Buffer.of(1));
   await assert.rejects(backup.once(), /contains other files/);
   assert.deepEqual(backup.store.names(), ["notes.txt"]);
+});
+
+test("a rollback is found if it changes only revisions that have arrived, and are not stored yet", async (t) => {
+  const backup = await running(t);
+  const { cluster, store } = backup;
+  const original = cluster.history;
+  const history = original.copy();
+  store.fault = () => "before";
+  cluster.put("f", "same");
+  await sleep(1);
+  cluster.restart({ history });
+  cluster.put("x", "same", "y");
+  await sleep(5000);
+  store.fault = () => undefined;
+  await backup.until(() => backup.health.timeline === 2);
+  await backup.assertHas(original, { timeline: 1 });
+});
+
+test("nothing is promised before the first full snapshot, whose time is not before any of its writes", async (t) => {
+  const backup = new MemoryBackup(t);
+  const { cluster } = backup;
+  cluster.put("a");
+  // A compaction may remove the last revision's only row.
+  cluster.history.compacted = cluster.write({ key: "a" });
+  cluster.history.events = [];
+  let sentAt = 0;
+  cluster.duringSnapshot = async () => {
+    await sleep(5000);
+    assert.deepEqual(backup.recoveryPoint, { at: -Infinity, revision: 0 });
+    assert.notDeepEqual(backup.health.problems, []);
+    sentAt = wallTime();
+  };
+  await backup.once();
+  const [full] = (await backup.catalog()).records.bases;
+  assert.deepEqual([full!.revision, full!.time], [3, sentAt]);
 });

@@ -32,7 +32,7 @@ import {
   type State,
 } from "./memory-cluster.ts";
 
-const DATA = "member/snap/db";
+const DATA = "member/data";
 const ORIGINAL = "the data from before the command";
 
 /** The local data, compared with the cluster's. A foreign member has other data, of another cluster. */
@@ -63,10 +63,10 @@ export type Outcome = {
 };
 
 /** Three or five members, most of which are healthy. */
-export function randomSituation(random: SeededRandom): Required<Situation> {
+export function randomSituation(random: SeededRandom, ownStates: readonly State[]): Required<Situation> {
   const other = (): State =>
     random.once(4) ? random.pick<State>(["stopped", "off", "hidden", "stalled"]) : "up";
-  const own = random.pick<State>(["up", "stopped"]);
+  const own = random.pick(ownStates);
   const data = random.pick<Data>(
     own === "up" ? ["same", "same", "forked"] : ["same", "behind", "ahead", "forked", "foreign", "none"],
   );
@@ -109,7 +109,7 @@ export class LocalNode {
   get copies(): string[] {
     const names = existsSync(this.dataDirectory) ? readdirSync(this.dataDirectory) : [];
     return names.filter((name) => {
-      const path = join(this.dataDirectory, name, "snap/db");
+      const path = join(this.dataDirectory, name, "data");
       return existsSync(path) && readFileSync(path, "utf8") === ORIGINAL;
     });
   }

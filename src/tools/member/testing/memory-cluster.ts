@@ -64,6 +64,8 @@ export class MemoryCluster {
   readonly actions: string[] = [];
   /** Called after each change. It may throw, which interrupts the command. */
   onAction: (action: string) => void = () => {};
+  /** The next membership changes fail with these errors. */
+  readonly rejections: Error[] = [];
   #lastId = 0x100n;
   #heartbeats = 0;
 
@@ -180,6 +182,11 @@ export class MemoryCluster {
         if (this.#view(node).leader === 0n || node.state === "stalled") throw rpcError(errors.timeout);
         return respond(...args);
       });
+    const change = <A extends unknown[]>(respond: (...args: A) => object | undefined) =>
+      write((...args: A) => {
+        if (this.rejections.length > 0) throw this.rejections.shift();
+        return respond(...args);
+      });
     const viewOf = (node: Node, { serializable }: GetOptions) => {
       if (!serializable && this.#view(node).leader === 0n) throw rpcError(errors.noLeader);
       return this.#view(node);
@@ -202,10 +209,10 @@ export class MemoryCluster {
       lease: { list: read(() => ({ leases: [] })) },
       cluster: {
         memberList: read((node, options: GetOptions) => ({ members: viewOf(node, options).members })),
-        memberAdd: write((urls: string[], options: { isLearner?: boolean }) => this.#add(urls, options)),
-        memberRemove: write((id: bigint) => void this.#remove(id)),
-        memberPromote: write((id: bigint) => void this.#promote(id)),
-        memberUpdate: write((id: bigint, peerUrls: string[]) => {
+        memberAdd: change((urls: string[], options: { isLearner?: boolean }) => this.#add(urls, options)),
+        memberRemove: change((id: bigint) => void this.#remove(id)),
+        memberPromote: change((id: bigint) => void this.#promote(id)),
+        memberUpdate: change((id: bigint, peerUrls: string[]) => {
           this.edit(id, { peerUrls });
           return void this.record("update");
         }),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { LocalNode, randomSituation, type Situation } from "./local-node.ts";
+import type { State } from "./memory-cluster.ts";
 
 type Case = Required<Situation> & {
   readonly local: LocalNode;
@@ -16,10 +17,18 @@ type Case = Required<Situation> & {
   readonly unreachable: readonly string[];
 };
 
-/** `check` returns the kind of its result. Each of `kinds` must occur. */
+type Plan = {
+  /** The number of situations in `npm test`. */
+  readonly short: number;
+  /** Each of these results must occur. */
+  readonly kinds: readonly string[];
+  /** The states of the local member. */
+  readonly own?: readonly State[];
+};
+
+/** `check` returns the kind of its result, or "other" for a situation that does not concern it. */
 export async function inSituations(
-  short: number,
-  kinds: readonly string[],
+  { short, kinds, own = ["up", "stopped"] }: Plan,
   check: (found: Case) => Promise<string>,
 ): Promise<void> {
   const first = Number(process.env["FUZZ_SEED"] ?? 1);
@@ -27,7 +36,7 @@ export async function inSituations(
   const seen = new Set<string>();
   for (let seed = first; seed < first + runs; seed++) {
     const random = new SeededRandom(seed);
-    const situation = randomSituation(random);
+    const situation = randomSituation(random, own);
     const { others } = situation;
     const local = new LocalNode(situation);
     const { nodes, leader } = local.cluster;
@@ -43,5 +52,5 @@ export async function inSituations(
       throw new Error(`seed ${seed} fails: ${JSON.stringify(situation)}`, { cause });
     }
   }
-  if (runs >= short) assert.deepEqual([...seen].sort(), kinds.toSorted());
+  if (runs >= short) assert.deepEqual([...seen].filter((kind) => kind !== "other").sort(), kinds.toSorted());
 }
