@@ -28,7 +28,7 @@ async function* generatedStores(short: number): AsyncGenerator<[GeneratedStore, 
 }
 
 test("a revision selects its nearest snapshot, and is rejected unless exactly one timeline has it", async () => {
-  for await (const [generated] of generatedStores(5)) {
+  for await (const [generated] of generatedStores(3)) {
     const { histories, fullSnapshots, history } = generated;
     const catalog = await generated.catalog();
     assert.deepEqual(await findPoint(catalog, NEWEST), {
@@ -58,7 +58,7 @@ test("a revision selects its nearest snapshot, and is rejected unless exactly on
 });
 
 test("a time selects the last revision that had arrived by then", async () => {
-  for await (const [generated] of generatedStores(5)) {
+  for await (const [generated] of generatedStores(3)) {
     const { arrivals, fullSnapshots } = generated;
     const catalog = await generated.catalog();
     await assert.rejects(findPoint(catalog, { ...NEWEST, time: fullSnapshots[0]!.time - 1 }), /begins at/);

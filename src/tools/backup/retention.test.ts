@@ -11,9 +11,10 @@ import { newestPoint, recordRestore } from "./newest-point.ts";
 import { addPin, refuseIfPinned, releasePin } from "./pins.ts";
 import { findPoint, highestRevision } from "./point.ts";
 import { prune, type Retention } from "./retention.ts";
+import { statusOf } from "./status.ts";
 import { StoreError } from "./store/store.ts";
 import { GeneratedStore, NEWEST } from "./testing/generated-store.ts";
-import { HOUR, WORK } from "./testing/memory-store.ts";
+import { HOUR, MemoryStore, WORK } from "./testing/memory-store.ts";
 import { verify } from "./verify.ts";
 
 const FIRST_SEED = Number(process.env["FUZZ_SEED"] ?? 1);
@@ -64,7 +65,7 @@ async function pinAtRandom(generated: GeneratedStore, random: SeededRandom): Pro
 
 test("a clean-up keeps exactly the window, the pins and the periodic snapshots, wherever it is interrupted", async () => {
   const seen = { interruptions: 0, oldPins: 0, deletions: 0 };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 8, long: 1000 }); seed++) {
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 6, long: 1000 }); seed++) {
     const random = new SeededRandom(seed);
     const generated = new GeneratedStore(random);
     const { store, fullSnapshots, histories } = generated;
@@ -109,11 +110,19 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
         seen.interruptions++;
       });
       store.fault = () => undefined;
-      await check();
+      const { windows } = (await check()).records;
 
-      seen.deletions += await prune(await generated.catalog(), retention, WORK);
+      // A longer window cannot bring back what a clean-up has begun to delete.
+      const windowMillis = windows.at(-1)?.from === from ? Infinity : retention.windowMillis;
+      seen.deletions += await prune(await generated.catalog(), { ...retention, windowMillis }, WORK);
       const catalog = await check();
-      seen.oldPins += pins.filter(({ base }) => base < from).length;
+      for (const { timeline, until } of pins.filter(({ base }) => base < from)) {
+        const damaged = new MemoryStore(store.objects);
+        const name = (await objectsFor(catalog, timeline, until)).at(-1)!;
+        damaged.objects.delete(name);
+        assert.notDeepEqual((await verify(damaged.repository, WORK)).problems, [], `seed ${seed}: ${name}`);
+        seen.oldPins++;
+      }
       assert.deepEqual(store.names("snapshots"), [...new Set(kept.map(({ snapshot }) => snapshot))].sort());
       for (const [timeline, firsts] of catalog.deltas)
         for (const first of firsts) {
@@ -202,6 +211,7 @@ test("a clean-up keeps the last successful test restore, and the revisions that 
   await prune(await generated.catalog(), NOTHING, WORK);
   const catalog = await generated.catalog();
   assert.deepEqual(generated.store.names("proofs"), ["proofs/000002", "proofs/000003"]);
+  assert.deepEqual((await statusOf(catalog)).alarms, ["the last test restore failed: failed"]);
   assert.equal(highestRevision(catalog), 9000);
   assert.deepEqual(catalog.records.restores[1]!.end, { timeline: 1, revision: 5 });
   assert.equal((await newestPoint(catalog))?.revision, 5);

@@ -123,6 +123,7 @@ const REFUSALS: [RegExp, (local: LocalNode) => unknown][] = [
     /serve different clusters/,
     ({ cluster }) => cluster.nodes[1]!.clusterId++ && cluster.members.splice(0, 2),
   ],
+  [/data is in PostgreSQL/, ({ cluster }) => Object.assign(cluster, { hasJournal: true })],
   [/cannot be read/, (local) => Object.assign(local.facts, { condition: "unreadable" })],
   [/needs --accept-loss/, (local) => Object.assign(local.facts, { condition: "damaged" })],
   [/^wrong place/, (local) => Object.assign(local.facts, { isMisplaced: true, problem: "wrong place" })],
@@ -220,4 +221,23 @@ test("the directory of a member that is started by hand is changed only while it
   assert.deepEqual([actions, local.copies], ["remove a1, add", ["member.healed-a1"]]);
   assert.match(text, /Next, on a: start the member/);
   assert.equal((await local.run(join)).actions, "");
+});
+
+test("a member that serves is replaced if its directory is damaged, with its new log in the --wal-dir", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: ["up", "up"] });
+  local.facts = { condition: "damaged" };
+  local.walDirectory = `${local.root}/wal`;
+  assert.equal((await local.run(join, { acceptsLoss: true })).actions, `stop, ${REPLACED}`);
+});
+
+test("--endpoints chooses between two clusters that serve", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up", "up", "up"] });
+  const [, stranger, , , last] = local.cluster.nodes;
+  stranger!.clusterId++;
+  assert.match((await local.run(join)).refusal!, /serve different clusters/);
+  const { refusal, text } = await local.run(join, { endpoints: [clientUrlOf(last!.host)], isDryRun: true });
+  assert.equal(refusal, undefined);
+  assert.match(text, /Remove member a1/);
 });

@@ -38,6 +38,8 @@ test("a name that is unknown or ambiguous removes nothing, and a serving member 
   assert.match((await local.run(remove, { args: ["x"] })).text, /has no member x/);
   assert.match((await local.run(remove, { args: ["d"] })).refusal!, /several members are named d/);
   assert.match((await local.run(remove, { args: ["b"] })).refusal!, /^b is serving/);
+  local.cluster.hasJournal = true;
+  assert.match((await local.run(remove, { args: ["a4"] })).refusal!, /data is in PostgreSQL/);
   assert.deepEqual(local.cluster.actions, []);
 });
 

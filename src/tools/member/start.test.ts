@@ -116,3 +116,16 @@ test("a stop fails if something starts the member again", async (t) => {
   local.cluster.onAction = () => Object.assign(local.node, { state: "up" });
   assert.match((await local.run(stop)).refusal!, /was started again/);
 });
+
+test("a member counts as the only one, and needs no copy, only if its directory is intact", async (t) => {
+  useVirtualTime(t);
+  for (const [condition, flags, copies] of [
+    ["whole", {}, 1],
+    ["damaged", {}, 2],
+    ["damaged", { "no-copy": true }, 1],
+  ] as const) {
+    const local = new LocalNode({ own: "stopped", others: [] });
+    local.facts = { condition };
+    assert.deepEqual([(await local.run(start, { flags })).actions, local.copies.length], ["start", copies]);
+  }
+});

@@ -155,3 +155,10 @@ test("an address is not changed if it is taken, or if the start would endanger t
     assert.deepEqual(local.cluster.actions, []);
   }
 });
+
+test("a new address is announced only to the cluster of the member's data", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: ["up", "up", "up", "up"] });
+  local.cluster.nodes[1]!.clusterId++;
+  assert.equal((await local.run(setAddress, { args: ["10.0.1.1"] })).actions, "stop, update, start");
+});

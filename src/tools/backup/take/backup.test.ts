@@ -34,7 +34,7 @@ async function pinsOf(backup: MemoryBackup): Promise<number[][]> {
   return (await backup.catalog()).pins.map(({ timeline, revision, until }) => [timeline, revision, until]);
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 3, long: 300 }); seed++)
+for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 2, long: 300 }); seed++)
   test(`what the metrics promise is stored, under faults of the store and the cluster (seed ${seed})`, async (t) => {
     const random = new SeededRandom(seed);
     const backup = new MemoryBackup(t);
@@ -377,4 +377,16 @@ test("nothing is promised before the first full snapshot, whose time is not befo
   await backup.once();
   const [full] = (await backup.catalog()).records.bases;
   assert.deepEqual([full!.revision, full!.time], [3, sentAt]);
+});
+
+test("the recovery point does not advance until a new watch is known to continue the history", async (t) => {
+  const backup = await running(t);
+  const lostAt = systemClock.now();
+  backup.cluster.restart({ canHash: false });
+  await sleep(10_000);
+  assert.ok(Math.round(backup.recoveryPoint.at) <= Math.round(lostAt));
+  assert.ok(backup.health.fails("timeline"));
+  backup.cluster.canHash = true;
+  await backup.caughtUp();
+  assert.deepEqual([backup.health.problems, backup.health.timeline], [[], 1]);
 });

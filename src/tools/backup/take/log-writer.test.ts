@@ -129,3 +129,21 @@ test("each decline of more than half of the keys is reported once, with the revi
     assert.deepEqual(pins, expected, `${counts}`);
   }
 });
+
+test("the buffer is full at 128 MiB, and is written in deltas of 8 MiB, each of which frees its space", async () => {
+  const { generated, history, log } = await resumed();
+  const value = Buffer.alloc(4 << 20);
+  while (!log.isFull) {
+    const revision = history.write({ key: "key", value: "" });
+    log.add(
+      history.between(revision, revision).map((event) => ({ ...event, kv: { ...event.kv!, value } })),
+      1,
+    );
+  }
+  assert.equal(log.received - log.stored, 32);
+  generated.store.repository.writeDelta = async (_timeline, { first, last }) => {
+    throw new RangeError(`${first} to ${last}`);
+  };
+  await assert.rejects(log.flush(), { message: "7 to 8" });
+  assert.deepEqual([log.isFull, log.stored], [false, 6]);
+});

@@ -32,6 +32,7 @@ export class MemoryCluster {
   duringSnapshot: (() => Promise<void>) | undefined;
   /** Is added to each hash. */
   corruption = 0;
+  canHash = true;
   readonly #state = new Condition();
   #connection = 0;
 
@@ -61,6 +62,7 @@ export class MemoryCluster {
         return { header: this.#header, ...respond(...args) };
       };
     const hashKv = (at: number) => {
+      if (!this.canHash) throw unavailable();
       const { history } = this;
       const hashRevision = history.readable(at);
       const hash = hashOf(history, hashRevision) + this.corruption;
@@ -70,7 +72,12 @@ export class MemoryCluster {
       clock: systemClock,
       endpoints: ["memory"],
       trafficAhead: () => () => 0,
-      kv: { get: call((_: unknown, options: GetOptions) => this.history.range(options)) },
+      kv: {
+        get: call((_: unknown, options: GetOptions) => {
+          assert.ok(!options.serializable, "a member may lack acknowledged writes");
+          return this.history.range(options);
+        }),
+      },
       lease: {
         list: call(() => ({ leases: [] })),
         timeToLive: call((id: bigint) => ({ grantedTtl: ttlOf(id) })),

@@ -5,7 +5,7 @@ import { sleep, systemClock } from "../../../client/clock.ts";
 import { SimClock } from "../../../sim/clock.ts";
 
 /** Time stops after this many timers, so that code which waits forever fails its test instead of hanging. */
-const TIMERS_MAX = 50_000;
+const TIMERS_MAX = 5000;
 const POLL_MILLIS = 250;
 const WAIT_MILLIS_MAX = 120_000;
 

@@ -1,7 +1,7 @@
 // The node on which a `cairn member` command runs: node a of a cluster in memory. Its directory is real, but holds one
 // small file in place of the data. Each run of a command is checked against what all commands promise.
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { crc32c } from "../../../base/crc32c.ts";
@@ -85,6 +85,7 @@ export class LocalNode {
   /** Changes the node at its next start, as a changed program does. */
   nextStart: Partial<Node> = {};
   hasService = true;
+  walDirectory = "";
   /** True once the member has been started on data that the serving cluster lacks, and no copy of it was kept. */
   #isOverwritten = false;
   readonly #storedMembers: readonly ClusterMember[];
@@ -172,7 +173,7 @@ export class LocalNode {
   }
 
   #local(): LocalMember & { readonly modelCopy: CopySource } {
-    const directories = { dataDirectory: this.dataDirectory, walDirectory: "" };
+    const directories = { dataDirectory: this.dataDirectory, walDirectory: this.walDirectory };
     const host = this.#configuredHost;
     const initial = this.#storedMembers.map(({ name, peerUrls }) => `${name}=${peerUrls}`).join();
     const service = { description: "the model", stop: async () => this.#stop(), start: () => this.#start() };
@@ -240,7 +241,11 @@ export class LocalNode {
       );
       Object.assign(node, { id: marker.newId, clusterId: marker.clusterId, history: undefined });
       cluster.edit(node.id, { name: node.name, clientUrls: [clientUrlOf(node.host)] });
-      rmSync(join(dataDirectory, "member/wal"), { recursive: true });
+      assert.equal(
+        readdirSync(this.walDirectory || join(dataDirectory, "member/wal")).length,
+        1,
+        "etcd needs a log",
+      );
       writeFiles(dataDirectory, { [DATA]: "from the leader" });
       this.facts = {};
     }

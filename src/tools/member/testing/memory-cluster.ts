@@ -58,6 +58,8 @@ export class MemoryCluster {
   /** The ids of the members with a CORRUPT alarm. */
   readonly corrupt = new Set<bigint>();
   minor = 7;
+  /** True if the members are replicas on PostgreSQL. */
+  hasJournal = false;
   /** This node leads whenever it can. */
   favourite: Node;
   /** Every change, in order. */
@@ -150,6 +152,7 @@ export class MemoryCluster {
         `etcd_server_has_leader ${Number(leader !== 0n)}`,
         `etcd_server_is_leader ${Number(leader === node.id)}`,
         node.server === "cairn" ? "cairn_up 1" : "",
+        this.hasJournal ? "cairn_journal_info 1" : "",
         ...this.nodes
           .filter((other) => other !== node && runs(other) && other.clusterId === node.clusterId)
           .flatMap(({ id }) => [
