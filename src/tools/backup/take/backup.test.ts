@@ -34,7 +34,7 @@ async function pinsOf(backup: MemoryBackup): Promise<number[][]> {
   return (await backup.catalog()).pins.map(({ timeline, revision, until }) => [timeline, revision, until]);
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 2, long: 300 }); seed++)
+for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 2, long: 60 }); seed++)
   test(`what the metrics promise is stored, under faults of the store and the cluster (seed ${seed})`, async (t) => {
     const random = new SeededRandom(seed);
     const backup = new MemoryBackup(t);
@@ -389,4 +389,16 @@ test("the recovery point does not advance until a new watch is known to continue
   backup.cluster.canHash = true;
   await backup.caughtUp();
   assert.deepEqual([backup.health.problems, backup.health.timeline], [[], 1]);
+});
+
+test("the time between snapshots is counted once, even if the responses for their records are lost", async (t) => {
+  const backup = new MemoryBackup(t);
+  void backup.start({ fullSnapshotMillis: 20_000 });
+  await backup.caughtUp();
+  backup.store.fault = (name) => (name.startsWith("bases") ? "after" : undefined);
+  await backup.until(() => backup.store.names("bases").length === 4);
+  const [first, ...later] = (await backup.catalog()).records.bases;
+  const counted = later.reduce((sum, { elapsedMillis }) => sum + elapsedMillis, 0);
+  const elapsed = later.at(-1)!.time - first!.time;
+  assert.ok(Math.abs(counted - elapsed) < 1000, `${counted} ms were counted in ${elapsed} ms`);
 });

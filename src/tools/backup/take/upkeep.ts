@@ -33,6 +33,8 @@ export class Upkeep {
   readonly #health: Health;
   readonly #settings: BackupSettings;
   #fullSnapshotAt: number;
+  /** When the last snapshot began whose record may be in the store. */
+  #recordedAt: number;
   #proofAt: number;
   #authAt = Number.NEGATIVE_INFINITY;
   /** The auth state of the newest full snapshot. */
@@ -53,6 +55,7 @@ export class Upkeep {
     const since = (time: number, interval: number): number =>
       systemClock.now() - Math.min(Math.max(0, health.wallTime() - time), interval);
     this.#fullSnapshotAt = since(health.fullSnapshotTime, settings.fullSnapshotMillis);
+    this.#recordedAt = this.#fullSnapshotAt;
     this.#proofAt = since(proofs.at(-1)?.failure === "" ? health.provenTime : 0, settings.proveMillis);
     this.#authState = fullSnapshots.at(-1)?.authState;
   }
@@ -112,7 +115,9 @@ export class Upkeep {
     const full = await run.shipper.addSnapshot(watchId, run.signal, async () => {
       const number = (await Catalog.load(this.#repository)).nextNumber("bases");
       const object = await this.#repository.writeSnapshot(number, file.content(), run);
-      const elapsedMillis = Math.floor(began - this.#fullSnapshotAt);
+      const elapsedMillis = Math.floor(began - this.#recordedAt);
+      // A write that fails may still take effect. Counting this time again would shorten the retention window.
+      this.#recordedAt = began;
       return await this.#repository.writeRecord("bases", {
         ...facts,
         number,
