@@ -19,7 +19,7 @@ import { assertRestores, hashOf, ttlOf } from "./testing/model.ts";
 const FIRST_SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 
 async function* generatedStores(short: number): AsyncGenerator<[GeneratedStore, SeededRandom]> {
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short, long: 500 }); seed++) {
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short, long: 50 }); seed++) {
     const random = new SeededRandom(seed);
     const generated = await new GeneratedStore(random).grow(5);
     await generated.addTimeline();

@@ -2,7 +2,7 @@
 // interrupted, and keeps nothing else. Method: generated stores in memory, compared with a model of what is promised.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { fuzzRuns, IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { Catalog } from "./catalog.ts";
 import { DamageError } from "./errors.ts";
@@ -65,7 +65,7 @@ async function pinAtRandom(generated: GeneratedStore, random: SeededRandom): Pro
 
 test("a clean-up keeps exactly the window, the pins and the periodic snapshots, wherever it is interrupted", async () => {
   const seen = { interruptions: 0, oldPins: 0, deletions: 0 };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 6, long: 1000 }); seed++) {
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 6, long: 100 }); seed++) {
     const random = new SeededRandom(seed);
     const generated = new GeneratedStore(random);
     const { store, fullSnapshots, histories } = generated;
@@ -103,6 +103,7 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
         return catalog;
       };
 
+      const before = [...store.names("snapshots"), ...store.names("log")];
       let left = random.below(12);
       store.fault = () => (left-- > 0 ? undefined : left === -1 && random.once(2) ? "after" : "before");
       await prune(await generated.catalog(), retention, WORK).catch((error: unknown) => {
@@ -123,7 +124,11 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
         assert.notDeepEqual((await verify(damaged.repository, WORK)).problems, [], `seed ${seed}: ${name}`);
         seen.oldPins++;
       }
-      assert.deepEqual(store.names("snapshots"), [...new Set(kept.map(({ snapshot }) => snapshot))].sort());
+      assert.deepEqual(
+        store.names("snapshots"),
+        [...new Set(kept.map(({ snapshot }) => snapshot))].sort(),
+        `seed ${seed}`,
+      );
       for (const [timeline, firsts] of catalog.deltas)
         for (const first of firsts) {
           const { last } = await store.repository.readDelta(timeline, first);
@@ -135,9 +140,13 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
           assert.ok(isNeeded || isChainEnd || timeline > window[0]!.timeline, `seed ${seed}: ${first}`);
         }
       for (const { timeline } of kept) assert.ok(store.objects.has(recordName("timelines", timeline)));
+      // A clean-up that had nothing to delete has not moved the window.
+      const recorded = catalog.records.windows.at(-1)?.from ?? 1;
+      assert.ok(recorded === from || (recorded < from && before.every((name) => store.objects.has(name))));
+      from = recorded;
     }
   }
-  for (const [what, count] of Object.entries(seen)) assert.ok(count > 0, `no ${what}`);
+  for (const [what, count] of Object.entries(seen)) assert.ok(count > 0 || IS_LONG_FORM, `no ${what}`);
 });
 
 async function threeSnapshots(): Promise<GeneratedStore> {

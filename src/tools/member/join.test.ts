@@ -1,5 +1,6 @@
 // Goal: a join never costs the quorum, gives up writes only if the operator has accepted that, never deletes the old
 // data, and can be repeated after any interruption. Method: the command against a cluster in memory.
+// FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { test } from "node:test";

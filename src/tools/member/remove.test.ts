@@ -1,5 +1,6 @@
 // Goal: `remove` takes out only the named member, and never one that runs. `clean` deletes only old copies, and only in
 // a healthy cluster. Method: the commands against a cluster in memory, in random situations.
+// FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";

@@ -1,5 +1,6 @@
 // Goal: a start never forms a second cluster or exposes the only copy of a write, and a stop or restart never costs the
 // quorum by surprise. Method: the commands against a cluster in memory, in random situations.
+// FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";

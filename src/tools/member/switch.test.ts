@@ -1,5 +1,6 @@
 // Goal: a switch of the program and a change of the address keep the quorum and the data, and run their steps in a safe
 // order. Method: the commands against a cluster in memory.
+// FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { test } from "node:test";

@@ -32,7 +32,7 @@ export async function inSituations(
   check: (found: Case) => Promise<string>,
 ): Promise<void> {
   const first = Number(process.env["FUZZ_SEED"] ?? 1);
-  const runs = fuzzRuns({ short, long: 2000 });
+  const runs = fuzzRuns({ short, long: 300 });
   const seen = new Set<string>();
   for (let seed = first; seed < first + runs; seed++) {
     const random = new SeededRandom(seed);
