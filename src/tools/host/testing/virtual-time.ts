@@ -4,7 +4,7 @@ import type { TestContext } from "node:test";
 import { sleep, systemClock } from "../../../client/clock.ts";
 import { SimClock } from "../../../sim/clock.ts";
 
-/** Time stops after this many timers, so that code which waits forever fails its test instead of hanging. */
+/** After this many timers the test fails and its time stops, so that code which waits forever does not hang. */
 const TIMERS_MAX = 5000;
 const POLL_MILLIS = 250;
 const WAIT_MILLIS_MAX = 120_000;
@@ -15,7 +15,8 @@ export function useVirtualTime(t: TestContext, finish?: () => Promise<unknown>):
   const clock = new SimClock();
   let [isTurning, fired] = [false, 0];
   const turn = (): void => {
-    isTurning = fired++ < TIMERS_MAX && clock.step();
+    if (fired++ === TIMERS_MAX) assert.fail("the test waits forever");
+    isTurning = fired <= TIMERS_MAX && clock.step();
     if (isTurning) setImmediate(turn);
   };
   // As on a real clock, no two readings are equal.
