@@ -46,6 +46,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     to: "if (false)\n            join(this.#staged, message.responses);",
   },
   {
+    name: "a follower repeats an acknowledgement before the fsync of its entries has begun",
+    file: "member/consensus/log-thread.js",
+    from: "if (this.#mustSync)\n            join(this.#staged, message.responses);",
+    to: "if (mustSync)\n            join(this.#staged, message.responses);",
+  },
+  {
     name: "an entry that a follower has only received counts as acknowledged",
     file: "core/raft/tracker/progress.js",
     from: "this.received = Math.max(this.received, index);",

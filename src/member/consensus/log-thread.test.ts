@@ -153,6 +153,30 @@ test("a response without a write of its own waits only for earlier writes", () =
   assert.equal(writer.flushes.length, 1);
 });
 
+test("in any order of writes and fsyncs, no response overtakes a write that was staged before it", () => {
+  const STEPS = ["entry", "response", "begin", "end"] as const;
+  const LENGTH = 5;
+  for (let order = 0; order < STEPS.length ** LENGTH; order++) {
+    const steps = Array.from({ length: LENGTH }, (_, at) => STEPS[(order >> (2 * at)) % STEPS.length]!);
+    const { writer, log, delivered } = thread();
+    // For each fsync that has begun, the last entry that it covers.
+    const covered: number[] = [];
+    let [last, durable, ended] = [0, 0, 0];
+    for (const step of steps) {
+      if (step === "entry") log.append(append([++last], [[LEADER, last]]), true);
+      else if (step === "response") log.append(append([], [[OTHER, last]]), false);
+      else if (step === "begin") log.flush(false);
+      else if (ended < covered.length) {
+        durable = covered[ended]!;
+        writer.flushes[ended++]!();
+      }
+      if (covered.length < writer.flushes.length) covered.push(last);
+      const early = delivered.filter((response) => Number(response.split(":")[1]) > durable);
+      assert.deepEqual(early, [], steps.join());
+    }
+  }
+});
+
 test("a hung disk holds only the newest pre-vote for each member", () => {
   const { writer, log, delivered } = thread();
   log.append(append([1], []), true);
