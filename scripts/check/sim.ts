@@ -36,7 +36,7 @@ const EVENTS_PER_TURN = 16;
 const PROGRESS_MILLIS = 10_000;
 
 /** Half of the histories have one member; most of the others have three. */
-const MEMBERS_BY_TURNS = [1, 3, 1, 5, 1, 3, 1, 3] as const;
+const MEMBERS_BY_TURNS = [3, 1, 5, 1, 3, 1, 3, 1] as const;
 /** On a journal the seed chooses the number of replicas. */
 const REPLICAS_BY_SEED = [1, 2, 3, 2, 1, 2, 3, 4] as const;
 /** The same for damaged files, degraded members and liveness. Unless --members is given, every fifth seed runs on a journal. */

@@ -6,8 +6,9 @@ import type { MemberId } from "../base/brand.ts";
 import { HeldMemory } from "../base/held-memory.ts";
 import { SERVER_VERSION } from "../base/version.ts";
 import { computeMemberId } from "../core/cluster/ids.ts";
+import type { Message } from "../core/raft/message.ts";
 import type { Member } from "../member/member.ts";
-import { LONE_NETWORK } from "../member/network/network.ts";
+import { LONE_NETWORK, type Network } from "../member/network/network.ts";
 import { openMember } from "../member/open/open.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { Replica } from "../member/replica.ts";
@@ -103,7 +104,15 @@ export type MachineOptions = {
   readonly newClientMemory?: () => HeldMemory;
   /** Undefined for a member without an audit log. */
   readonly audit?: SimAuditLog | undefined;
+  readonly observer?: MachineObserver | undefined;
 };
+
+/** Sees what leaves a machine, at the moment when it leaves. */
+export interface MachineObserver {
+  sending(machine: Machine, message: Message): void;
+  /** Called when a call begins; a stream has no `request`. The result is called with each response. */
+  calling(machine: Machine, path: string, request: Uint8Array | undefined): (response: Uint8Array) => void;
+}
 
 export type JournalSettings = {
   readonly database: SimDatabase;
@@ -139,6 +148,8 @@ export class Machine {
    * A CPU limit can also delay the next synchronous read of a cached page, and each read of the thread pool.
    */
   readonly diskMillis = { flush: 0, other: 0, coldRead: 0, nextCachedRead: 0, poolRead: 0 };
+  /** The duration of an fsync on the healthy disk. */
+  flushMillisMin = 0;
   readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
@@ -337,7 +348,7 @@ export class Machine {
     if (this.#running === undefined) return undefined;
     const method = this.#running.methods.get(path);
     assert(method !== undefined && method.kind !== "bidi", `${path} takes a single request`);
-    const call = this.#newCall(path, options, lost);
+    const call = this.#newCall(path, message, options, lost);
     method.handle(call, message);
     return call;
   }
@@ -351,12 +362,23 @@ export class Machine {
     if (this.#running === undefined) return undefined;
     const method = this.#running.methods.get(path);
     assert(method !== undefined && method.kind === "bidi", `${path} takes a stream of requests`);
-    const call = this.#newCall(path, options, lost);
+    const call = this.#newCall(path, undefined, options, lost);
     return { call, requests: method.open(call) };
   }
 
-  #newCall(path: string, options: LocalCallOptions, lost: () => void): LocalCall {
-    const call = new LocalCall(this.#options.audit?.checked(path, options) ?? options);
+  #newCall(
+    path: string,
+    request: Uint8Array | undefined,
+    options: LocalCallOptions,
+    lost: () => void,
+  ): LocalCall {
+    const audited = this.#options.audit?.checked(path, options) ?? options;
+    const observe = this.#options.observer?.calling(this, path, request);
+    const inspect = (response: Uint8Array): void => {
+      observe?.(response);
+      audited.inspect?.(response);
+    };
+    const call = new LocalCall({ ...audited, inspect });
     const process = this.#process!;
     const ended = (): void => {
       if (call.done) return;
@@ -416,9 +438,26 @@ export class Machine {
       connect: (receiver, service) => {
         this.id = receiver.localId;
         process.network = network.attach(receiver, service, this.memberOptions.peerUrls, process.clock);
-        return process.network;
+        return this.#observed(process.network, process);
       },
     };
+  }
+
+  #observed(network: Network, process: Process): Network {
+    const { observer } = this.#options;
+    if (observer === undefined) return network;
+    const transport: Network["transport"] = {
+      ...network.transport,
+      send: (messages) => {
+        if (process.alive) for (const message of messages) observer.sending(this, message);
+        network.transport.send(messages);
+      },
+      sendSnapshot: (message, body) => {
+        if (process.alive) observer.sending(this, message);
+        network.transport.sendSnapshot(message, body);
+      },
+    };
+    return { ...network, transport };
   }
 
   #die(): void {
@@ -444,7 +483,7 @@ export class Machine {
 
   #delay(kind: OperationKind): number {
     if (kind === "read") return this.diskMillis.other + this.diskMillis.poolRead;
-    return kind === "sync" ? this.diskMillis.flush : this.diskMillis.other;
+    return kind === "sync" ? Math.max(this.flushMillisMin, this.diskMillis.flush) : this.diskMillis.other;
   }
 }
 

@@ -41,6 +41,17 @@ export function spreadOverZones(network: SimNetwork, machines: readonly Machine[
   for (const { id } of machines) network.sendDelays.set(id, random.pick([0.6, 1, 4]));
 }
 
+const DISKS_SALT = 0x0d150000;
+/** From a local SSD to a network volume, and all below the 20 ms at which a follower stops committing early. */
+const FLUSH_MILLIS = [0, 1, 8, 16] as const;
+
+/** Gives the members disks of different speeds, so that messages arrive during an fsync also without a fault. */
+export function varyDisks(machines: readonly Machine[], seed: number): void {
+  const first = new SeededRandom(seed ^ DISKS_SALT).below(FLUSH_MILLIS.length);
+  for (const [n, machine] of machines.entries())
+    machine.flushMillisMin = FLUSH_MILLIS[(first + n) % FLUSH_MILLIS.length]!;
+}
+
 /** Short timeouts, so that a short history has many takeovers. */
 export function journalTimes(random: SeededRandom): Partial<MemberOptions> {
   return { electionMillis: random.pick([300, 500]) };

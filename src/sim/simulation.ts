@@ -28,6 +28,7 @@ import {
   REPLICA_FAULTS,
   WORKLOADS,
 } from "./catalog.ts";
+import { CheckpointCheck } from "./check/checkpoint.ts";
 import { CommittedCheck } from "./check/committed.ts";
 import { DamageCheck } from "./check/damage.ts";
 import { DurableCheck } from "./check/durable.ts";
@@ -36,6 +37,8 @@ import { LeaderCheck } from "./check/leader.ts";
 import { checkLeases } from "./check/lease.ts";
 import { MembersCheck } from "./check/members.ts";
 import { wrongPrefixSizes } from "./check/prefix-sizes.ts";
+import { PromiseChecks } from "./check/promises.ts";
+import { SameStateCheck } from "./check/same-state.ts";
 import { checkWatches } from "./check/watch.ts";
 import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
@@ -59,6 +62,7 @@ import {
   LIVENESS_SETTINGS,
   memberOptions,
   spreadOverZones,
+  varyDisks,
 } from "./settings.ts";
 import { checkConfigurations, checkRegistrations, settle } from "./settle.ts";
 import { byRevision, WatchClient } from "./watch-client.ts";
@@ -84,6 +88,10 @@ export type SimulationOptions = {
   readonly turn: () => Promise<void>;
   /** Virtual seconds of work and faults, before the final checks. Chosen by the seed by default. */
   readonly seconds?: number;
+  /** Runs beside the workloads, which end with it, or else after `seconds`. It replaces the random damage. */
+  readonly script?: Workload;
+  /** Replace the settings that the seed chooses. */
+  readonly settings?: Partial<MemberOptions>;
   readonly workloads?: readonly Workload[];
   readonly faults?: readonly FaultKind[];
 };
@@ -166,7 +174,7 @@ class Simulation {
   readonly #auditLog = new SimAuditLog(this.#history);
   readonly #sim: SimContext;
   readonly #settings: MemberOptions;
-  readonly #checks: readonly { look(machines: readonly Machine[]): void }[];
+  readonly #checks: { look(machines: readonly Machine[]): void }[];
   readonly #durable: DurableCheck | undefined;
   readonly #machines: Machine[];
   /** Names of workloads and faults that are still running. */
@@ -186,13 +194,21 @@ class Simulation {
       ...(options.journal && journalTimes(this.#random)),
       ...(options.damage && damageSettings(this.#random)),
       ...(options.liveness && LIVENESS_SETTINGS),
+      ...options.settings,
     };
     const journal = options.journal && { ...journalSettings(this.#random, settings), ...options.journal };
     this.#settings = settings;
     const clocks = this.#random.fork();
     const drift = members > 1 && clocks.once(3) ? CLOCK_DRIFT_MAX : 0;
     const hasMemoryFaults = members > 1 && journal === undefined && !options.damage;
-    const newMachine = (member = settings, network?: SimNetwork, mayBeDamaged = options.damage): Machine =>
+    this.#machines = [];
+    const promises = new PromiseChecks(this.#history, this.#machines, {
+      digest: options.digest,
+      isJournal: journal !== undefined,
+      clockRateMax: 1 + drift,
+    });
+    // A copy starts on a damaged or salvaged directory, outside of the cluster's history.
+    const newMachine = (member = settings, network?: SimNetwork, isCopy = false): Machine =>
       new Machine({
         clock: this.#clock,
         random: this.#random.fork(),
@@ -201,7 +217,8 @@ class Simulation {
         journal,
         audit: options.liveness ? undefined : this.#auditLog,
         hasLineage: options.damage === true,
-        logger: this.#loggerOf(member.name, mayBeDamaged),
+        observer: isCopy ? undefined : promises,
+        logger: this.#loggerOf(member.name, isCopy || options.damage),
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
         ...(network === undefined ? {} : { network }),
       });
@@ -213,12 +230,17 @@ class Simulation {
         members > 1
           ? [LeaderCheck, CommittedCheck, MembersCheck].map((Check) => new Check(this.#history))
           : [];
-    const machines =
-      network === undefined
-        ? [newMachine()]
-        : [...clusterOptions(settings, members, options.digest)].map((member) => newMachine(member, network));
-    this.#machines = machines;
+    this.#checks.push(
+      promises,
+      new SameStateCheck(this.#history),
+      new CheckpointCheck(this.#history, options.digest),
+    );
+    const machines = this.#machines;
+    for (const member of isCluster ? clusterOptions(settings, members, options.digest) : [settings])
+      machines.push(newMachine(member, network));
     if (network !== undefined && journal === undefined) spreadOverZones(network, machines, options.seed);
+    // The bounds of a liveness history follow from its faults alone.
+    if (members > 1 && journal === undefined && !options.liveness) varyDisks(machines, options.seed);
     const clientRandom = network === undefined ? undefined : this.#random.fork();
     this.#sim = {
       clock: this.#clock,
@@ -368,10 +390,12 @@ class Simulation {
       this.#start(workload, random.fork()),
     );
     const nemeses = usual.faults.map((faults) => this.#nemesis(faults, random.fork()));
-    if (sim.damage === undefined) await sleep(sim.clock, seconds * 1000);
+    const script = this.#options.script && this.#start(this.#options.script, random.fork());
+    if (script !== undefined) await Promise.race([script, sleep(sim.clock, seconds * 1000)]);
+    else if (sim.damage === undefined) await sleep(sim.clock, seconds * 1000);
     else await this.#injectDamage(seconds * 1000, random.fork());
     sim.running = false;
-    await Promise.race([Promise.all([...workloads, ...nemeses]), this.#endTimeout()]);
+    await Promise.race([Promise.all([...workloads, ...nemeses, script]), this.#endTimeout()]);
     this.#removeFaults();
     for (const { threadWaits } of sim.machines)
       if (threadWaits.problem !== undefined) this.#history.violation(threadWaits.problem);

@@ -1,5 +1,5 @@
 // A cluster of real members on one simulated clock and network, for tests. It advances time until a condition
-// holds, calls any member, and adds members later.
+// holds, calls any member, and adds members later. On Raft, a broken promise (check/promises.ts) fails the test.
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import type { EtcdError } from "../../base/errors.ts";
@@ -15,6 +15,7 @@ import {
   encodePutRequest,
   encodeRangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { PromiseChecks } from "../check/promises.ts";
 import { putRequest, rangeRequest } from "../client.ts";
 import { SimClock } from "../clock.ts";
 import { type JournalSettings, Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
@@ -31,7 +32,18 @@ export class Cluster {
   readonly lines: string[] = [];
   /** The next steps of the log lines that have some. */
   readonly advice: string[] = [];
-  readonly #stepper = new Stepper(this.clock, turn);
+  /** The promises that were broken. A test that expects one must remove it before time advances. */
+  readonly violations: string[] = [];
+  readonly promises: PromiseChecks = new PromiseChecks(
+    { violation: (text) => void this.violations.push(text) },
+    this.machines,
+    { digest: nodeDigest(), isJournal: false, clockRateMax: 1 },
+  );
+  readonly #stepper = new Stepper(this.clock, async () => {
+    await turn();
+    if (this.#journal === undefined) this.promises.look();
+    if (this.violations.length > 0) assert.fail(this.violations.join("\n"));
+  });
   readonly #random = new SeededRandom(7);
   readonly #journal: JournalSettings | undefined;
 
@@ -65,6 +77,8 @@ export class Cluster {
       member,
       journal: this.#journal,
       network: this.network,
+      // The tests of a journal lose acknowledged rows on purpose.
+      observer: this.#journal === undefined ? this.promises : undefined,
       logger: { ...silentLogger, info: log, warn: log, error: log },
     });
     this.machines.push(machine);
