@@ -17,6 +17,8 @@ export class DiskNames {
   changes = 0;
   /** True once a test or a fault has wiped the disk, or put a file on it. */
   wasReplaced = false;
+  /** Called after each `change` and `rename`, before an fsync can follow. */
+  onChange: (() => void) | undefined;
   /** Changes that syncDirectory has not yet made durable, in order. */
   #pending: NameChange[] = [];
 
@@ -26,6 +28,7 @@ export class DiskNames {
     if (inode === undefined) this.current.delete(path);
     else this.current.set(path, inode);
     this.#pending.push({ directory: directoryOf(path), path, inode });
+    this.onChange?.();
   }
 
   /** Without `inode`, renames a directory with all its files. It is one change, because a real rename is atomic too. */
@@ -39,6 +42,7 @@ export class DiskNames {
       this.current.set(to, inode);
     }
     this.#pending.push({ directory: directoryOf(to), path: `${from}\0${to}`, inode });
+    this.onChange?.();
   }
 
   addDirectories(directory: string): void {

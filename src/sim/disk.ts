@@ -53,10 +53,6 @@ export class SimDisk implements Disk {
   fault: SimDiskOptions["fault"];
   capacityBytes: number;
   readonly names = new DiskNames();
-  /** Rises whenever `inodes` or `durableInodes` changes. */
-  nameChanges = 0;
-  /** True once a test or a fault has wiped the disk, or put a file on it. */
-  wasReplaced = false;
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
@@ -87,7 +83,6 @@ export class SimDisk implements Disk {
   crash(): void {
     if (this.#crashed) return;
     this.#crashed = true;
-    this.nameChanges++;
     const { random } = this.#options;
     const inodes = this.names.crash(random);
     const keepNone = random.below(4) === 0;
@@ -132,8 +127,6 @@ export class SimDisk implements Disk {
   /** Replaces the disk of a machine that is off with an empty one. */
   wipe(): void {
     this.names.wipe();
-    this.wasReplaced = true;
-    this.nameChanges++;
   }
 
   /** Empties the page cache. */
@@ -150,11 +143,6 @@ export class SimDisk implements Disk {
     return this.names.current;
   }
 
-  /** The files whose names survive any power loss. */
-  get durableInodes(): ReadonlyMap<string, Inode> {
-    return this.#durableNames;
-  }
-
   sizeOf(path: string): number {
     return this.#inode(path).size;
   }
@@ -166,8 +154,6 @@ export class SimDisk implements Disk {
 
   /** Creates a durable file, for tests that prepare or damage one. */
   place(path: string, bytes: Uint8Array): void {
-    this.wasReplaced = true;
-    this.nameChanges++;
     const inode = new Inode();
     inode.write(bytes, 0);
     inode.sync();
@@ -212,7 +198,6 @@ export class SimDisk implements Disk {
     await this.step("rename", from);
     this.#checkProcess(generation, from);
     this.names.rename(from, to, this.names.directories.has(from) ? undefined : this.#inode(from));
-    this.nameChanges++;
   }
 
   async remove(path: string, generation: number = this.#generation): Promise<void> {
@@ -298,8 +283,6 @@ export class SimDisk implements Disk {
     if (inode === undefined) throw new DiskError("ENOENT", path, `${path} does not exist`);
     return inode;
   }
-    this.nameChanges++;
-    this.nameChanges++;
 }
 
 class SimFile implements DiskFile {

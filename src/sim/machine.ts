@@ -146,10 +146,9 @@ export class Machine {
   /**
    * The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache.
    * A CPU limit can also delay the next synchronous read of a cached page, and each read of the thread pool.
+   * `flushMin` is the fsync of the healthy disk, which faults leave as it is.
    */
-  readonly diskMillis = { flush: 0, other: 0, coldRead: 0, nextCachedRead: 0, poolRead: 0 };
-  /** The duration of an fsync on the healthy disk. */
-  flushMillisMin = 0;
+  readonly diskMillis = { flush: 0, flushMin: 0, other: 0, coldRead: 0, nextCachedRead: 0, poolRead: 0 };
   readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
@@ -483,7 +482,9 @@ export class Machine {
 
   #delay(kind: OperationKind): number {
     if (kind === "read") return this.diskMillis.other + this.diskMillis.poolRead;
-    return kind === "sync" ? Math.max(this.flushMillisMin, this.diskMillis.flush) : this.diskMillis.other;
+    return kind === "sync"
+      ? Math.max(this.diskMillis.flushMin, this.diskMillis.flush)
+      : this.diskMillis.other;
   }
 }
 

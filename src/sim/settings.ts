@@ -49,7 +49,7 @@ const FLUSH_MILLIS = [0, 1, 8, 16] as const;
 export function varyDisks(machines: readonly Machine[], seed: number): void {
   const first = new SeededRandom(seed ^ DISKS_SALT).below(FLUSH_MILLIS.length);
   for (const [n, machine] of machines.entries())
-    machine.flushMillisMin = FLUSH_MILLIS[(first + n) % FLUSH_MILLIS.length]!;
+    machine.diskMillis.flushMin = FLUSH_MILLIS[(first + n) % FLUSH_MILLIS.length]!;
 }
 
 /** Short timeouts, so that a short history has many takeovers. */

@@ -27,8 +27,8 @@ export class CheckpointCheck {
     for (let i = 0; i < machines.length; i++) {
       const machine = machines[i]!;
       const { disk } = machine;
-      if (disk.nameChanges === this.#nameChanges[i]) continue;
-      this.#nameChanges[i] = disk.nameChanges;
+      if (disk.names.changes === this.#nameChanges[i]) continue;
+      this.#nameChanges[i] = disk.names.changes;
       for (const { wasDamaged } of disk.inodes.values()) if (wasDamaged) this.#damaged.add(machine);
       const problem = this.#damaged.has(machine) ? undefined : this.#problem(machine);
       if (problem !== undefined)
@@ -37,18 +37,18 @@ export class CheckpointCheck {
   }
 
   #problem(machine: Machine): string | undefined {
-    const { inodes, durableInodes } = machine.disk;
+    const { current, durable } = machine.disk.names;
     const log = StoredLog.of(machine, this.#digest);
-    const inode = inodes.get(`${log.directory}/${MANIFEST_NAME}`);
+    const inode = current.get(`${log.directory}/${MANIFEST_NAME}`);
     if (inode === undefined) return undefined;
     for (const { path } of filesOf(log.manifest, log.directory))
-      if (!inodes.has(path)) return `lists ${path}, which is deleted`;
+      if (!current.has(path)) return `lists ${path}, which is deleted`;
     if (this.#checked.has(inode)) return undefined;
     this.#checked.add(inode);
     const manifest = durableManifest(inode, this.#digest);
     if (manifest === undefined) return "has its name before its content is durable";
     for (const { path, bytes } of filesOf(manifest, log.directory))
-      if (!this.#isDurable(durableInodes.get(path), bytes)) return `lists ${path} before it is durable`;
+      if (!this.#isDurable(durable.get(path), bytes)) return `lists ${path} before it is durable`;
     const { appliedIndex, appliedTerm, startIndex } = manifest;
     if (appliedIndex > startIndex && !log.has(appliedIndex, appliedTerm))
       return `includes entry ${appliedIndex} before it is durable`;

@@ -70,5 +70,5 @@ export class PromiseChecks implements MachineObserver {
 }
 
 function beginsNewHistory({ disk, memberOptions }: Machine): boolean {
-  return disk.wasReplaced || memberOptions.forceNewCluster === true;
+  return disk.names.wasReplaced || memberOptions.forceNewCluster === true;
 }

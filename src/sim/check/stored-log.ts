@@ -126,7 +126,7 @@ export class StoredLog {
   /** The votes in those copies of the vote file that list other voters, because only they are used in a rebuild. */
   get votesInFiles(): StoredVote[] {
     return VOTE_NAMES.flatMap((name) => {
-      const inode = this.#machine.disk.durableInodes.get(`${this.directory}/${name}`);
+      const inode = this.#machine.disk.names.durable.get(`${this.directory}/${name}`);
       const text = inode?.wasDamaged === false ? latin1FromBytes(inode.durable) : "";
       const [, checksum, json = ""] = /^cairn-vote 1 (\w+) (.*)\n/.exec(text) ?? [];
       const start = text.indexOf("{");
@@ -172,16 +172,16 @@ export class StoredLog {
 
   #list(): void {
     const { disk } = this.#machine;
-    if (disk.nameChanges === this.#nameChanges) return;
-    this.#nameChanges = disk.nameChanges;
+    if (disk.names.changes === this.#nameChanges) return;
+    this.#nameChanges = disk.names.changes;
     const prefix = `${this.directory}/`;
-    const manifest = disk.durableInodes.get(prefix + MANIFEST_NAME);
+    const manifest = disk.names.durable.get(prefix + MANIFEST_NAME);
     if (manifest !== this.#manifestInode)
       this.#manifest = manifest && durableManifest(manifest, this.#digest);
     this.#manifestInode = manifest;
     this.#inodes = manifest === undefined ? [] : [manifest];
     this.#segments = [];
-    for (const [path, inode] of disk.durableInodes) {
+    for (const [path, inode] of disk.names.durable) {
       const name =
         path.endsWith(".segment") && path.startsWith(prefix) && parseName(path.slice(prefix.length));
       if (!name || name.number < (this.#manifest?.replayFile ?? 0)) continue;
