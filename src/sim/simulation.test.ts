@@ -8,7 +8,7 @@ import { nodeDigest } from "../node/digest.ts";
 import { sleep } from "../ports/clock.ts";
 import { encodeMoveLeaderRequest } from "../wire/generated/etcdserverpb.ts";
 import { DAMAGE_WORKLOADS, WORKLOADS } from "./catalog.ts";
-import { SimClient } from "./client.ts";
+import { putRequest, rangeRequest, SimClient } from "./client.ts";
 import { countFault, type FaultKind, leading, type Workload } from "./context.ts";
 import { damageValues, damageVoter } from "./fault/damage.ts";
 import { failover } from "./fault/database.ts";
@@ -20,6 +20,7 @@ import { onSomeMember, restartAll } from "./fault/network.ts";
 import { crash, crashInRecovery, kill } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
 import { type SimulationOptions, simulate } from "./simulation.ts";
+import { LeaseOwner } from "./workload/lease-churn.ts";
 import { Operator } from "./workload/membership-churn.ts";
 
 const SETTINGS: Partial<MemberOptions> = {
@@ -42,9 +43,26 @@ const replaceMember: FaultKind = {
   },
 };
 
+/** Reads each write at once on all members, while messages overtake each other. */
+const readBehind: FaultKind = {
+  name: "read-behind",
+  inject: async (sim) => {
+    const client = new SimClient(sim, 200);
+    Object.assign(sim.network!.conditions, { reorders: true, delayMax: 15 });
+    for (let n = 0; n < 20; n++) {
+      await client.put(putRequest("behind", `behind.${n}`));
+      await Promise.all(sim.members.map((at) => client.range(rangeRequest("behind"), at)));
+    }
+    sim.network!.heal();
+  },
+};
+
+/** The new leader inherits a fresh lease, which nobody renews. */
 const moveLeader: FaultKind = {
   name: "move-leader",
-  inject: async (sim) => {
+  inject: async (sim, random) => {
+    for (let id = 900_000; !(await new LeaseOwner(sim, random, id).grant(4)); id++)
+      await sleep(sim.clock, 50);
     const leader = leading(sim);
     const request = encodeMoveLeaderRequest({ targetId: sim.members.find((each) => each !== leader)!.id });
     await new SimClient(sim).call("Maintenance/MoveLeader", request, () => {}, leader);
@@ -103,8 +121,8 @@ test("a single member keeps its promises through crashes, reclaims and failing d
 
 test("a cluster keeps its promises through snapshots, elections and the replacement of a member", () =>
   run(
-    { seed: 1, members: 3, seconds: 7 },
-    [replaceMember, moveLeader, leaveBehind, onSomeMember(deathAhead), restartAll],
+    { seed: 1, members: 3, seconds: 8 },
+    [readBehind, replaceMember, leaveBehind, onSomeMember(deathAhead), restartAll, moveLeader],
     ["snapshots sent", "learner promoted", "member removed"],
   ));
 

@@ -12,7 +12,7 @@ import { durableManifest, StoredLog } from "./stored-log.ts";
 export class CheckpointCheck {
   readonly #history: Pick<History, "violation">;
   readonly #digest: Digest;
-  readonly #nameChanges: number[] = [];
+  #watched = 0;
   /** The manifests and the finished files that were found durable. */
   readonly #checked = new WeakSet<Inode>();
   /** The machines with a damaged file, whose repair replaces and removes listed files. */
@@ -23,17 +23,20 @@ export class CheckpointCheck {
     this.#digest = digest;
   }
 
+  /** A fast disk completes a whole checkpoint in one event, so each machine is checked from within its disk. */
   look(machines: readonly Machine[]): void {
-    for (let i = 0; i < machines.length; i++) {
-      const machine = machines[i]!;
-      const { disk } = machine;
-      if (disk.names.changes === this.#nameChanges[i]) continue;
-      this.#nameChanges[i] = disk.names.changes;
-      for (const { wasDamaged } of disk.inodes.values()) if (wasDamaged) this.#damaged.add(machine);
-      const problem = this.#damaged.has(machine) ? undefined : this.#problem(machine);
-      if (problem !== undefined)
-        this.#history.violation(`the manifest of ${machine.memberOptions.name} ${problem}`);
+    for (const machine of machines.slice(this.#watched)) {
+      machine.disk.names.onChange = () => this.#check(machine);
+      this.#check(machine);
     }
+    this.#watched = machines.length;
+  }
+
+  #check(machine: Machine): void {
+    for (const { wasDamaged } of machine.disk.inodes.values()) if (wasDamaged) this.#damaged.add(machine);
+    const problem = this.#damaged.has(machine) ? undefined : this.#problem(machine);
+    if (problem !== undefined)
+      this.#history.violation(`the manifest of ${machine.memberOptions.name} ${problem}`);
   }
 
   #problem(machine: Machine): string | undefined {
