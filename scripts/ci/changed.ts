@@ -24,7 +24,7 @@ function isCovered(path: string, { covers }: Covering): boolean {
 }
 
 const isSeeded = (path: string): boolean =>
-  existsSync(path) && /FUZZ_SEED|fuzz-runs/.test(readFileSync(path, "utf8"));
+  existsSync(path) && /FUZZ_SEED|fuzz-runs|forEachSeed/.test(readFileSync(path, "utf8"));
 
 /** `paths` are relative to the root of the repository. */
 export function planFor(

@@ -21,7 +21,9 @@ const { values, positionals: filters } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: { minutes: { type: "string" }, seed: { type: "string" } },
 });
-const files = selectTests(filters, (file) => /FUZZ_SEED|fuzz-runs/.test(readFileSync(file, "utf8")));
+const files = selectTests(filters, (file) =>
+  /FUZZ_SEED|fuzz-runs|forEachSeed/.test(readFileSync(file, "utf8")),
+);
 
 type Round = { passed: number; failed: number };
 
