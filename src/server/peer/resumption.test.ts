@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import type { SeededRandom } from "../../sim/random.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
 import {
   PEER_TIMINGS,
   PIPELINE_CONNECTIONS,
@@ -19,7 +19,6 @@ import type { MemoryLink } from "./testing/memory-link.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
 import { message, type TestMember } from "./testing/test-member.ts";
 
-const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const LEADER = memberId(0xan);
 /** The request for the stream on which follower b forwards its proposals. */
 const FORWARDING = "GET /raft/stream/message/a";
@@ -79,9 +78,8 @@ test("a position is parsed from its own text only", () => {
     assert.equal(parsePosition(text), undefined, text);
 });
 
-test("the two ends deliver each proposal at most once, and lose only expired ones and those of another session", () => {
-  for (let seed = SEED; seed < SEED + fuzzRuns({ short: 150, long: 20_000 }); seed++) {
-    const random = new SeededRandom(seed);
+test("the two ends deliver each proposal at most once, and lose only expired ones and those of another session", async () => {
+  await forEachSeed({ short: 150, long: 20_000 }, (random) => {
     let now = 0;
     let sent = new SentProposals({ now: () => now }, 7000);
     let received = new ReceivedProposals();
@@ -128,8 +126,8 @@ test("the two ends deliver each proposal at most once, and lose only expired one
     reconnect(false);
     deliver(read.length);
     const expected = [...sentAt.keys()].filter((index) => !excused.has(index) || arrived.includes(index));
-    assert.deepEqual(arrived, expected, `FUZZ_SEED=${seed}`);
-  }
+    assert.deepEqual(arrived, expected);
+  });
 });
 
 function forward(follower: TestMember, ...all: number[]): void {
@@ -159,8 +157,7 @@ function disturb(link: MemoryLink, random: SeededRandom): void {
 test("every proposal arrives exactly once, wherever the streams in both directions are cut", async (t) => {
   const network = new MemoryNetwork(t);
   let replaced = 0;
-  for (let seed = SEED; seed < SEED + fuzzRuns({ short: 10, long: 1000 }); seed++) {
-    const random = new SeededRandom(seed);
+  await forEachSeed({ short: 10, long: 1000 }, async (random) => {
     const [leader, follower] = await network.pair();
     network.onDial = (link) => {
       if (!link.request.startsWith("GET")) return;
@@ -181,10 +178,10 @@ test("every proposal arrives exactly once, wherever the streams in both directio
     for (const link of network.links)
       random.once(2) ? link.proceed() : link.request.startsWith("GET") && link.reset();
     await network.advance(2500);
-    assert.deepEqual(ascending(proposalsOf(leader)), [...Array(count).keys()], `FUZZ_SEED=${seed}`);
+    assert.deepEqual(ascending(proposalsOf(leader)), [...Array(count).keys()]);
     replaced += network.linksOf(FORWARDING).length - 1;
     await network.clear();
-  }
+  });
   assert.ok(replaced > 0);
 });
 

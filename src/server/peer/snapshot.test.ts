@@ -5,9 +5,8 @@ import type { OutgoingHttpHeaders, RequestListener } from "node:http";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import type { Message } from "../../core/raft/message.ts";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { sleep } from "../../ports/clock.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
 import {
   PEER_TIMINGS,
   postedSilenceMillis,
@@ -20,7 +19,6 @@ import { FROM_A, MEMORY_TIMINGS, MemoryNetwork } from "./testing/memory-network.
 import { bodyBytes, CHUNK_BYTES, CountingBody, snapshotTo } from "./testing/snapshots.ts";
 import type { TestMember } from "./testing/test-member.ts";
 
-const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const MIB = 1 << 20;
 const POST = "POST /raft/snapshot ";
 const FETCH = "GET /raft/snapshot/";
@@ -64,8 +62,7 @@ async function joined(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
 test("a copy continues at the byte where it was cut, and is saved once, whatever happens to fetches and offers", async (t) => {
   const network = new MemoryNetwork(t);
   let resumed = 0;
-  for (let seed = SEED; seed < SEED + fuzzRuns({ short: 3, long: 300 }); seed++) {
-    const random = new SeededRandom(seed);
+  await forEachSeed({ short: 3, long: 300 }, async (random, seed) => {
     const [a, b] = await network.pair({ scheme: seed % 3 === 0 ? "https" : "http" });
     const body = new CountingBody(random.between(2 * MIB, 3 * MIB), true);
     body.bytesTotal = random.pick([body.bytesTotal, undefined]);
@@ -82,12 +79,12 @@ test("a copy continues at the byte where it was cut, and is saved once, whatever
       } else if (link.request.startsWith(POST) && offerCuts-- > 0)
         link.resetAfter(random.pick([link.client, link.server]), random.below(500));
     };
-    assert.ok((await transfer(network, a, b, body, `FUZZ_SEED=${seed}`)).isSent, `FUZZ_SEED=${seed}`);
+    assert.ok((await transfer(network, a, b, body)).isSent);
     assert.equal(b.count("receiving database snapshot"), 1);
     assert.ok(network.linksOf(FETCH).every((link) => !link.isOpen));
     resumed += b.count("incoming database snapshot was interrupted; resuming");
     await network.clear();
-  }
+  });
   assert.ok(resumed > 0);
 });
 
@@ -492,8 +489,7 @@ test("a member receives a limited number of snapshots at a time, and none for an
 
 test("a body can be read again from every offset in its window, and from no other", async () => {
   const windowBytes = 96;
-  for (let seed = SEED; seed < SEED + fuzzRuns({ short: 10, long: 1000 }); seed++) {
-    const random = new SeededRandom(seed);
+  await forEachSeed({ short: 10, long: 1000 }, async (random) => {
     const whole = bodyBytes(random.below(400));
     async function* source(): AsyncGenerator<Uint8Array> {
       for (let at = 0, end = 0; at < whole.length; at = end) {
@@ -513,7 +509,7 @@ test("a body can be read again from every offset in its window, and from no othe
       let previous: Uint8Array = new Uint8Array(0);
       for await (const chunk of body.from(at)) {
         const expected = whole.subarray(at - previous.length, at + chunk.length);
-        assert.ok(expected.equals(Buffer.concat([previous, chunk])), `FUZZ_SEED=${seed}`);
+        assert.ok(expected.equals(Buffer.concat([previous, chunk])));
         previous = chunk;
         at += chunk.length;
         if (random.once(30)) break;
@@ -522,5 +518,5 @@ test("a body can be read again from every offset in its window, and from no othe
     }
     assert.equal((await joined(body.from(whole.length))).length, 0);
     await assert.rejects(joined(body.from(whole.length + 1)), /cannot be resumed/);
-  }
+  });
 });

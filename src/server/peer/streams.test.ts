@@ -6,15 +6,14 @@ import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import { type Message, MessageType, newEntry } from "../../core/raft/message.ts";
 import { messageToWire } from "../../core/raft/wire-message.ts";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
 import { encodeMessage } from "../../wire/generated/raftpb.ts";
 import { PEER_TIMINGS, peerTimings, STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MESSAGES_MAX } from "./limits.ts";
 import { LINK_WINDOW_BYTES, type MemoryLink } from "./testing/memory-link.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
 import { append, message, type TestMember } from "./testing/test-member.ts";
 
-const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 /** The requests for the two streams from a to b. */
 const APPENDS = "GET /raft/stream/msgapp/b";
 const MESSAGES = "GET /raft/stream/message/b";
@@ -34,8 +33,7 @@ function summary({ type, from, to, term, logTerm, index, commit, entries }: Mess
 test("each stream delivers its messages unchanged and in order, however slowly and unevenly it is read", async (t) => {
   const network = new MemoryNetwork(t);
   const pool = Buffer.alloc(4 * LINK_WINDOW_BYTES, new SeededRandom(0).bytes(4099));
-  for (let seed = SEED; seed < SEED + fuzzRuns({ short: 4, long: 300 }); seed++) {
-    const random = new SeededRandom(seed);
+  await forEachSeed({ short: 4, long: 300 }, async (random, seed) => {
     const [a, b] = await network.pair();
     const writers = [APPENDS, MESSAGES].map((stream) => network.linksOf(stream)[0]!.server);
     // Small messages share a block, which a blocked socket still refers to. Large ones are written in pieces.
@@ -63,11 +61,11 @@ test("each stream delivers its messages unchanged and in order, however slowly a
     await network.advance();
     for (const type of [MessageType.MsgApp, MessageType.MsgReadIndexResp]) {
       const ofType = (all: Message[]): unknown[] => all.filter((one) => one.type === type).map(summary);
-      assert.deepEqual(ofType(b.messages), ofType(sent), `FUZZ_SEED=${seed}`);
+      assert.deepEqual(ofType(b.messages), ofType(sent));
     }
     assert.equal(a.count("unreachable") + b.count(LOST), 0);
     await network.clear();
-  }
+  });
 });
 
 test("an append takes its own stream, else the message stream, else the pipeline", async (t) => {

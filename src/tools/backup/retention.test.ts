@@ -2,8 +2,9 @@
 // interrupted, and keeps nothing else. Method: generated stores in memory, compared with a model of what is promised.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzzRuns, IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
+import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
 import type { Catalog } from "./catalog.ts";
 import { DamageError } from "./errors.ts";
 import { deltaName, type FullSnapshot, type Pin, recordName, type Stored } from "./format/records.ts";
@@ -17,7 +18,6 @@ import { GeneratedStore, NEWEST } from "./testing/generated-store.ts";
 import { HOUR, MemoryStore, WORK } from "./testing/memory-store.ts";
 import { verify } from "./verify.ts";
 
-const FIRST_SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const NOTHING: Retention = { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 };
 
 type Full = Stored<FullSnapshot>;
@@ -65,8 +65,7 @@ async function pinAtRandom(generated: GeneratedStore, random: SeededRandom): Pro
 
 test("a clean-up keeps exactly the window, the pins and the periodic snapshots, wherever it is interrupted", async () => {
   const seen = { interruptions: 0, oldPins: 0, deletions: 0 };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + fuzzRuns({ short: 6, long: 100 }); seed++) {
-    const random = new SeededRandom(seed);
+  await forEachSeed({ short: 6, long: 100 }, async (random) => {
     const generated = new GeneratedStore(random);
     const { store, fullSnapshots, histories } = generated;
     let from = 1;
@@ -94,7 +93,7 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
       ] as [number, number, number][];
       const check = async (): Promise<Catalog> => {
         const { catalog, problems } = await verify(store.repository, WORK);
-        assert.deepEqual(problems, [], `seed ${seed}`);
+        assert.deepEqual(problems, []);
         assert.deepEqual(catalog.pins, pins);
         const points = new Set<number>();
         for (const [timeline, first, last] of ranges)
@@ -107,7 +106,7 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
       let left = random.below(12);
       store.fault = () => (left-- > 0 ? undefined : left === -1 && random.once(2) ? "after" : "before");
       await prune(await generated.catalog(), retention, WORK).catch((error: unknown) => {
-        assert.ok(error instanceof StoreError, `seed ${seed}: ${error}`);
+        assert.ok(error instanceof StoreError, String(error));
         seen.interruptions++;
       });
       store.fault = () => undefined;
@@ -121,14 +120,10 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
         const damaged = new MemoryStore(store.objects);
         const name = (await objectsFor(catalog, timeline, until)).at(-1)!;
         damaged.objects.delete(name);
-        assert.notDeepEqual((await verify(damaged.repository, WORK)).problems, [], `seed ${seed}: ${name}`);
+        assert.notDeepEqual((await verify(damaged.repository, WORK)).problems, [], name);
         seen.oldPins++;
       }
-      assert.deepEqual(
-        store.names("snapshots"),
-        [...new Set(kept.map(({ snapshot }) => snapshot))].sort(),
-        `seed ${seed}`,
-      );
+      assert.deepEqual(store.names("snapshots"), [...new Set(kept.map(({ snapshot }) => snapshot))].sort());
       for (const [timeline, firsts] of catalog.deltas)
         for (const first of firsts) {
           const { last } = await store.repository.readDelta(timeline, first);
@@ -137,7 +132,7 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
             ([own, after, until]) => own === timeline && first <= until && last > after,
           );
           // Only the oldest timeline of the window is trimmed at its start.
-          assert.ok(isNeeded || isChainEnd || timeline > window[0]!.timeline, `seed ${seed}: ${first}`);
+          assert.ok(isNeeded || isChainEnd || timeline > window[0]!.timeline, `${first}`);
         }
       for (const { timeline } of kept) assert.ok(store.objects.has(recordName("timelines", timeline)));
       // A clean-up that had nothing to delete has not moved the window.
@@ -145,7 +140,7 @@ test("a clean-up keeps exactly the window, the pins and the periodic snapshots, 
       assert.ok(recorded === from || (recorded < from && before.every((name) => store.objects.has(name))));
       from = recorded;
     }
-  }
+  });
   for (const [what, count] of Object.entries(seen)) assert.ok(count > 0 || IS_LONG_FORM, `no ${what}`);
 });
 
