@@ -11,7 +11,7 @@ import { entryOf, groupTests } from "./test-groups.ts";
 
 const USAGE = `npm test -- [WORD...] [options]   runs the test files whose source path contains one of the words, or the quick ones
 
-  --slow       runs the files named *.slow.test.ts instead: they start processes, wait for real timers, or simulate clusters
+  --slow       runs the files named *.slow.test.ts instead: they start processes, wait for real timers, or simulate long histories
   --quick      leaves those out even if a word selects them
   --all        runs both kinds
   --isolate    gives each file its own process; by default, most files of a folder share one

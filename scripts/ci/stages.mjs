@@ -44,7 +44,7 @@ export function stages(seed) {
     },
     {
       name: "slow",
-      about: "the tests that start processes, wait for real timers, or simulate clusters",
+      about: "the tests that start processes, wait for real timers, or simulate long histories",
       needs: "",
       covers: [],
       setup: [],
