@@ -115,6 +115,8 @@ export class Member implements EngineEvents {
   #peers: Peers | undefined;
   /** When the current leader was elected. */
   #leaderSince = 0;
+  /** The leader at the last change of role, and the last one that was not 0. */
+  #leader = 0n;
   #lastLeader = 0n;
   #replication: Replication | undefined;
 
@@ -269,7 +271,10 @@ export class Member implements EngineEvents {
   }
 
   roleChanged(): void {
-    const { engine, counters, clock } = this.replica;
+    const { engine, counters, clock, proposals } = this.replica;
+    // Proposals made without a leader are held for the next one, and remain its backlog.
+    if (this.#leader !== 0n && this.#leader !== engine.leader) proposals.leaderLost();
+    this.#leader = engine.leader;
     if (engine.leader !== this.#lastLeader && engine.leader !== 0n) {
       counters.leaderChanges++;
       this.#lastLeader = engine.leader;

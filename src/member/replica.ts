@@ -296,5 +296,5 @@ export class Replica {
 export function isBacklogged({ engine, proposals, conditions }: Replica): boolean {
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
-  return proposals.size >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
+  return proposals.backlog >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -62,3 +62,14 @@ test("a proposal fails once, at its deadline, and only its observer learns of a 
   proposals.failAll();
   assert.deepEqual([failed.slice(3), proposals.size], [["0 false"], 0]);
 });
+
+test("the proposals of a lost leader are no backlog, although their callers still wait", () => {
+  const proposals = new Proposals();
+  for (const id of [1, 2, 3]) proposals.add(pending(id, 1));
+  proposals.leaderLost();
+  for (const id of [4, 5]) proposals.add(pending(id, 1));
+  const counts = [2n, 4n, 1n, 3n, 5n].map(
+    (id) => proposals.take(id) && `${proposals.backlog} of ${proposals.size}`,
+  );
+  assert.deepEqual(counts, ["2 of 4", "1 of 3", "1 of 2", "1 of 1", "0 of 0"]);
+});

@@ -36,6 +36,10 @@ export class Proposals {
   readonly #pending = new IdTable<Pending>();
   readonly #overdue = new Map<bigint, WriteObserver>();
   #bytes = 0;
+  #newestId = 0n;
+  /** The proposals up to this id went to a leader that is gone, and `#stranded` of them are still pending. */
+  #strandedId = 0n;
+  #stranded = 0;
 
   get size(): number {
     return this.#pending.size;
@@ -45,12 +49,28 @@ export class Proposals {
     return this.#bytes;
   }
 
+  /** The number of proposals behind which a new one would wait. */
+  get backlog(): number {
+    return this.#pending.size - this.#stranded;
+  }
+
+  /**
+   * Call when the leader is lost or replaced. What it had is mostly lost, and must hold up no new write. The callers still
+   * wait, because any of those entries may yet be committed.
+   */
+  leaderLost(): void {
+    this.#strandedId = this.#newestId;
+    this.#stranded = this.#pending.size;
+  }
+
   /** Whether another proposal of this size may be pending. */
   admits(bytes: number): boolean {
     return this.#pending.size < PENDING_MAX && this.#bytes + bytes <= PENDING_BYTES_MAX;
   }
 
+  /** The ids must ascend. */
   add(pending: Pending): void {
+    this.#newestId = pending.id;
     this.#pending.set(lowBits(pending.id), pending);
     this.#bytes += pending.bytes;
   }
@@ -70,6 +90,7 @@ export class Proposals {
     if (pending === undefined || pending.id !== id) return undefined;
     this.#pending.delete(key);
     this.#bytes -= pending.bytes;
+    if (this.#stranded > 0 && id <= this.#strandedId) this.#stranded--;
     return pending;
   }
 
