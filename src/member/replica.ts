@@ -264,8 +264,11 @@ export class Replica {
     };
   }
 
-  /** Calls `ready` when a read of the local state is linearizable, and again later if it meets damaged or cold data. */
-  read(waiter: ReadWaiter, call?: ColdCall): void {
+  /**
+   * Calls `ready` when a read of the local state is linearizable, and again later if it meets damaged or cold data. With
+   * `queue`, the read first waits there for its turn.
+   */
+  read(waiter: ReadWaiter, call?: ColdCall, queue?: (ready: () => void) => void): void {
     const ready = (): void => {
       try {
         waiter.ready();
@@ -274,7 +277,7 @@ export class Replica {
         if (refusal !== undefined) waiter.failed(refusal);
       }
     };
-    this.engine.barrier(ready, (error) => waiter.failed(error));
+    this.engine.barrier(queue === undefined ? ready : () => queue(ready), (error) => waiter.failed(error));
   }
 
   /**

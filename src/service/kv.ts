@@ -48,6 +48,8 @@ import {
   type TxnResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import type { CostlyWrites } from "./admission/costly-writes.ts";
+import type { FairQueue } from "./admission/fair-queue.ts";
+import { readFlow, readTxnFlow } from "./admission/request-flow.ts";
 import { checkDelete, checkPut, checkRange, checkTxn } from "./check-request.ts";
 import { type Handler, ReplyWaiter, serverStream, unary } from "./handler.ts";
 import { type Headers, revisionOf } from "./headers.ts";
@@ -73,22 +75,27 @@ type KvParts = {
   readonly compaction: Pick<Compaction, "whenDone">;
 };
 
+/** `reads` has the linearizable reads that have their read index, and wait for time on the thread. */
+type KvQueues = { readonly writes: CostlyWrites; readonly reads: FairQueue };
+
 export class KvService {
   readonly #replica: Replica;
   readonly #parts: KvParts;
   readonly #callers: Callers;
   readonly #headers: Headers;
   readonly #writes: CostlyWrites;
+  readonly #reads: FairQueue;
   readonly #ranges: Ranges;
   readonly #scratch = new Uint8Array(64);
 
-  constructor(parts: KvParts, headers: Headers, writes: CostlyWrites, memory: HeldMemory) {
+  constructor(parts: KvParts, headers: Headers, { writes, reads }: KvQueues, memory: HeldMemory) {
     const { replica } = parts;
     this.#replica = replica;
     this.#parts = parts;
     this.#callers = parts.callers;
     this.#headers = headers;
     this.#writes = writes;
+    this.#reads = reads;
     this.#ranges = new MemberRanges(parts, headers, memory);
   }
 
@@ -116,7 +123,7 @@ export class KvService {
       const forbidden = this.#callers.mayRead(call, message.key, message.rangeEnd);
       if (forbidden === undefined) serveRange(this.#ranges, call, message);
       else call.fail(forbidden);
-    } else this.#replica.read(new RangeWaiter(this.#ranges, call, keepRange(message)), call);
+    } else this.#read(request, new RangeWaiter(this.#ranges, call, keepRange(message)), message);
   }
 
   rangeStream(request: Request): void {
@@ -133,7 +140,7 @@ export class KvService {
       else call.fail(forbidden);
     };
     if (this.#readsNow(message.serializable)) respond();
-    else this.#replica.read({ ready: respond, failed: (error) => call.fail(error) });
+    else this.#read(request, { ready: respond, failed: (error) => call.fail(error) }, message);
   }
 
   put(request: Request): void {
@@ -263,6 +270,25 @@ export class KvService {
     return this.#replica.engine.canReadNow || (serializable && !this.#replica.conditions.has("starting"));
   }
 
+  /** Waits for a read index. All reads of a round get it together, so each then waits for its turn. Without `range`, it is a txn. */
+  #read(request: Request, waiter: ReadWaiter, range?: RangeRequest): void {
+    this.#replica.read(waiter, request.call, (ready) => {
+      if (request.call.done) return;
+      if (this.#reads.hasTime) ready();
+      else
+        this.#reads.addRead(
+          request,
+          range === undefined ? readTxnFlow(request) : readFlow(range),
+          (_, refusal) => {
+            const error =
+              refusal ?? (this.#replica.stopped ? errors.stopped : this.#replica.conditions.refusal);
+            if (error === undefined) ready();
+            else waiter.failed(error);
+          },
+        );
+    });
+  }
+
   #readTxn(request: Request, decoded: TxnRequest): void {
     const { call } = request;
     const replica = this.#replica;
@@ -288,7 +314,7 @@ export class KvService {
     if (this.#readsNow(isSerializableTxn(decoded))) respond(decoded);
     else {
       const kept = request.retain().decode(decodeTxnRequest);
-      replica.read({ ready: () => respond(kept), failed: (error) => call.fail(error) }, call);
+      this.#read(request, { ready: () => respond(kept), failed: (error) => call.fail(error) });
     }
   }
 

@@ -18,7 +18,7 @@ import { LOAD_PATH } from "../wire/load.ts";
 import { identifying } from "./admission/caller-gate.ts";
 import { CostlyWrites } from "./admission/costly-writes.ts";
 import { Divert } from "./admission/divert.ts";
-import { FairQueue } from "./admission/fair-queue.ts";
+import { FairQueue, type FairQueueOptions } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
 import { LoadCounter } from "./admission/load.ts";
 import { FLOWS } from "./admission/request-flow.ts";
@@ -66,17 +66,7 @@ export function methodTable(
   const inner = new Map<string, Method>();
   const load = new LoadCounter(replica.clock);
   const writes = new CostlyWrites(replica, parts.callers);
-  const handlers: [string, Handler][] = [
-    ...new KvService(parts, headers, writes, memory).methods(),
-    ...watchMethods(parts, headers),
-    ...new LeaseService(parts, headers, writes).methods(),
-    ...new ClusterService(parts, headers).methods(),
-    ...new MaintenanceService(parts, headers, writes).methods(),
-    ...new AuthService(parts, headers, writes).methods(),
-    ...lockMethods(inner),
-    ...electionMethods(inner),
-  ];
-  const queue = new FairQueue({
+  const sharing: FairQueueOptions = {
     clock: replica.clock,
     rules: FLOWS,
     rejectsLate: true,
@@ -87,7 +77,18 @@ export function methodTable(
     },
     admitsWrites: () => !isBacklogged(replica),
     onLimit: memory.onLimit,
-  });
+  };
+  const queue = new FairQueue(sharing);
+  const handlers: [string, Handler][] = [
+    ...new KvService(parts, headers, { writes, reads: new FairQueue(sharing) }, memory).methods(),
+    ...watchMethods(parts, headers),
+    ...new LeaseService(parts, headers, writes).methods(),
+    ...new ClusterService(parts, headers).methods(),
+    ...new MaintenanceService(parts, headers, writes).methods(),
+    ...new AuthService(parts, headers, writes).methods(),
+    ...lockMethods(inner),
+    ...electionMethods(inner),
+  ];
   // The internal requests of locks and elections use a queue that never rejects. If the deletion of a lock key were
   // rejected, a disconnected client would hold the lock until its lease expired.
   const innerQueue = new FairQueue({

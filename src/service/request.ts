@@ -30,6 +30,8 @@ export class Request<Route extends Rpc = Rpc> {
   readonly rpc: Route;
   /** In monotonic milliseconds (Clock.now). */
   readonly arrived: number;
+  /** The length of the message in bytes. */
+  readonly size: number;
   /** The index of the next stage. Only the pipeline changes this field and the next. */
   stage = 0;
   isWaiting = false;
@@ -47,6 +49,7 @@ export class Request<Route extends Rpc = Rpc> {
     this.rpc = rpc;
     this.#bytes = bytes;
     this.arrived = arrived;
+    this.size = bytes.length;
   }
 
   /** The client whose share of each queue this request uses. */

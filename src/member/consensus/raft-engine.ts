@@ -305,7 +305,7 @@ export class RaftEngine implements Engine {
     this.#applying.halt();
     this.#ticker.stop();
     this.#log.stop();
-    this.#reads.failAll(errors.stopped);
+    this.#reads.stop();
   }
 
   propose(data: EncodedRequest, isWithdrawn?: () => boolean): EtcdError | undefined {

@@ -6,6 +6,7 @@ import { type MemberId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { NONE } from "../../core/raft/message.ts";
 import { SimClock } from "../../sim/clock.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
 import { ReadRounds } from "./read-rounds.ts";
 import { RecordingLogger } from "./testing/fixtures.ts";
 
@@ -264,3 +265,45 @@ test("nothing is requested without reads, and a response without a round is logg
   assert.match(logger.lines.join(), /^warn: ignored out-of-date read index response; /);
   assert.deepEqual(logger.fields, [{ "received-request-id": 7n }]);
 });
+
+for (const outcome of ["ready", "timed out", "refused", "stopped"])
+  test(`many reads that are ${outcome} together are answered once each, in order and in slices`, () => {
+    const clock = new ManualClock();
+    const unused = () => {};
+    const options = {
+      logger: new RecordingLogger(),
+      nextId: () => 1n,
+      ask: unused,
+      onSlow: unused,
+      onFailed: unused,
+    };
+    const reads = new ReadRounds({ ...options, clock, timeoutMillis: 7000 });
+    const answers: [number, string][] = [];
+    const answer = (n: number, text: string): void => {
+      answers.push([n, text]);
+      clock.time++;
+    };
+    for (let n = 0; n < 100; n++)
+      reads.add(
+        () => answer(n, "ready"),
+        ({ message }) => answer(n, message),
+      );
+    if (outcome === "timed out") {
+      clock.time += 7000;
+      reads.tick();
+    } else reads.releaseAll();
+    const first = answers.length;
+    assert.equal(first, 11);
+    if (outcome === "refused") reads.failAll(errors.corrupt);
+    if (outcome === "stopped") reads.stop();
+    else
+      for (let before = first; clock.turn(); before = answers.length)
+        assert.ok(answers.length - before <= 11);
+    const error = { "timed out": errors.timeout, refused: errors.corrupt, stopped: errors.stopped }[outcome];
+    const expected = (n: number) =>
+      (n < first && error !== errors.timeout ? undefined : error)?.message ?? "ready";
+    assert.deepEqual(
+      answers,
+      Array.from({ length: 100 }, (_, n) => [n, expected(n)]),
+    );
+  });

@@ -1,10 +1,12 @@
 // Linearizable reads: requests a read index from raft, one round at a time, and releases the waiting reads
 // when that index is applied. All reads that wait when a round starts share its index; later reads wait for
-// the next round. Like etcd's linearizableReadLoop, but driven by the engine's turns.
+// the next round. Like etcd's linearizableReadLoop, but driven by the engine's turns. After an outage one round
+// has all reads that have waited, so they are answered in slices.
 
 import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
+import { TurnTime } from "../../base/turn-time.ts";
 import { NONE } from "../../core/raft/message.ts";
 import type { ReadState } from "../../core/raft/read-queue.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -15,9 +17,11 @@ const RETRY_MILLIS = 500;
 /** Reads that may wait at the same time. Further ones fail with etcd's "too many requests". */
 const READERS_MAX = 200_000;
 const CONTEXT_BYTES = 8;
+/** A little longer than a turn of the fair queue, so that reads which need more time reach that queue, and share it fairly. */
+const RELEASE_MILLIS = 10;
 
 export type ReadRoundsOptions = {
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, "now" | "endOfTurn" | "lastOfTurn">;
   readonly logger: Logger;
   /** Returns an id that is unique among the members of the cluster. The leader distinguishes requests by these ids. */
   readonly nextId: () => bigint;
@@ -47,6 +51,9 @@ type Round = {
 };
 type Confirmed = { readonly index: number; readonly at: number; readonly readers: readonly Reader[] };
 
+/** Reads that wait only for their slice. With an `error`, they fail. */
+type Due = { readonly readers: readonly Reader[]; next: number; error: EtcdError | undefined };
+
 export class ReadRounds {
   readonly #options: ReadRoundsOptions;
   /** Reads for the next round, by ascending deadline. */
@@ -54,12 +61,17 @@ export class ReadRounds {
   #round: Round | undefined;
   /** Reads whose index is known but not applied yet. */
   #confirmed: Confirmed[] = [];
+  readonly #due: Due[] = [];
+  readonly #turn: TurnTime;
+  /** True while due reads are being answered, or wait for a later turn. */
+  #isAnswering = false;
   /** All waiting reads, in any stage. */
   #size = 0;
   #term = 0;
 
   constructor(options: ReadRoundsOptions) {
     this.#options = options;
+    this.#turn = new TurnTime(options.clock, RELEASE_MILLIS);
   }
 
   add(ready: () => void, failed: (error: EtcdError) => void): void {
@@ -137,18 +149,24 @@ export class ReadRounds {
     this.#confirmed = [];
     for (const each of confirmed) {
       if (each.index > index) this.#confirmed.push(each);
-      else this.#release(each.readers);
+      else this.#answer(each.readers);
     }
   }
 
   /** Releases all reads. Used when this member needs no quorum to prove that its state is current. */
   releaseAll(): void {
-    const readers = this.#takeAll();
-    this.#release(readers);
+    this.#answer(this.#takeAll());
   }
 
   failAll(error: EtcdError): void {
-    this.#refuse(this.#takeAll(), error);
+    for (const due of this.#due) due.error ??= error;
+    this.#answer(this.#takeAll(), error);
+  }
+
+  /** Fails all reads before it returns, because a member that stops may get no further turn. */
+  stop(): void {
+    this.failAll(errors.stopped);
+    while (this.#due.length > 0) this.#answerNext();
   }
 
   /** Retries an overdue read index request, and fails reads that are past their deadline. */
@@ -199,7 +217,7 @@ export class ReadRounds {
       "timed out waiting for read index response (local node might have slow network)",
       { timeout: `${this.#options.timeoutMillis / 1000}s` },
     );
-    this.#refuse(late, errors.timeout);
+    this.#answer(late, errors.timeout);
   }
 
   #takeAll(): Reader[] {
@@ -212,14 +230,32 @@ export class ReadRounds {
     return readers;
   }
 
-  #release(readers: readonly Reader[]): void {
-    this.#size -= readers.length;
-    for (let i = 0; i < readers.length; i++) readers[i]!.ready();
+  #answer(readers: readonly Reader[], error?: EtcdError): void {
+    if (readers.length === 0) return;
+    this.#due.push({ readers, next: 0, error });
+    if (!this.#isAnswering) this.#answerSlice();
   }
 
-  #refuse(readers: readonly Reader[], error: EtcdError): void {
-    this.#size -= readers.length;
-    for (let i = 0; i < readers.length; i++) readers[i]!.failed(error);
+  readonly #answerSlice = (): void => {
+    this.#isAnswering = true;
+    try {
+      while (this.#due.length > 0) {
+        this.#answerNext();
+        if (this.#due.length > 0 && !this.#turn.hasLeft()) break;
+      }
+    } finally {
+      this.#isAnswering = this.#due.length > 0;
+      if (this.#isAnswering) this.#options.clock.endOfTurn(this.#answerSlice);
+    }
+  };
+
+  #answerNext(): void {
+    const due = this.#due[0]!;
+    const reader = due.readers[due.next++]!;
+    if (due.next === due.readers.length) this.#due.shift();
+    this.#size--;
+    if (due.error === undefined) reader.ready();
+    else reader.failed(due.error);
   }
 }
 

@@ -198,7 +198,7 @@ export class JournalEngine implements Engine {
   stop(): void {
     this.#timer?.cancel();
     this.#local.stop();
-    this.#reads.failAll(errors.stopped);
+    this.#reads.stop();
   }
 
   propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {

@@ -1,5 +1,5 @@
 // Goal: requests run immediately while the turn has time left. Once the turn's time is used up, flows get equal time
-// whatever they send, and requests that wait too long or exceed the limits are rejected without being run. Method: a
+// whatever they send, and requests that are late under overload or exceed the limits are rejected without being run. Method: a
 // clock that the requests themselves advance.
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
@@ -7,6 +7,7 @@ import { errors } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import type { UnaryMethod } from "../../ports/call.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
 import { LocalCall } from "../local-call.ts";
 import type { Request } from "../request.ts";
 import { pipelineOf } from "../testing/requests.ts";
@@ -92,17 +93,58 @@ test("a flow with expensive requests gets no more time than one with cheap reque
   assert.ok(lists >= 90 && lists <= 110, `lists used ${lists} of ${clock.time - started} ms`);
 });
 
-test("a request that waited too long, or finds too many waiting, is rejected and never runs", () => {
+test("a request that finds too many waiting is rejected and never runs", () => {
   const send = sender({ bytesMax: 2.5 * CALL_BYTES });
   send("a", 8);
-  send("a", 7001);
-  const late = send("a", 1);
-  const refused = send("a", 1);
-  assert.equal(refused.error, errors.tooManyRequests);
+  const calls = [send("a", 1), send("a", 1), send("a", 1)];
   while (clock.turn());
-  assert.equal(late.error, errors.tooManyRequests);
-  assert.deepEqual(ran, ["a", "a"]);
+  assert.deepEqual(
+    calls.map(({ error }) => error),
+    [undefined, undefined, errors.tooManyRequests],
+  );
+  assert.equal(ran.length, 3);
 });
+
+/** Sends `count` requests of `cost` ms every `everyMillis` for a minute, and returns how long each that has run had waited. */
+function stream(send: ReturnType<typeof sender>, count: number, cost: number, everyMillis: number): number[] {
+  const waits: number[] = [];
+  const pending = new Map<LocalCall, number>();
+  for (let due = clock.time, end = due + 60_000; clock.time < end; ) {
+    for (; due <= clock.time; due += everyMillis)
+      for (let i = 0; i < count; i++) pending.set(send("a", cost), clock.time);
+    if (!clock.turn()) clock.time = Math.max(clock.time, due);
+    for (const [call, sent] of pending) {
+      if (!call.done) break;
+      if (call.error === undefined) waits.push(clock.time - sent);
+      pending.delete(call);
+    }
+  }
+  return waits;
+}
+
+test("a backlog that drains is served however old it is, also after a pause and beside new requests", () =>
+  forEachSeed({ short: 8, long: 200 }, (random) => {
+    const send = sender();
+    const cost = random.between(10, 100);
+    const calls = Array.from({ length: random.between(100, 300) }, () => send("a", cost));
+    clock.turn();
+    clock.time += random.pick([0, 8000, 600_000]);
+    // What the clients have sent during the pause.
+    for (let left = random.below(100); left > 0; left--) calls.push(send("a", cost));
+    stream(send, 1, cost, cost * random.between(4, 20));
+    while (clock.turn());
+    assert.ok(calls.every(({ done, error }) => done && error === undefined));
+    assert.equal(shed.size, 0);
+  }));
+
+test("under a lasting overload, steady or in bursts, late requests are rejected and the others wait for about a timeout", () =>
+  forEachSeed({ short: 6, long: 100 }, (random) => {
+    const [cost, everyMillis] = [50, random.pick([50, 500, 1000])];
+    const waits = stream(sender(), (random.between(2, 5) * everyMillis) / cost, cost, everyMillis);
+    while (clock.turn());
+    assert.deepEqual([...shed], ["api a"]);
+    assert.ok(Math.max(...waits) <= 7000 + 2 * everyMillis, `waited for ${Math.max(...waits)} ms`);
+  }));
 
 test("a canceled request does not run", () => {
   const send = sender();
@@ -189,7 +231,8 @@ test("a backlog holds writes without spinning, until it clears or they time out;
   const late = send("write a", 1);
   clock.turn();
   assert.equal(clock.turn(), false);
-  clock.time += 7001;
+  clock.advance(7001);
+  const began = clock.time;
   for (const cost of [1, 2, 4]) {
     const call = send("write a", cost);
     if (cost === 2) clock.endOfTurn(() => call.cancel());
@@ -201,7 +244,7 @@ test("a backlog holds writes without spinning, until it clears or they time out;
   admits = true;
   clock.fireTimer();
   clock.turn();
-  assert.equal(clock.time, 7001 + 1 + 4);
+  assert.equal(clock.time, began + 1 + 4);
   assert.equal(clock.pendingTimers, 0);
 });
 

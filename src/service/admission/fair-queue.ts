@@ -2,7 +2,7 @@
 // current turn has time left, which is always the case in normal operation. Otherwise the request is queued in its flow
 // (request-flow.ts). Each client's flows are grouped into up to four shares. All shares get equal time, and so do the
 // flows within a share. A full queue drops requests from the longest flow of the longest share, rather than the
-// arriving request (decision 106).
+// arriving request. An old request is rejected only while its flow keeps refilling (decision 106).
 
 import { errors } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
@@ -32,6 +32,8 @@ const SHARES_MAX = 1024;
 const PREFIX_FLOWS_MAX = 32;
 /** Once a share has this many flows, requests from additional connections are queued in one common flow. */
 const FLOWS_MAX = 1024;
+/** How often a flow's arrivals are compared with what it has served. A longer gap, as in a pause, counts as two periods. */
+const PERIOD_MILLIS = 500;
 
 /**
  * A node of its flow's doubly linked list. Requests are removed from either end, or from the middle when they are
@@ -71,13 +73,19 @@ type Flow = Contender & {
   readonly share: Share;
   oldest: Waiting | undefined;
   newest: Waiting | undefined;
+  periodBegan: number;
+  /** The recent requests. Both counts are halved after each period, so that a flood in bursts looks steady. */
+  arrived: number;
+  served: number;
+  /** For how long, without a break, at least half as many requests have arrived as have run. */
+  refillingMillis: number;
 };
 
 export type FairQueueOptions = {
   readonly clock: Pick<Clock, "now" | "after" | "endOfTurn" | "lastOfTurn">;
   /** The RPCs whose requests are queued, by their path. */
   readonly rules: ReadonlyMap<string, FlowRule>;
-  /** Whether a request is rejected after its deadline, when its client has timed out or soon will. */
+  /** Whether a request in an overloaded flow is rejected after its deadline, so that the newer ones are served in time. */
   readonly rejectsLate: boolean;
   /** Memory of all waiting requests: their messages and CALL_BYTES each. */
   readonly bytesMax: number;
@@ -110,8 +118,23 @@ export class FairQueue implements Stage {
     const { writes, flowOf } = rule;
     const wait: Wait = (request, resume) =>
       this.#wait(request, resume, this.#flowFor(request, flowOf(request), writes));
-    return () =>
-      this.#bytes === 0 && this.#turn.hasLeft() && (!writes || admitsWrites()) ? undefined : wait;
+    return () => (this.hasTime && (!writes || admitsWrites()) ? undefined : wait);
+  }
+
+  /** Whether a request may run at once. */
+  get hasTime(): boolean {
+    return this.#bytes === 0 && this.#turn.hasLeft();
+  }
+
+  /** Queues a read that has left the pipeline, and calls `resume` once, unless its call is canceled first. */
+  addRead(request: Request, flow: string, resume: Resume): void {
+    const { call } = request;
+    const resumed: Resume = (_, refusal) => {
+      call.onCancel = undefined;
+      resume(request, refusal);
+    };
+    const withdraw = this.#wait(request, resumed, this.#flowFor(request, flow, false));
+    if (!call.done) call.onCancel = withdraw;
   }
 
   #shareFor(client: string, writes: boolean, leases: boolean): Share {
@@ -133,7 +156,19 @@ export class FairQueue implements Stage {
     let flow = flows.get(key);
     if (flow === undefined) {
       const name = key === wanted ? wanted : OTHER;
-      flow = { key, credit: SLICE_MILLIS, bytes: 0, name, share, oldest: undefined, newest: undefined };
+      flow = {
+        key,
+        credit: SLICE_MILLIS,
+        bytes: 0,
+        name,
+        share,
+        oldest: undefined,
+        newest: undefined,
+        periodBegan: this.#options.clock.now(),
+        arrived: 0,
+        served: 0,
+        refillingMillis: 0,
+      };
       flows.set(key, flow);
     }
     return flow;
@@ -147,7 +182,8 @@ export class FairQueue implements Stage {
     if (older === undefined) flow.oldest = waiting;
     else older.newer = waiting;
     flow.newest = waiting;
-    this.#count(flow, CALL_BYTES + request.bytes.length);
+    flow.arrived++;
+    this.#count(flow, CALL_BYTES + request.size);
     while (this.#bytes > this.#options.bytesMax) this.#shed(longest(longest(this.#shares).flows).newest!);
     this.#schedule();
     return () => this.#remove(waiting);
@@ -164,7 +200,7 @@ export class FairQueue implements Stage {
     else older.newer = newer;
     if (newer === undefined) flow.newest = older;
     else newer.older = older;
-    this.#count(flow, -CALL_BYTES - request.bytes.length);
+    this.#count(flow, -CALL_BYTES - request.size);
     if (flow.bytes === 0) flow.share.flows.delete(flow.key);
     if (flow.share.bytes === 0) this.#shares.delete(flow.share.key);
   }
@@ -179,8 +215,21 @@ export class FairQueue implements Stage {
     resume(request, errors.tooManyRequests);
   }
 
-  #isLate({ request }: Waiting, now: number): boolean {
-    return this.#options.rejectsLate && now > request.deadline;
+  /**
+   * A backlog that drains, as after an outage, is served however old it is. A flow that has refilled for a whole timeout is
+   * overloaded, and its late requests would only make the newer ones late too.
+   */
+  #isLate({ request, flow }: Waiting, now: number): boolean {
+    if (now - flow.periodBegan >= PERIOD_MILLIS) {
+      const millis = Math.min(now - flow.periodBegan, 2 * PERIOD_MILLIS);
+      flow.refillingMillis = 2 * flow.arrived >= flow.served ? flow.refillingMillis + millis : 0;
+      flow.periodBegan = now;
+      flow.arrived /= 2;
+      flow.served /= 2;
+    }
+    return (
+      this.#options.rejectsLate && now > request.deadline && flow.refillingMillis >= request.rpc.timeoutMillis
+    );
   }
 
   readonly #schedule = (): void => {
@@ -225,6 +274,7 @@ export class FairQueue implements Stage {
         const waiting = flow.oldest;
         if (this.#isLate(waiting, now)) this.#shed(waiting);
         else {
+          flow.served++;
           this.#remove(waiting);
           waiting.resume(waiting.request);
         }

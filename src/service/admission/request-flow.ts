@@ -8,6 +8,7 @@ import {
   decodeDeleteRangeRequest,
   decodePutRequest,
   decodeRangeRequest,
+  type RangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { Request } from "../request.ts";
 
@@ -20,7 +21,10 @@ const REQUEST_KEY = [1];
 
 export type FlowRule = { readonly writes: boolean; readonly flowOf: (request: Request) => string };
 
-const RANGE: FlowRule = { writes: false, flowOf: flow(rangeFlow) };
+const RANGE: FlowRule = {
+  writes: false,
+  flowOf: flow((request) => readFlow(request.decode(decodeRangeRequest))),
+};
 
 /** The methods whose requests wait in flows, by their path. */
 export const FLOWS: ReadonlyMap<string, FlowRule> = new Map([
@@ -55,9 +59,13 @@ function flow(nameOf: (request: Request) => string): (request: Request) => strin
   };
 }
 
-function rangeFlow(request: Request): string {
-  const { key, rangeEnd } = request.decode(decodeRangeRequest);
+export function readFlow({ key, rangeEnd }: Pick<RangeRequest, "key" | "rangeEnd">): string {
   return `${rangeEnd.length === 0 ? "read" : "list"} ${prefixName(key)}`;
+}
+
+/** The flow of a read-only transaction, whose bytes must be retained. */
+export function readTxnFlow({ bytes }: Request): string {
+  return `txn ${prefixName(txnKey(bytes))}`;
 }
 
 /**
