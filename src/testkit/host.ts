@@ -127,12 +127,14 @@ export class Host {
       isStopped = true;
     };
     close().catch((error: unknown) => this.#failed(run, error));
-    const { timeline } = this.#around;
     const earlier = this.failure;
-    const hasEnded = await timeline.run(STOP_MILLIS_MAX, () => isStopped || !run.sandbox.isAlive);
+    const hasEnded = await this.#around.timeline.finish(
+      STOP_MILLIS_MAX,
+      () => isStopped || !run.sandbox.isAlive,
+    );
     await this.kill();
     if (this.failure !== earlier) throw this.failure;
-    if (hasEnded || timeline.isClosed) return;
+    if (hasEnded) return;
     throw new Error(
       `${this.plan.name} did not stop in ${STOP_MILLIS_MAX} simulated ms, and was killed; call faults.heal() first, or use kill()`,
     );

@@ -1,6 +1,7 @@
 // Goal: the members of a test cluster are complete servers that can be started and stopped, and leak nothing. Method:
 // use them as a test would.
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { mock, test } from "node:test";
 import { Client } from "../client/client.ts";
 import { temporaryDirectory } from "../node/testing/temporary-directory.ts";
@@ -100,6 +101,14 @@ test("a fatal error stops the member, not the process", async (t) => {
   await Promise.all([assert.rejects(clients.create().put("a", "1")), cluster.simulate(11_000)]);
   assert.match(String(cluster.failure), /member-0 exited with a fatal error.*EIO/);
   await assert.rejects(cluster.members[0]!.start(), /EIO/);
+});
+
+test("close lets a stop that has begun write its checkpoint", async (t) => {
+  const dataDir = temporaryDirectory();
+  const { cairn } = await started(t, { members: 3, dataDir });
+  const leader = await cairn.leader();
+  await Promise.all([leader.stop(), cairn.close()]);
+  assert.ok(existsSync(`${dataDir}/${leader.name}/member/cairn/MANIFEST`));
 });
 
 test("a stop that ends in a kill rejects", async (t) => {

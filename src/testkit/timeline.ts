@@ -104,12 +104,18 @@ export class Timeline {
     }
   }
 
-  /** Runs all timers in order for `millis`, or until `isDone`. Returns whether it is done. */
-  run(millis: number, isDone: () => boolean = () => false): Promise<boolean> {
+  /** Runs all timers in order for `millis`, or until `isDone` or `close`. Returns whether it is done. */
+  async run(millis: number, isDone: () => boolean = () => false): Promise<boolean> {
+    await this.finish(millis, () => isDone() || this.#isClosed);
+    return isDone();
+  }
+
+  /** Like `run`, but continues after `close`. */
+  finish(millis: number, isDone: () => boolean): Promise<boolean> {
     return this.hold(async () => {
       const end = this.#now + millis;
       await this.settle();
-      while (!isDone() && !this.#isClosed && (this.#now < end || this.#nextDue <= end)) {
+      while (!isDone() && (this.#now < end || this.#nextDue <= end)) {
         this.#now = Math.max(this.#now, Math.min(end, this.#nextDue));
         this.#fire();
         await this.settle();
@@ -137,10 +143,6 @@ export class Timeline {
   close(): void {
     this.#isClosed = true;
     this.#setAlarm();
-  }
-
-  get isClosed(): boolean {
-    return this.#isClosed;
   }
 
   get #isFlowing(): boolean {
