@@ -129,6 +129,25 @@ test("a learner that survives has its whole log in its snapshot, and becomes the
   await cluster.put(learner, "k", "w");
 });
 
+test("the snapshot of a paused leader that was replaced has what its successor has committed", async () => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const followers = others(cluster, leader);
+  await cluster.put(leader, "k", "earlier");
+  await cluster.pass(200);
+  for (const { id } of followers) cluster.network.cut(id, leader.id);
+  leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "acknowledged")), () => {});
+  await cluster.pass(50);
+  leader.pause();
+  assert.equal(await cluster.get(await cluster.leader(followers), "k"), "acknowledged");
+  for (const machine of followers) machine.kill();
+  leader.resume();
+  const call = leader.call("/etcdserverpb.Maintenance/Snapshot", EMPTY, () => {})!;
+  await cluster.until("the snapshot", () => call.done);
+  assert.ok(leader.leadsTerm > 0);
+  assert.ok(Buffer.concat(call.messages).includes("acknowledged"));
+});
+
 test("the data of a removed member is rejected with an instruction", async () => {
   const cluster = await started();
   const leader = await cluster.leader();

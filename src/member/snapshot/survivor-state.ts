@@ -19,10 +19,11 @@ type Parts = Pick<
 /** The last entry that a snapshot must include although the member cannot apply it; undefined if there is none. */
 export function lastStrandedIndex({ engine, appliedWaits, log }: Parts): Index | undefined {
   const { raft } = engine;
-  if (raft === undefined) return undefined;
+  // A sole voter is its own quorum.
+  if (raft === undefined || engine.canReadNow) return undefined;
   const { overdue } = appliedWaits;
   const lacksQuorum = engine.isLeader
-    ? overdue.term === engine.term && overdue.index > engine.committedIndex
+    ? !engine.isActive || (overdue.term === engine.term && overdue.index > engine.committedIndex)
     : !raft.hasActiveLeader && !raft.isHandingOver;
   if (!lacksQuorum) return undefined;
   // A leader's snapshot is replacing the log.
