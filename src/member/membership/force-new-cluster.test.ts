@@ -130,7 +130,8 @@ test("a learner that survives has its whole log in its snapshot, and becomes the
 });
 
 test("the snapshot of a paused leader that was replaced has what its successor has committed", async () => {
-  const cluster = await started();
+  // An announced entry would be in the snapshot in any case.
+  const cluster = await started(3, { earlyCommit: false });
   const leader = await cluster.leader();
   const followers = others(cluster, leader);
   await cluster.put(leader, "k", "earlier");
