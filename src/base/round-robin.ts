@@ -1,11 +1,15 @@
 // A queue that serves its owners in turn, and the items of one owner in their order of arrival. An owner with many items
 // must never delay another owner by more than one of them.
+import { LinkedMap } from "./linked-map.ts";
 
-const NO_ITEMS: ReadonlySet<never> = new Set();
+/** The items of one owner, oldest first. */
+export type Items<T> = Iterable<T> & { readonly size: number; has(item: T): boolean };
+
+const NO_ITEMS: Items<never> = new Set();
 
 export class RoundRobin<T, O = unknown> {
-  /** In the order in which the owners are served. No set is empty. */
-  readonly #queues = new Map<O, Set<T>>();
+  /** In the order in which the owners are served. No queue is empty. */
+  readonly #queues = new LinkedMap<O, LinkedMap<T, undefined>>();
   #size = 0;
 
   /** The number of items. */
@@ -19,24 +23,23 @@ export class RoundRobin<T, O = unknown> {
 
   /** The item that `shift` would return. */
   get first(): T | undefined {
-    for (const queue of this.#queues.values()) for (const item of queue) return item;
-    return undefined;
+    return this.#queues.first?.value.first?.key;
   }
 
   /** The owners that have items, starting with the next to be served. */
   owners(): Iterable<O> {
-    return this.#queues.keys();
+    return this.#queues;
   }
 
-  itemsOf(owner: O): ReadonlySet<T> {
+  itemsOf(owner: O): Items<T> {
     return this.#queues.get(owner) ?? NO_ITEMS;
   }
 
   /** Returns up to `max` items without removing them, one of each ready owner in turn. */
   peek(max: number, isReady: (owner: O) => boolean): T[] {
     const turns: Iterator<T>[] = [];
-    for (const [owner, queue] of this.#queues)
-      if (isReady(owner) && turns.push(queue.values()) === max) break;
+    for (const owner of this.#queues)
+      if (isReady(owner) && turns.push(this.itemsOf(owner)[Symbol.iterator]()) === max) break;
     const items: T[] = [];
     for (let at = 0; at < turns.length && items.length < max; at++) {
       const next = turns[at]!.next();
@@ -49,10 +52,10 @@ export class RoundRobin<T, O = unknown> {
 
   /** Owners are compared by identity. */
   add(owner: O, item: T): void {
-    const queue = this.#queues.get(owner);
-    if (queue?.has(item)) return;
-    if (queue === undefined) this.#queues.set(owner, new Set([item]));
-    else queue.add(item);
+    const queue = this.#queues.get(owner) ?? new LinkedMap<T, undefined>();
+    if (queue.has(item)) return;
+    if (queue.size === 0) this.#queues.append(owner, queue);
+    queue.append(item, undefined);
     this.#size++;
   }
 
@@ -68,19 +71,16 @@ export class RoundRobin<T, O = unknown> {
   /** Call when the owner has been served. */
   moveToEnd(owner: O): void {
     const queue = this.#queues.get(owner);
-    if (queue === undefined) return;
-    this.#queues.delete(owner);
-    this.#queues.set(owner, queue);
+    if (queue !== undefined) this.#queues.append(owner, queue);
   }
 
   /** Removes the first item, and moves its owner to the end. */
   shift(): T | undefined {
-    for (const [owner, queue] of this.#queues)
-      for (const item of queue) {
-        this.delete(owner, item);
-        this.moveToEnd(owner);
-        return item;
-      }
-    return undefined;
+    const next = this.#queues.first;
+    if (next === undefined) return undefined;
+    const item = next.value.first!.key;
+    this.delete(next.key, item);
+    this.moveToEnd(next.key);
+    return item;
   }
 }

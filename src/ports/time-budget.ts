@@ -1,9 +1,11 @@
 // Divides a member's thread between requests and long jobs (decision 351). All jobs of one kind share at most one slice
 // per turn of the event loop, and under traffic a kind pauses until the requests have had their part of the time. No
 // kind may ever wait for another, and nothing pauses on an idle thread. The budget sets no timers.
+import { Fifo } from "../base/fifo.ts";
 import type { Clock } from "./clock.ts";
 
 export type JobKind =
+  | "resumed"
   | "calculation"
   | "pastEvents"
   | "intake"
@@ -26,6 +28,8 @@ type Allowance = {
 };
 
 export const ALLOWANCES: Readonly<Record<JobKind, Allowance>> = {
+  /** Requests whose wait has ended together with that of many others, such as the users of one token. */
+  resumed: { sliceMillis: 4, pause: 0 },
   /** Long reads, large transactions and hashes. */
   calculation: { sliceMillis: 1, pause: 0 },
   /** Events for the watchers that are behind. */
@@ -57,7 +61,7 @@ const CHARGE_MILLIS_MAX = 50;
 
 type Account = Allowance & {
   /** Each job has at most one step here, so the limits on jobs bound the length. */
-  readonly waiting: (() => void)[];
+  readonly waiting: Fifo<() => void>;
   /** The time that the latest slice has taken so far. */
   usedMillis: number;
   /** The request time at which that slice began. */
@@ -76,7 +80,13 @@ export class TimeBudget {
   constructor(clock: Pick<Clock, "now" | "endOfTurn">) {
     this.#clock = clock;
     for (const [kind, { sliceMillis, pause }] of Object.entries(ALLOWANCES))
-      this.#accounts.set(kind, { sliceMillis, pause, waiting: [], usedMillis: 0, began: clock.now() });
+      this.#accounts.set(kind, {
+        sliceMillis,
+        pause,
+        waiting: new Fifo(),
+        usedMillis: 0,
+        began: clock.now(),
+      });
   }
 
   /** Calls `step` once, in a later slice of its kind. Steps of one kind run in the order of these calls. */

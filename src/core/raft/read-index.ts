@@ -52,7 +52,8 @@ function trustsLease(raft: Raft): boolean {
 export function resumeReads(raft: Raft): void {
   const { waiting } = raft.reads;
   if (trustsLease(raft))
-    for (const { request, index } of waiting.splice(0)) respondToRead(raft, request, index);
+    for (let read = waiting.shift(); read !== undefined; read = waiting.shift())
+      respondToRead(raft, read.request, read.index);
   if (waiting.length > 0) broadcastHeartbeat(raft);
 }
 

@@ -1,6 +1,7 @@
 // Goal: a heartbeat response confirms exactly the reads that began before its heartbeat.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { assertLinear } from "../../base/testing/linear-work.ts";
 import { MessageType, newMessage } from "./message.ts";
 import { ReadQueue } from "./read-queue.ts";
 import { id, LoneNode } from "./testing/lone-node.ts";
@@ -17,7 +18,7 @@ test("the context is empty without reads, and otherwise the newest sequence numb
   queue.add(request, 259);
   queue.recordAck(id(2), context);
   while (queue.takeConfirmed(voters) !== undefined);
-  assert.deepEqual(queue.waiting, [{ request, index: 259, sequence: 259 }]);
+  assert.deepEqual([queue.waiting.length, queue.waiting.first], [1, { request, index: 259, sequence: 259 }]);
 });
 
 test("a context of another length confirms nothing, and an overtaken response withdraws nothing", () => {
@@ -34,4 +35,18 @@ test("a context of another length confirms nothing, and an overtaken response wi
     Array.from({ length: 3 }, () => queue.takeConfirmed(voters)?.index),
     [1, 2, undefined],
   );
+});
+
+test("confirming reads one at a time takes work in proportion to their number", () => {
+  assertLinear((count) => {
+    const queue = new ReadQueue(id(1));
+    const contexts = Array.from({ length: count }, (_, index) => {
+      queue.add(request, index);
+      return queue.heartbeatContext();
+    });
+    for (const [index, context] of contexts.entries()) {
+      queue.recordAck(id(2), context);
+      assert.equal(queue.takeConfirmed(voters)?.index, index);
+    }
+  });
 });

@@ -2,6 +2,7 @@
 // carry the newest one as their context, so a heartbeat response acknowledges every read up to that number.
 import type { MemberId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
+import { Fifo } from "../../base/fifo.ts";
 import type { Message } from "./message.ts";
 import { isQuorum, type JointConfig } from "./quorum/joint.ts";
 
@@ -15,13 +16,13 @@ const SEQUENCE_BYTES = 8;
 
 export class ReadQueue {
   /** Oldest first. */
-  readonly waiting: Read[] = [];
+  readonly waiting: Fifo<Read> = new Fifo();
   #lastSequence = 0;
   readonly #acks = new Map<MemberId, number>();
   readonly #hasAckedOldest: (id: MemberId) => boolean;
 
   constructor(leader: MemberId) {
-    this.#hasAckedOldest = (id) => id === leader || (this.#acks.get(id) ?? 0) >= this.waiting[0]!.sequence;
+    this.#hasAckedOldest = (id) => id === leader || (this.#acks.get(id) ?? 0) >= this.waiting.first!.sequence;
   }
 
   add(request: Message, index: number): void {
@@ -30,7 +31,7 @@ export class ReadQueue {
 
   /** Returns the context for the next heartbeat. It is empty if no read is waiting. */
   heartbeatContext(): Uint8Array {
-    const newest = this.waiting.at(-1);
+    const newest = this.waiting.last;
     if (newest === undefined) return EMPTY;
     const context = new Uint8Array(SEQUENCE_BYTES);
     for (let i = 0, rest = newest.sequence; rest > 0; rest = Math.floor(rest / 256))

@@ -68,9 +68,12 @@ export class OwnDamage {
   /** Repeats all work that is waiting. */
   wake(): void {
     const retries = [...this.#waiting];
+    let taken = 0;
     const next = (): void => {
-      for (const retry of retries.splice(0, RETRIES_PER_TURN)) if (this.#waiting.delete(retry)) retry();
-      if (retries.length > 0) this.#clock.endOfTurn(next);
+      for (const retry of retries.slice(taken, taken + RETRIES_PER_TURN))
+        if (this.#waiting.delete(retry)) retry();
+      taken += RETRIES_PER_TURN;
+      if (taken < retries.length) this.#clock.endOfTurn(next);
     };
     if (retries.length > 0) this.#clock.endOfTurn(next);
   }
