@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8ToBytes } from "../base/bytes.ts";
+import type { ProcessClock } from "../sim/clock.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
   type AuthStatusResponse,
@@ -305,4 +306,25 @@ test("a call inside the process acts for the caller of another call", async () =
     await cluster.serving.until(call.ended);
     assert.equal(call.error?.message, expected);
   }
+});
+
+test("logins whose password check ends together are proposed in slices, and can be withdrawn", async () => {
+  const cluster = await Cluster.start();
+  const { replica } = cluster.serving.machine.member;
+  const propose = replica.propose.bind(replica);
+  const origins: ({ readonly done?: boolean } | undefined)[] = [];
+  let [inTurn, inTurnMax] = [0, 0];
+  replica.propose = (field, body, waiter, by, origin) => {
+    if (inTurn++ === 0) replica.clock.lastOfTurn(() => (inTurn = 0));
+    inTurnMax = Math.max(inTurnMax, inTurn);
+    origins.push(origin);
+    (replica.clock as ProcessClock).spend(1);
+    propose(field, body, waiter, by, origin);
+  };
+  const request = encodeAuthenticateRequest({ name: "reader", password: "pw reader" });
+  const calls = Array.from({ length: 40 }, () => cluster.begin("Auth/Authenticate", request, ""));
+  await cluster.serving.until(Promise.all(calls.map(({ ended }) => ended)));
+  assert.ok(calls.every(({ error }) => error === undefined));
+  assert.ok(inTurnMax <= 8, `${inTurnMax} logins in one turn`);
+  assert.equal(origins.filter((origin) => origin?.done === true).length, 40);
 });

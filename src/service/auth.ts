@@ -274,18 +274,29 @@ export class AuthService {
     const { replica } = this.#parts;
     const { store } = replica.applyContext.access;
     const notReady = await new Promise<EtcdError | undefined>((resolve) => {
-      replica.read({ ready: () => resolve(undefined), failed: resolve });
+      replica.read({ ready: () => resolve(undefined), failed: resolve }, call);
     });
     if (notReady !== undefined) return notReady;
     for (;;) {
       const { revision } = store;
       const refused = await this.#checkPassword(request, call);
       if (refused !== undefined) return refused;
-      if (call.done) return errors.canceled;
-      const granted = await grantToken(this.#parts, request.name);
+      // Identical logins share one password check, so thousands of them may continue at once.
+      const granted = await replica.log.timeBudget.run("resumed", () => this.#grant(call, request.name));
       if (isEtcdError(granted) || revision === store.revision) return granted;
       replica.logger.info("revision when password checked became stale; retrying");
     }
+  }
+
+  async #grant(call: ServerCall, user: string): Promise<Granted | EtcdError> {
+    if (call.done) return errors.canceled;
+    // The call's observer is left out, because a login is not reported as a write.
+    const origin = {
+      get done(): boolean {
+        return call.done;
+      },
+    };
+    return await grantToken(this.#parts, user, origin);
   }
 
   /**

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
+import { assertLinear } from "../../base/testing/linear-work.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { type AnnouncedParts, afterAnnounced, trailsAnnounced } from "./announced.ts";
@@ -39,6 +40,30 @@ test("a wait ends once, with its own entry or at its own deadline", () => {
   waits.expire(Number.POSITIVE_INFINITY);
   expect(errors.stopped, () => true);
   for (const { ended, expected } of all) assert.deepEqual(ended, expected);
+});
+
+test("releasing the waits for many different entries takes work in proportion to their number", () => {
+  assertLinear((count) => {
+    const waits = new AppliedWaits();
+    let released = 0;
+    for (let index = count; index > 0; index--)
+      waits.add(index, 1, { ready: () => released++, failed: () => assert.fail() });
+    for (let index = 1; index <= count; index++) if (waits.reached(index)) waits.release();
+    assert.equal(released, count);
+  });
+});
+
+test("a withdrawn wait is never called, and the others still are", () => {
+  const waits = new AppliedWaits();
+  const ended: number[] = [];
+  for (let index = 1; index <= 9; index++) {
+    const end = (): void => void ended.push(index);
+    const withdraw = waits.add(index, index, { ready: end, failed: end });
+    if (index % 3 !== 0) withdraw();
+  }
+  waits.expire(3);
+  if (waits.reached(9)) waits.release();
+  assert.deepEqual(ended, [3, 6, 9]);
 });
 
 function announcing(announced: number) {

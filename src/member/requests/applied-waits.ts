@@ -1,8 +1,9 @@
 // Tracks callers that wait until an entry is applied locally, so that their response includes everything committed
 // before their request. Each wait has a deadline.
 import { type EtcdError, errors } from "../../base/errors.ts";
+import { Heap } from "../../base/heap.ts";
 
-/** Exactly one of these methods is called, once. */
+/** Exactly one of these methods is called, once, unless the wait is withdrawn. */
 export interface ReadWaiter {
   ready(): void;
   failed(error: EtcdError): void;
@@ -11,12 +12,21 @@ export interface ReadWaiter {
 /** etcd's applyTimeout. */
 export const APPLY_TIMEOUT_MILLIS = 1000;
 
-type Wait = { readonly index: number; readonly deadline: number; readonly waiter: ReadWaiter };
+type Wait = {
+  readonly index: number;
+  /** Waits for the same entry end in the order of their arrival. */
+  readonly sequence: number;
+  readonly deadline: number;
+  readonly waiter: ReadWaiter;
+};
 
 export class AppliedWaits {
   /** The announced entry for which a wait has last timed out; see announced.ts. */
   overdue = { term: 0, index: 0 };
-  #waits: Wait[] = [];
+  readonly #waits = new Set<Wait>();
+  /** It may also have waits that have ended. `expire` keeps them from becoming the majority. */
+  readonly #byIndex = new Heap<Wait>((a, b) => (a.index - b.index || a.sequence - b.sequence) < 0);
+  #sequence = 0;
   #index = 0;
   /** No wait is for a lower index. */
   #nextIndex = Number.POSITIVE_INFINITY;
@@ -26,9 +36,13 @@ export class AppliedWaits {
     return this.#index;
   }
 
-  add(index: number, deadline: number, waiter: ReadWaiter): void {
-    this.#waits.push({ index, deadline, waiter });
+  /** Returns a function that withdraws the wait. */
+  add(index: number, deadline: number, waiter: ReadWaiter): () => void {
+    const wait = { index, sequence: this.#sequence++, deadline, waiter };
+    this.#waits.add(wait);
+    this.#byIndex.push(wait);
     this.#nextIndex = Math.min(this.#nextIndex, index);
+    return () => void this.#waits.delete(wait);
   }
 
   /** Records an applied entry. If it returns true, call `release` before the next entry is applied. */
@@ -38,22 +52,26 @@ export class AppliedWaits {
   }
 
   release(): void {
-    const over = this.#waits.filter(({ index }) => index <= this.#index);
-    this.#waits = this.#waits.filter(({ index }) => index > this.#index);
-    this.#nextIndex = this.#waits.reduce((min, { index }) => Math.min(min, index), Number.POSITIVE_INFINITY);
-    for (const { waiter } of over) waiter.ready();
+    const byIndex = this.#byIndex;
+    const over: Wait[] = [];
+    while (byIndex.size > 0 && byIndex.peek()!.index <= this.#index) over.push(byIndex.pop()!);
+    this.#nextIndex = byIndex.peek()?.index ?? Number.POSITIVE_INFINITY;
+    for (const wait of over) if (this.#waits.delete(wait)) wait.waiter.ready();
   }
 
   expire(now: number): void {
-    if (this.#waits.length === 0) return;
-    const late = this.#waits.filter((wait) => wait.deadline <= now);
-    this.#waits = this.#waits.filter((wait) => wait.deadline > now);
-    for (const { waiter } of late) waiter.failed(errors.timeoutWaitAppliedIndex);
+    if (this.#byIndex.size > 0) this.#failUntil(now, errors.timeoutWaitAppliedIndex);
   }
 
   failAll(error: EtcdError): void {
-    const waits = this.#waits;
-    this.#waits = [];
-    for (const { waiter } of waits) waiter.failed(error);
+    this.#failUntil(Number.POSITIVE_INFINITY, error);
+  }
+
+  #failUntil(now: number, error: EtcdError): void {
+    const late = [...this.#waits].filter(({ deadline }) => deadline <= now);
+    for (const wait of late) if (this.#waits.delete(wait)) wait.waiter.failed(error);
+    if (this.#byIndex.size <= 2 * this.#waits.size) return;
+    this.#byIndex.clear();
+    for (const wait of this.#waits) this.#byIndex.push(wait);
   }
 }

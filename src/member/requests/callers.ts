@@ -110,25 +110,30 @@ export class Callers {
     return true;
   }
 
-  /** Calls back when a signed token is verified, or when this member has applied the entry that granted a token. */
-  whenKnown(call: ServerCall, deadline: number, then: () => void): void {
-    const { appliedWaits } = this.#replica;
+  /**
+   * Calls back when a signed token is verified, or when this member has applied the entry that granted a token. Many
+   * calls may wait for one token, so they continue in slices. Returns a function that withdraws the wait, if it can be.
+   */
+  whenKnown(call: ServerCall, timeoutMillis: number, then: () => void): (() => void) | undefined {
+    const { appliedWaits, clock, log } = this.#replica;
     const token = tokenOf(call) ?? "";
-    if (this.#signed !== undefined) {
-      this.#signed.verify(token, (caller) => {
-        call.caller = this.#checked(caller, token);
+    const resume = (identify: () => Caller): void => {
+      const step = (): void => {
+        if (call.done) return;
+        call.caller = identify();
         then();
-      });
-      return;
-    }
-    const waited = (): void => {
-      call.caller = this.#identify(call);
-      then();
+      };
+      // A member that stops may get no further turn.
+      if (this.#replica.stopped) step();
+      else log.timeBudget.schedule("resumed", step);
     };
-    appliedWaits.add(tokenIndex(token) ?? 0, Math.min(call.deadline, deadline), {
-      ready: waited,
-      failed: waited,
-    });
+    if (this.#signed !== undefined) {
+      this.#signed.verify(token, (caller) => resume(() => this.#checked(caller, token)));
+      return undefined;
+    }
+    const waited = (): void => resume(() => this.#identify(call));
+    const deadline = Math.min(call.deadline, clock.now() + timeoutMillis);
+    return appliedWaits.add(tokenIndex(token) ?? 0, deadline, { ready: waited, failed: waited });
   }
 
   /** Identifies the caller of a request that another member forwards. `done` is called once, possibly immediately. */

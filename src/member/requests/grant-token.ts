@@ -20,7 +20,12 @@ export type Granted = { readonly token: string; readonly result: Applied };
 const LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const PREFIX_LENGTH = 16;
 
-export async function grantToken(granter: TokenGranter, user: string): Promise<Granted | EtcdError> {
+/** A grant that waits for a leader is dropped if its `call` ends first. */
+export async function grantToken(
+  granter: TokenGranter,
+  user: string,
+  call?: { readonly done: boolean },
+): Promise<Granted | EtcdError> {
   const { replica, random, signedTokens } = granter;
   const { tokens: kind } = replica.options.authentication;
   let simpleToken = "";
@@ -29,7 +34,7 @@ export async function grantToken(granter: TokenGranter, user: string): Promise<G
   const body = encodeInternalAuthenticateRequest({ name: user, password: "", simpleToken });
   const result = await new Promise<Applied | EtcdError>((resolve) => {
     const waiter = { applied: resolve, failed: resolve };
-    replica.propose(RequestField.Authenticate, body, waiter, NOBODY);
+    replica.propose(RequestField.Authenticate, body, waiter, NOBODY, call);
   });
   if (isEtcdError(result)) return result;
   if (result.error !== undefined) return result.error;

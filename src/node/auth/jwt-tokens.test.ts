@@ -114,3 +114,11 @@ test("after a change of the key file, old tokens are rejected and new ones are v
   assert.ok(!isEtcdError(fresh));
   assert.equal((await verify(tokens, fresh)).refusal, undefined);
 });
+
+test("calls that arrive together with one token share its verification", async () => {
+  const tokens = await open(`priv-key=${write("shared.key", "secret")}`, "sign-method=HS256");
+  const token = await sign(tokens, "reader");
+  assert.ok(!isEtcdError(token));
+  const callers = await Promise.all(Array.from({ length: 20 }, () => verify(tokens, token)));
+  assert.deepEqual([new Set(callers).size, callers[0]!.name], [1, "reader"]);
+});

@@ -29,6 +29,8 @@ class JwtTokens implements SignedTokens {
   readonly #files: JwtKeyFiles;
   readonly #logger: Logger;
   readonly #known = new Map<string, Caller>();
+  /** The calls that arrive with a token while it is being verified share that work. */
+  readonly #verifying = new Map<string, Promise<Caller>>();
   #refreshed = 0;
 
   constructor(jose: Jose, files: JwtKeyFiles, logger: Logger) {
@@ -44,10 +46,18 @@ class JwtTokens implements SignedTokens {
 
   verify(token: string, done: (caller: Caller) => void): void {
     this.#refresh();
-    this.#verify(token, this.#files.keys.verify).then(done, (error: unknown) => {
-      this.#logger.warn("failed to parse a JWT token", { error: errorText(error) });
-      done(INVALID);
-    });
+    void (this.#verifying.get(token) ?? this.#beginVerifying(token)).then(done);
+  }
+
+  #beginVerifying(token: string): Promise<Caller> {
+    const verifying = this.#verify(token, this.#files.keys.verify)
+      .catch((error: unknown) => {
+        this.#logger.warn("failed to parse a JWT token", { error: errorText(error) });
+        return INVALID;
+      })
+      .finally(() => this.#verifying.delete(token));
+    this.#verifying.set(token, verifying);
+    return verifying;
   }
 
   sign(user: string, revision: number, done: (token: string | EtcdError) => void): void {
@@ -92,6 +102,8 @@ class JwtTokens implements SignedTokens {
     const now = Date.now();
     if (Math.abs(now - this.#refreshed) < REFRESH_MILLIS) return;
     this.#refreshed = now;
-    if (this.#files.refresh()) this.#known.clear();
+    if (!this.#files.refresh()) return;
+    this.#known.clear();
+    this.#verifying.clear();
   }
 }

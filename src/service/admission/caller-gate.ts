@@ -5,10 +5,9 @@ import type { Callers } from "../../member/requests/callers.ts";
 import type { Check, Stage, Wait } from "../pipeline.ts";
 
 export function identifying(callers: Pick<Callers, "needed" | "identify" | "whenKnown">): Stage {
-  const wait: Wait = (request, resume) => {
-    callers.whenKnown(request.call, request.deadline, () => resume(request));
-    return undefined;
-  };
+  // The time in earlier queues does not count: a valid token must not be rejected because its request is old.
+  const wait: Wait = (request, resume) =>
+    callers.whenKnown(request.call, request.rpc.timeoutMillis, () => resume(request));
   const check: Check = ({ call }) => (!callers.needed || callers.identify(call) ? undefined : wait);
   return { checkFor: () => check };
 }
