@@ -294,6 +294,10 @@ export class Member implements EngineEvents {
   restored(): void {
     this.#peers?.sync();
     this.#versions.restored();
+    const { appliedWaits, engine } = this.replica;
+    // A snapshot passes entries without applying them. An idle cluster sends no further one that would end their waits.
+    if (engine.appliedIndex > appliedWaits.index && appliedWaits.reached(engine.appliedIndex))
+      appliedWaits.release();
   }
 
   #stateReplaced(): void {

@@ -25,6 +25,7 @@ const putOf = (value: string): Uint8Array => encodePutRequest(putRequest("k", va
 
 class RecordingEngine {
   leader = 1n;
+  holdsProposals = false;
   appliedIndex = 10;
   committedIndex = 10;
   refusal: EtcdError | undefined;
@@ -120,7 +121,7 @@ test("a request that is refused as too large or too many is not in the log, and 
 test("a write that waits for a leader is withdrawn when its call has ended, and not before", () => {
   const { replica, engine, waiter, outcomes } = prepared();
   const call = { done: false };
-  engine.leader = 0n;
+  engine.holdsProposals = true;
   replica.propose(RequestField.Put, putOf(""), waiter, NOBODY, call);
   const { isWithdrawn } = engine.log[0]!;
   assert.deepEqual([isWithdrawn!(), outcomes.length], [false, 0]);

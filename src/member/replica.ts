@@ -240,7 +240,7 @@ export class Replica {
       waiter.failed(errors.requestTooLarge);
       return;
     }
-    const isWithdrawn = call !== undefined && engine.leader === 0n ? this.#withdrawal(id, call) : undefined;
+    const isWithdrawn = call !== undefined && engine.holdsProposals ? this.#withdrawal(id, call) : undefined;
     const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data, isWithdrawn);
     if (refused !== undefined) {
       this.counters.proposalsFailed++;

@@ -57,7 +57,7 @@ export class Request<Route extends Rpc = Rpc> {
     return this.call.peer.owner;
   }
 
-  /** When the request stops waiting in queues. The transport enforces the client's own deadline by canceling the call. */
+  /** From when an overloaded queue may reject the request. The transport enforces the client's own deadline by canceling the call. */
   get deadline(): number {
     return this.arrived + this.rpc.timeoutMillis;
   }

@@ -113,6 +113,8 @@ export interface Engine {
   barrier(ready: () => void, failed: (error: EtcdError) => void): void;
   readonly leader: MemberId;
   readonly isLeader: boolean;
+  /** Whether a proposal would first have to wait for a leader that takes it. */
+  readonly holdsProposals: boolean;
   /** Undefined on a journal. */
   readonly raft?: RaftState;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */

@@ -82,12 +82,12 @@ test("up to 256 MiB of forwarded proposals are held; sent and expired ones free 
     for (let i = 0; i < 3; i++) raft.batch.holdForwarded([long], now);
   };
   forward(0);
-  raft.batch.flush(true, 1);
+  while (raft.batch.flush(true, 1));
   assert.equal(raft.proposed.length, 2);
   forward(2);
   raft.batch.expire(2 + TIMEOUT);
   forward(3 + TIMEOUT);
-  raft.batch.flush(true, 4 + TIMEOUT);
+  while (raft.batch.flush(true, 4 + TIMEOUT));
   assert.equal(raft.proposed.length, 4);
 });
 
@@ -160,4 +160,31 @@ test("when older proposals expire, younger ones stay", () => {
   raft.batch.expire(TIMEOUT);
   raft.batch.flush(true, TIMEOUT);
   assert.deepEqual(raft.proposed, [["young"]]);
+});
+
+test("held proposals reach a new leader in slices, in order and before newer ones", () => {
+  for (const [count, size, perTurn] of [
+    [1000, 0, 128],
+    [20, 1 << 20, 4],
+  ] as const) {
+    const raft = new Raft();
+    const texts = Array.from({ length: count }, (_, at) => String(at).padEnd(10));
+    for (const text of texts) raft.batch.holdForwarded([normal(text.padEnd(size))], 0);
+    raft.add("new");
+    assert.equal(raft.batch.flush(true, 1), true);
+    assert.equal(raft.proposed.length, perTurn);
+    while (raft.batch.flush(true, 1));
+    assert.deepEqual(raft.proposed.flat(), [...texts, "new"]);
+  }
+});
+
+test("a backlog that raft refuses asks for no further turn, and keeps its order", () => {
+  const raft = new Raft();
+  const texts = Array.from({ length: 300 }, (_, at) => String(at));
+  for (const text of texts) raft.batch.holdForwarded([normal(text)], 0);
+  raft.takes = false;
+  assert.equal(raft.batch.flush(true, 1), false);
+  raft.takes = true;
+  while (raft.batch.flush(true, 1));
+  assert.deepEqual(raft.proposed.flat(), texts);
 });

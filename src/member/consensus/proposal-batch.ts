@@ -1,5 +1,5 @@
 // Batches the proposals of one turn into messages. While there is no leader, or during a leadership transfer, proposals
-// are held until raft accepts them or their callers time out.
+// are held until raft accepts them or their callers time out, and are then passed on in slices.
 
 import type { OnLimit } from "../../base/limits.ts";
 import { decodeConfChangeEntry } from "../../core/raft/conf-change-codec.ts";
@@ -12,6 +12,9 @@ const MESSAGE_BYTES_MAX = 1 << 20;
 const HELD_FORWARDED_MAX = 10_000;
 /** The maximum size of held entries forwarded by other members. It equals the limit for a member's own clients. */
 const HELD_FORWARDED_BYTES_MAX = 256 << 20;
+/** One slice of held proposals ends at either limit. Its messages fill a small part of the queue of a peer's stream. */
+const SLICE_MESSAGES_MAX = 128;
+const SLICE_BYTES_MAX = 4 << 20;
 
 /** The proposals of one turn, or of one message. */
 type Held = { readonly entries: readonly Entry[]; readonly deadline: number };
@@ -58,22 +61,40 @@ export class ProposalBatch {
   }
 
   /**
-   * Called at the end of a turn: passes all proposals to raft, or holds them if raft accepts none (`taken` is false).
+   * Called at the end of a turn: passes proposals to raft, or holds them if raft accepts none (`taken` is false).
+   * Returns true if the next turn must call it again.
    */
-  flush(taken: boolean, now: number): void {
-    if (taken && this.#held.length > 0) {
-      const held = this.#held;
-      this.#held = [];
-      this.#heldEntries = 0;
-      this.#heldBytes = 0;
-      for (const { entries, deadline } of held)
-        this.#proposeAll({ entries: entries.filter((entry) => !this.#withdrawals.get(entry)?.()), deadline });
-    }
-    if (this.#batch.length === 0) return;
+  flush(taken: boolean, now: number): boolean {
+    const hasMore = taken && this.#held.length > 0 && this.#releaseSlice();
+    if (this.#batch.length === 0) return hasMore;
     const batch = { entries: this.#batch, deadline: now + this.#timeoutMillis };
     this.#batch = [];
-    if (taken) this.#proposeAll(batch);
+    if (taken && !hasMore) this.#proposeAll(batch);
     else this.#hold(batch);
+    return hasMore;
+  }
+
+  /** Returns true if raft has accepted something, and has not been offered everything yet. */
+  #releaseSlice(): boolean {
+    const held = this.#held;
+    const entriesBefore = this.#heldEntries;
+    this.#held = [];
+    let count = 0;
+    for (
+      let bytes = 0;
+      count < held.length && count < SLICE_MESSAGES_MAX && bytes < SLICE_BYTES_MAX;
+      count++
+    ) {
+      const { entries, deadline } = held[count]!;
+      const size = bytesOf(entries);
+      bytes += size;
+      this.#heldEntries -= entries.length;
+      this.#heldBytes -= size;
+      this.#proposeAll({ entries: entries.filter((entry) => !this.#withdrawals.get(entry)?.()), deadline });
+    }
+    const hasProgressed = this.#held.length === 0 || this.#heldEntries < entriesBefore;
+    this.#held = this.#held.concat(held.slice(count));
+    return count < held.length && hasProgressed;
   }
 
   /** Drops proposals whose callers have already timed out. */

@@ -229,6 +229,13 @@ test("without a leader, own and forwarded proposals are held until there is one,
   ]);
 });
 
+test("a backlog of several slices reaches the new leader without waiting for a tick", () => {
+  const member = new LoneEngine().start();
+  for (let count = 0; count < 1000; count++) propose(member, "a");
+  assert.equal(withData(member.receive(T.MsgHeartbeat)).length, 1000);
+  assert.equal(member.engine.holdsProposals, false);
+});
+
 test("a leader's own decision is never held or forwarded", () => {
   const [follower, leader] = [newFollower(), newLeader()];
   assert.equal(follower.engine.proposeAsLeader(request("a"))?.message, DROPPED);
@@ -244,7 +251,7 @@ test("during a transfer, proposals are held for the next leader", () => {
   assert.equal(member.engine.raft.isHandingOver, false);
   member.engine.transferLeader(id(3));
   assert.deepEqual([all(member.settle()), member.engine.raft.isHandingOver], [["MsgTimeoutNow to 3"], true]);
-  assert.deepEqual(propose(member, "a"), []);
+  assert.deepEqual([propose(member, "a"), member.engine.holdsProposals], [[], true]);
   assert.deepEqual(member.receive(T.MsgProp, { term: 0, entries: [entry(0, 0, "b")] }), []);
   assert.deepEqual(withData(member.receive(T.MsgHeartbeat, { ...THIRD, term: 3 })), [
     "MsgProp to 3: a",

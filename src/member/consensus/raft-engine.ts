@@ -395,6 +395,10 @@ export class RaftEngine implements Engine {
     return this.#node.lead;
   }
 
+  get holdsProposals(): boolean {
+    return !this.#takesProposals;
+  }
+
   get isLeader(): boolean {
     return this.#node.state === StateType.Leader;
   }
@@ -493,7 +497,7 @@ export class RaftEngine implements Engine {
     // harmless.
     const unserved = this.#readableTerm === 0 && this.#isSoleVoter;
     const turnEnds = unserved ? Number.POSITIVE_INFINITY : clock.now() + TURN_MILLIS_MAX;
-    this.#proposals.flush(this.#takesProposals, clock.now());
+    if (this.#proposals.flush(this.#takesProposals, clock.now())) this.#wake();
     if (!this.#isSoleVoter) this.#reads.begin(this.leader);
     else if (this.canReadNow) this.#reads.releaseAll();
     // On a busy host, the time can be up before the first batch.

@@ -154,3 +154,17 @@ test("a follower accepts a read index only from the process that wrote its last 
     assert.equal(get.done, sender === leader);
   }
 });
+
+test("a write that is canceled while a lost leader is still reported is never applied", async () => {
+  const { cluster, database, leader, follower } = await quickReplicas(2);
+  database.cutOff.add(follower.memberOptions.name);
+  leader.kill();
+  await cluster.pass(2 * ELECTION_MILLIS);
+  assert.equal(follower.member.replica.engine.leader, leader.id);
+  const put = beginPut(follower, "k", "canceled");
+  await cluster.pass(10);
+  put.cancel();
+  database.heal();
+  await cluster.put(follower, "other", "v");
+  assert.notEqual(await cluster.get(follower, "k"), "canceled");
+});

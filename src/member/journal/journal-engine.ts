@@ -285,6 +285,11 @@ export class JournalEngine implements Engine {
     return this.#leader;
   }
 
+  /** A lost leader is still reported for a while, so `leader` does not tell. */
+  get holdsProposals(): boolean {
+    return this.#leader === NONE || (this.isLeader ? !this.isActive : !this.#hearsLeader);
+  }
+
   get isLeader(): boolean {
     return this.#tenure !== undefined;
   }

@@ -4,6 +4,7 @@
 
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { IdTable } from "../../base/id-table.ts";
+import { Signal } from "../../base/signal.ts";
 import type { Applied } from "../../core/apply/applier.ts";
 import type { WriteObserver } from "../../ports/call.ts";
 
@@ -32,6 +33,8 @@ export type Pending = {
 };
 
 export class Proposals {
+  /** Emitted when the pending proposals stop counting as backlog; see `leaderLost`. */
+  readonly wereStranded = new Signal();
   /** Keyed by the lowest 32 bits of the request id, which are unique among pending proposals. */
   readonly #pending = new IdTable<Pending>();
   readonly #overdue = new Map<bigint, WriteObserver>();
@@ -61,6 +64,7 @@ export class Proposals {
   leaderLost(): void {
     this.#strandedId = this.#newestId;
     this.#stranded = this.#pending.size;
+    this.wereStranded.emit();
   }
 
   /** Whether another proposal of this size may be pending. */

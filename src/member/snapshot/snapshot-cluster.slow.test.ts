@@ -316,6 +316,20 @@ test("the leader continues after the snapshot that it has sent, which is newer t
   assert.equal(transfers.countOf(lagging), 1);
 });
 
+test("a snapshot ends the waits for the entries that it contains", async () => {
+  const { cluster, transfers, leader, lagging, isolate } = await threeMembers("copy");
+  isolate();
+  await putMany(cluster, leader, "k/", 100);
+  await cluster.finish("reclaiming", leader.housekeeping.reclaimNow());
+  const { appliedWaits, engine } = lagging.member.replica;
+  let isReady = false;
+  const waiter = { ready: () => (isReady = true), failed: () => {} };
+  appliedWaits.add(engine.appliedIndex + 1, Number.POSITIVE_INFINITY, waiter);
+  cluster.network.heal();
+  await caughtUp(cluster, leader, lagging);
+  assert.deepEqual([transfers.countOf(lagging), isReady], [1, true]);
+});
+
 test("the log keeps its entries for as long as the receiver of a snapshot is catching up", async () => {
   const { cluster, transfers, leader, lagging, isolate } = await threeMembers("copy");
   isolate();

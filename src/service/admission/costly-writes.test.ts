@@ -1,9 +1,10 @@
-// Goal: costly writes wait by the owner and the deadline of their request. Method: a replica that only records proposals.
+// Goal: costly writes take turns by owner, and are rejected for overload but not for age. Method: a replica that only
+// records proposals.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
 import { LANE_SIZE_MAX } from "../../base/lanes.ts";
-import type { Waiter } from "../../member/requests/proposals.ts";
+import { Proposals, type Waiter } from "../../member/requests/proposals.ts";
 import { RequestField } from "../../member/requests/request.ts";
 import { NOBODY } from "../../ports/call.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
@@ -20,7 +21,8 @@ function setup() {
     proposed.push(Buffer.from(body).toString());
     waiters.push(waiter);
   };
-  const writes = new CostlyWrites({ clock, propose }, { of: () => NOBODY });
+  const proposals = new Proposals();
+  const writes = new CostlyWrites({ clock, propose, proposals }, { of: () => NOBODY });
   const send = (address: string): LocalCall => {
     const call = new LocalCall({ relay: { via: "gateway", address, commonName: undefined, userAgent: "" } });
     const body = Buffer.from(address);
@@ -29,13 +31,15 @@ function setup() {
     body.fill(0);
     return call;
   };
-  const drain = (): void => {
+  /** Ends each proposed write after `millis`. */
+  const drain = (millis = 0, error = errors.stopped): void => {
     for (const waiter of waiters) {
-      waiter.failed(errors.stopped);
+      clock.time += millis;
+      waiter.failed(error);
       while (clock.turn());
     }
   };
-  return { clock, proposed, send, drain };
+  return { clock, proposals, proposed, waiters, send, drain };
 }
 
 test("more connections give a client no more turns", () => {
@@ -45,12 +49,38 @@ test("more connections give a client no more turns", () => {
   assert.deepEqual(proposed, ["a:1", "a:2", "b:1", "a:3", "a:4"]);
 });
 
-test("the time in earlier queues counts, but a write that finds room is proposed", () => {
+test("neither the time in earlier queues nor a pause makes a write late", () => {
   const { clock, proposed, send, drain } = setup();
   clock.time = 7001;
-  send("a:1");
-  const late = send("a:2");
-  drain();
+  for (const address of ["a:1", "a:2", "a:3"]) send(address);
+  clock.time += 60_000;
+  drain(10);
+  assert.deepEqual(proposed, ["a:1", "a:2", "a:3"]);
+});
+
+test("a write is not run if it has waited behind others for a whole timeout", () => {
+  const { proposed, send, drain } = setup();
+  const calls = Array.from({ length: 100 }, (_, at) => send(`a:${at}`));
+  drain(100);
+  assert.equal(proposed.length, 71);
+  assert.ok(calls.slice(71).every(({ error }) => error === errors.timeout));
+});
+
+test("while writes time out, those behind them fail at their own deadline", () => {
+  const { proposed, send, drain } = setup();
+  const calls = ["a:1", "a:2", "a:3"].map(send);
+  drain(7001, errors.timeout);
   assert.deepEqual(proposed, ["a:1"]);
-  assert.equal(late.error, errors.timeout);
+  assert.ok(calls.every(({ error }) => error === errors.timeout));
+});
+
+test("a write that was lost with its leader gives up its place, and only once", () => {
+  const { clock, proposed, proposals, waiters, send } = setup();
+  for (const address of ["a:1", "a:2", "a:3"]) send(address);
+  proposals.leaderLost();
+  while (clock.turn());
+  assert.deepEqual(proposed, ["a:1", "a:2"]);
+  waiters[0]!.failed(errors.timeout);
+  while (clock.turn());
+  assert.deepEqual(proposed, ["a:1", "a:2"]);
 });

@@ -4,7 +4,7 @@ import { errors } from "../../base/errors.ts";
 import { Lanes, type Work } from "../../base/lanes.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { Callers } from "../../member/requests/callers.ts";
-import type { Waiter } from "../../member/requests/proposals.ts";
+import type { Proposals, Waiter } from "../../member/requests/proposals.ts";
 import type { RequestField } from "../../member/requests/request.ts";
 import type { ServerCall } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -14,6 +14,8 @@ import type { Request } from "../request.ts";
 const COSTLY_STEPS_MIN = 512;
 /** About 30 ms of CPU time, which keeps a member busy during the fsync and the round trip of the next writes. */
 const LANE_BUDGET = 1 << 19;
+/** A longer time without any progress is a pause or an outage. It says nothing about the length of the queue. */
+const STEP_MILLIS_MAX = 1000;
 
 export type Write = {
   readonly field: RequestField;
@@ -23,17 +25,35 @@ export type Write = {
 };
 
 /** It does not refer to the request, so that the decoded message is freed while the write waits. */
-type Costly = Write & Work & { readonly call: ServerCall; readonly deadline: number };
-type Proposer = Pick<Replica, "propose"> & { readonly clock: Pick<Clock, "now" | "endOfTurn"> };
+type Costly = Write &
+  Work & {
+    readonly call: ServerCall;
+    readonly deadline: number;
+    /** The value of `#queueMillis` after which the write is late. */
+    readonly queueDeadline: number;
+  };
+type Proposer = Pick<Replica, "propose"> & {
+  readonly clock: Pick<Clock, "now" | "endOfTurn">;
+  readonly proposals: Pick<Proposals, "wereStranded">;
+};
 
 export class CostlyWrites {
   readonly #replica: Proposer;
   readonly #callers: Pick<Callers, "of">;
   readonly #lanes = new Lanes<Costly>({ budget: LANE_BUDGET, factor: 8 });
+  /** The writes that have a place in a lane. */
+  readonly #running = new Set<Costly>();
+  /** A clock that leaves out pauses and outages, and the time at which it was last advanced. */
+  #queueMillis = 0;
+  #advancedAt = 0;
 
   constructor(replica: Proposer, callers: Pick<Callers, "of">) {
     this.#replica = replica;
     this.#callers = callers;
+    // A write that was lost with its leader would otherwise block its lane until it times out.
+    replica.proposals.wereStranded.add(() => {
+      for (const write of this.#running) this.#leave(write, false);
+    });
   }
 
   /** Proposes with the request's caller and observer. `steps` is the estimated cost of applying the write. */
@@ -45,7 +65,14 @@ export class CostlyWrites {
       replica.propose(field, body, waiter, this.#callers.of(call), call);
       return;
     }
-    const costly = { ...write, call, size: steps, sender: call.peer, deadline: request.deadline };
+    const costly = {
+      ...write,
+      call,
+      size: steps,
+      sender: call.peer,
+      deadline: request.deadline,
+      queueDeadline: this.#advance() + request.rpc.timeoutMillis,
+    };
     // A write that finds room is never late. Under overload all requests leave the fair queue close to their deadline.
     if (this.#lanes.enter(costly)) this.#begin(costly, false);
     else {
@@ -56,24 +83,41 @@ export class CostlyWrites {
 
   #begin(write: Costly, isLate: boolean): void {
     const { call, field, body, waiter } = write;
-    const { clock } = this.#replica;
     call.onCancel = undefined;
-    // The requests that have arrived while this write was applied are read before the next one is proposed.
-    const leave = (): void =>
-      clock.endOfTurn(() => {
-        for (const next of this.#lanes.leave(write)) this.#begin(next, clock.now() > next.deadline);
-      });
+    this.#running.add(write);
     const leaving: Waiter = {
       applied: (result) => {
-        leave();
+        this.#leave(write, false);
         waiter.applied(result);
       },
       failed: (error) => {
-        leave();
+        this.#leave(write, error.message.startsWith(errors.timeout.message));
         waiter.failed(error);
       },
     };
     if (call.done || isLate) leaving.failed(errors.timeout);
     else this.#replica.propose(field, body, leaving, this.#callers.of(call), call);
+  }
+
+  /**
+   * A write is late if it has waited behind others for a whole timeout. Its age alone counts only while the writes before
+   * it time out, because then the member has no capacity for it either.
+   */
+  #leave(write: Costly, hasTimedOut: boolean): void {
+    if (!this.#running.delete(write)) return;
+    const { clock } = this.#replica;
+    // The requests that have arrived while this write was applied are read before the next one is proposed.
+    clock.endOfTurn(() => {
+      const queueMillis = this.#advance();
+      for (const next of this.#lanes.leave(write))
+        this.#begin(next, queueMillis > next.queueDeadline || (hasTimedOut && clock.now() > next.deadline));
+    });
+  }
+
+  #advance(): number {
+    const now = this.#replica.clock.now();
+    this.#queueMillis += Math.min(now - this.#advancedAt, STEP_MILLIS_MAX);
+    this.#advancedAt = now;
+    return this.#queueMillis;
   }
 }
