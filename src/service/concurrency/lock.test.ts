@@ -227,14 +227,17 @@ test("a client that disconnects loses its place even while waiting requests are 
   const message = encodeRangeRequest({ ...createRangeRequest(), key: NAME });
   const read = (): LocalCall => serving.begin("/etcdserverpb.KV/Range", message);
   const clock = serving.machine.member!.replica.clock as ProcessClock;
+  // The fair queue has no space, so it rejects whatever finds the turn's time used up.
+  const { clientMemory } = serving;
+  const { limits } = clientMemory;
+  clientMemory.limits = { ...limits, requestBytesMax: 0 };
   read();
   clock.spend(10);
   const waiting = read();
   leaving.cancel();
-  await new Promise(setImmediate);
-  clock.spend(8000);
   await serving.pass(10_000);
   assert.equal(waiting.error?.message, "etcdserver: too many requests");
+  clientMemory.limits = limits;
   assert.deepEqual(await namesOf(serving), ["n/1"]);
 });
 
