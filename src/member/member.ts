@@ -302,7 +302,7 @@ export class Member implements EngineEvents {
 
   #stateReplaced(): void {
     this.alarms.logChanges();
-    this.leases.revoked();
+    this.leases.replaced();
     if (this.replica.store.compactionPending) this.compaction.resume();
     this.watchPacer.wake();
   }

@@ -17,14 +17,8 @@ import type { Headers } from "./headers.ts";
 const KEEP_ALIVES_QUEUED_MAX = 8192;
 /** Approximate memory of a waiting keepalive, which counts as request memory. */
 const WAITING_BYTES = 200;
-/** Renewals that all streams together may run besides one each. On a follower, each needs a connection to the leader. */
+/** Renewals that all streams together may run besides one each. */
 export const OVERLAP_MAX = 64;
-/**
- * A stream's overlap starts small and grows with each result, because a new connection may need a TLS handshake, which
- * costs as much CPU time as several renewals.
- */
-const OVERLAP_FIRST = 32;
-const OVERLAP_PER_RESULT = 1 / 8;
 
 type KeepAliveParts = {
   readonly replica: Replica;
@@ -109,7 +103,6 @@ type Backlog = {
   readonly queued: Map<LeaseId, Renewal>;
   /** Renewals of the same lease do not overlap, or a stream could report a lease as gone and then as alive. */
   readonly running: Set<LeaseId>;
-  overlapMax: number;
 };
 
 class KeepAliveStream implements RequestStream {
@@ -179,7 +172,6 @@ class KeepAliveStream implements RequestStream {
       keepAlives: [],
       queued: new Map(),
       running: new Set([renewal.id]),
-      overlapMax: OVERLAP_FIRST,
     };
     if (this.#backlog.keepAlives.push({ renewal, revision }) >= KEEP_ALIVES_QUEUED_MAX) this.busy = true;
     // The memory is no longer counted once the call has ended, but a running renewal still refers to this stream.
@@ -206,7 +198,6 @@ class KeepAliveStream implements RequestStream {
     if (backlog.running.size > 0) this.#shared.overlap--;
     // Most renewals complete synchronously, and recursing over thousands of them would overflow the stack.
     if (this.#advancing) return;
-    backlog.overlapMax += OVERLAP_PER_RESULT;
     this.#advance(backlog);
   }
 
@@ -232,10 +223,10 @@ class KeepAliveStream implements RequestStream {
   }
 
   /** A stream may always run one renewal, as in etcd, so no stream waits for another. */
-  #beginQueued({ queued, running, overlapMax }: Backlog): void {
+  #beginQueued({ queued, running }: Backlog): void {
     if (queued.size === 0) return;
     const shared = this.#shared;
-    const share = Math.min(overlapMax, OVERLAP_MAX / shared.competing.add(this).size);
+    const share = OVERLAP_MAX / shared.competing.add(this).size;
     this.#advancing = true;
     for (const [id, renewal] of queued) {
       if (running.size > (shared.overlap < OVERLAP_MAX ? share : 0)) break;

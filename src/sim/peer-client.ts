@@ -34,6 +34,10 @@ export function simPeerClient(ask: Ask, reportsCopies: boolean): PeerClient {
       })),
     promote: (urls, id, timeout, token) => ask(urls, timeout, ({ service }) => service.promote(id, token)),
     renewLease: (urls, id, timeout) => ask(urls, timeout, ({ service }) => service.renewLease(id)),
+    renewLeases: (urls, ids, timeout) =>
+      ask(urls, timeout, async ({ service }) =>
+        service.traits === undefined ? undefined : service.renewLeases(ids),
+      ),
     leaseTimeToLive: (urls, id, withKeys, timeout) =>
       ask(urls, timeout, ({ service }) => service.leaseTimeToLive(id, withKeys)),
     hashKv: (urls, revision, timeout) => ask(urls, timeout, ({ service }) => service.hashKv(revision)),

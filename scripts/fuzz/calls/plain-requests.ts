@@ -29,6 +29,7 @@ const PEER_PATHS = [
     "/members/promote/x",
     "/leases",
     "/leases/internal",
+    "/cairn/leases",
     "/version",
   ],
   ...["/downgrade/enabled", "/health", "/metrics", "/cairn/copy/1", "/%"],

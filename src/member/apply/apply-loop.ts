@@ -1,6 +1,7 @@
 // Applies committed entries in order: their rows go to the watch hub, and their results to the waiting
 // callers. Nothing here waits, and no other code applies entries.
 
+import { leaseId } from "../../base/brand.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { InapplicableError } from "../../base/inapplicable.ts";
@@ -118,7 +119,7 @@ export class ApplyLoop {
     if (result === undefined || result === "later") return result === undefined;
     const { changed, budget } = replica.applyContext;
     if (changed.length > 0) replica.hub.notify(changed);
-    this.#count(result);
+    this.#count(result, entry);
     const { error } = result;
     const success = error === undefined || error === errors.compacted;
     this.#timer.applied(entry, result, success);
@@ -217,7 +218,7 @@ export class ApplyLoop {
     this.#replyBytes = 0;
   }
 
-  #count(result: Applied): void {
+  #count(result: Applied, { data }: Entry): void {
     const { counters, applyContext } = this.#replica;
     const { alarms, compaction, leases, versions } = this.#parts;
     switch (result.op) {
@@ -232,7 +233,7 @@ export class ApplyLoop {
         break;
       case "LeaseRevoke":
         if (result.error === undefined) counters.leasesRevoked++;
-        leases.revoked();
+        leases.revoked(leaseId(decodeEntryRequest(data).leaseRevoke!.id));
         break;
       case "ClusterVersionSet":
         versions.versionSet();

@@ -14,7 +14,13 @@ import {
 } from "../../core/cluster/quorum.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { countConnected } from "../network/connectivity.ts";
-import { callLeader, type ForwardingHost } from "../network/leader-calls.ts";
+import {
+  type Attempt,
+  type ForwardingHost,
+  forwardingDeadline,
+  type LeaderCall,
+  LeaderCalls,
+} from "../network/leader-calls.ts";
 import type { Network } from "../network/network.ts";
 import type { Counters } from "../observe/counters.ts";
 import type { MemberOptions } from "../options.ts";
@@ -82,11 +88,20 @@ export interface Probe {
   write(): Promise<MemberTest>;
 }
 
+type Promotion = LeaderCall<readonly ClusterMember[]> & {
+  readonly id: MemberId;
+  readonly token: string | undefined;
+};
+
+/** The leader makes one membership change at a time, so more forwarded promotions would only wait there. */
+const FORWARDED_PROMOTIONS_MAX = 4;
+
 export class Reconfiguration {
   readonly #host: ReconfigurationHost;
   readonly #propose: (change: MemberChange, waiter: ChangeWaiter, isChecked: boolean) => void;
   readonly #rootToken: () => Promise<string | undefined>;
   readonly #probe: Probe;
+  readonly #promotions: LeaderCalls<Promotion, readonly ClusterMember[]>;
 
   /** `rootToken` authenticates requests that this member forwards without a client's token. */
   constructor(
@@ -98,6 +113,16 @@ export class Reconfiguration {
     this.#probe = probe;
     this.#host = host;
     this.#propose = propose;
+    this.#promotions = new LeaderCalls<Promotion, readonly ClusterMember[]>(host, {
+      requestsMax: FORWARDED_PROMOTIONS_MAX,
+      callsPerRequest: 1,
+      isIdempotent: false,
+      send: async ([call], attempt) => [await this.#sendPromotion(call!, attempt)],
+      isFinal: (error) =>
+        error === errors.learnerNotReady ||
+        error === errors.memberNotFound ||
+        error === errors.memberNotLearner,
+    });
     this.#rootToken = rootToken;
   }
 
@@ -163,31 +188,32 @@ export class Reconfiguration {
     abandoned: () => boolean,
     token: string | undefined,
   ): void {
-    const { clock, network } = this.#host;
-    const { peers } = network;
-    callLeader(this.#host, {
-      ask: async (peerUrls, timeoutMillis) => {
-        const deadline = clock.now() + timeoutMillis;
-        // An etcd leader would promote a learner that is down.
-        const { cairn } = await peers.versions(peerUrls, timeoutMillis);
-        if (cairn?.storedIndex === undefined) await this.#requireSafe({ kind: "promote", id });
-        const millisLeft = deadline - clock.now();
-        if (millisLeft <= 0) throw new EtcdFault(errors.timeout);
-        return await peers.promote(peerUrls, id, millisLeft, token ?? (await this.#rootToken()));
-      },
-      own: () =>
-        new Promise<readonly ClusterMember[]>((resolve, reject) => {
-          this.promoteHere(id, { changed: resolve, failed: (error) => reject(new EtcdFault(error)) });
-        }),
-      isFinal: (error) =>
-        error === errors.learnerNotReady ||
-        error === errors.memberNotFound ||
-        error === errors.memberNotLearner,
+    this.#promotions.add({
+      id,
+      token,
+      deadline: forwardingDeadline(this.#host),
       abandoned,
-    }).then(
-      (members) => waiter.changed(members),
-      (error: unknown) => waiter.failed(etcdErrorOf(error)),
-    );
+      done: (members) => waiter.changed(members),
+      failed: (error) => waiter.failed(error),
+    });
+  }
+
+  async #sendPromotion(
+    { id, token }: Promotion,
+    { leader, isLocal, timeoutMillis }: Attempt,
+  ): Promise<readonly ClusterMember[]> {
+    if (isLocal)
+      return await new Promise((changed, reject) => {
+        this.promoteHere(id, { changed, failed: (error) => reject(new EtcdFault(error)) });
+      });
+    const { clock, network } = this.#host;
+    const deadline = clock.now() + timeoutMillis;
+    // An etcd leader would promote a learner that is down.
+    const { cairn } = await network.peers.versions(leader.peerUrls, timeoutMillis);
+    if (cairn?.storedIndex === undefined) await this.#requireSafe({ kind: "promote", id });
+    const millisLeft = deadline - clock.now();
+    if (millisLeft <= 0) throw new EtcdFault(errors.timeout);
+    return await network.peers.promote(leader.peerUrls, id, millisLeft, token ?? (await this.#rootToken()));
   }
 
   #configureIfSafe(change: MemberChange, waiter: MembersWaiter): void {

@@ -28,6 +28,7 @@ export const LONE_NETWORK: Network = {
     versions: unreachable,
     promote: unreachable,
     renewLease: unreachable,
+    renewLeases: unreachable,
     leaseTimeToLive: unreachable,
     hashKv: unreachable,
     downgradeEnabled: unreachable,

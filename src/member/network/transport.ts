@@ -3,6 +3,7 @@
 // undeliverable messages are dropped and reported, as raft expects.
 
 import type { ClusterId, LeaseId, MemberId } from "../../base/brand.ts";
+import type { Signal } from "../../base/signal.ts";
 import type { MemoryUse, ProcessMemory } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
@@ -115,6 +116,8 @@ export interface PeerService {
    * not the leader or is too slow.
    */
   renewLease(id: LeaseId): Promise<number>;
+  /** POST /cairn/leases: like `renewLease` for each lease, but RENEW_ALONE for one whose result would delay the others. */
+  renewLeases(ids: readonly LeaseId[]): Promise<number[]>;
   /** POST /leases/internal. */
   leaseTimeToLive(id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive>;
   /** GET /members/hashkv. Stops when `abandoned` returns true, because hashing blocks compaction. */
@@ -169,6 +172,11 @@ export type Copy = {
 
 /** The value that `key` got in revision `main`, read at `revision`. */
 export type ValueQuery = { readonly key: Uint8Array; readonly main: number; readonly revision: number };
+
+/** The leader renews a batch in one turn. */
+export const RENEWALS_PER_REQUEST = 256;
+/** Takes the place of a TTL in the response to a batch, if that renewal must be sent in a request of its own. */
+export const RENEW_ALONE = -1;
 
 /** `ttl` is -1 if the lease does not exist; `keys` are in ascending order. */
 export type LeaseTimeToLive = {
@@ -228,7 +236,7 @@ export type Slowness = {
 /**
  * Sends requests to other members. Each call tries the given URLs in order, and rejects (EtcdFault) if none responds
  * within `timeoutMillis`. A response that has begun fails only if no byte of it arrives for that long.
- * Errors of etcd's handlers are returned as etcd's own errors.
+ * Errors of etcd's handlers are returned as etcd's own errors. `canceled` ends a request and closes its connection.
  */
 export interface PeerClient {
   members(peerUrls: readonly string[], timeoutMillis: number): Promise<PeerMembers>;
@@ -239,12 +247,25 @@ export interface PeerClient {
     timeoutMillis: number,
     token?: string,
   ): Promise<readonly ClusterMember[]>;
-  renewLease(peerUrls: readonly string[], id: LeaseId, timeoutMillis: number): Promise<number>;
+  renewLease(
+    peerUrls: readonly string[],
+    id: LeaseId,
+    timeoutMillis: number,
+    canceled?: Signal,
+  ): Promise<number>;
+  /** Resolves to undefined if the member does not know this request, because it runs etcd or an older Cairn. */
+  renewLeases(
+    peerUrls: readonly string[],
+    ids: readonly LeaseId[],
+    timeoutMillis: number,
+    canceled?: Signal,
+  ): Promise<number[] | undefined>;
   leaseTimeToLive(
     peerUrls: readonly string[],
     id: LeaseId,
     withKeys: boolean,
     timeoutMillis: number,
+    canceled?: Signal,
   ): Promise<LeaseTimeToLive>;
   hashKv(peerUrls: readonly string[], revision: number, timeoutMillis: number): Promise<PeerHash>;
   downgradeEnabled(peerUrls: readonly string[], timeoutMillis: number): Promise<boolean>;

@@ -34,7 +34,7 @@ export type PeerServiceParts = {
   readonly replica: Replica;
   readonly digest: Digest;
   readonly health: Pick<Health, "report">;
-  readonly leases: Pick<LeaseKeeper, "renewed" | "timeToLiveHere">;
+  readonly leases: Pick<LeaseKeeper, "renewed" | "renewedAll" | "foundHere">;
   readonly reconfiguration: Pick<Reconfiguration, "promote">;
   readonly callers: Pick<Callers, "ofToken">;
 };
@@ -91,11 +91,12 @@ export class MemberPeerService implements PeerService {
     return this.#parts.leases.renewed(id);
   }
 
+  renewLeases(ids: readonly LeaseId[]): Promise<number[]> {
+    return this.#parts.leases.renewedAll(ids);
+  }
+
   leaseTimeToLive(id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive> {
-    return new Promise((resolve, reject) => {
-      const waiter = { found: resolve, failed: rejecting(reject) };
-      this.#parts.leases.timeToLiveHere(id, withKeys, waiter);
-    });
+    return this.#parts.leases.foundHere(id, withKeys);
   }
 
   copies(request: CopyRequest): Promise<Copy[]> {

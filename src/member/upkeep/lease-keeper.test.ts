@@ -12,6 +12,7 @@ import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { decodeLeaseCheckpointRequest, decodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
+import { RENEW_ALONE } from "../network/transport.ts";
 import { Counters } from "../observe/counters.ts";
 import type { MemberOptions } from "../options.ts";
 import type { Replica } from "../replica.ts";
@@ -142,7 +143,7 @@ class Leader {
     lease.isRevoked = true;
     return () => {
       this.lessor.revoke(id);
-      this.keeper.revoked();
+      this.keeper.revoked(id);
     };
   }
 
@@ -204,6 +205,36 @@ test("without fast keepalives, a renewal waits for a revocation that is already 
   const response = leader.renew(LEASE);
   leader.complete();
   assert.deepEqual(response, [0]);
+});
+
+test("a batch waits neither for a revocation nor for a stalled log, and fails as a whole on a follower", async () => {
+  const leader = new Leader();
+  const [live, expired, unknown] = [1n, 2n, 3n] as [LeaseId, LeaseId, LeaseId];
+  leader.grant(live, 60);
+  leader.grant(expired, 2);
+  leader.pass(3000);
+  assert.deepEqual(await leader.keeper.renewedAll([expired, live]), [RENEW_ALONE, 60]);
+  const proved = leader.keeper.renewedAll([unknown, live]);
+  leader.complete();
+  assert.deepEqual(await proved, [0, 60]);
+  const stalled = leader.keeper.renewedAll([unknown, live]);
+  leader.clock.advance(electionMillis / 2);
+  assert.deepEqual(await stalled, [RENEW_ALONE, 60]);
+  leader.stepDown();
+  await assert.rejects(leader.keeper.renewedAll([expired, live]), { etcdError: errors.notPrimary });
+});
+
+test("a revocation looks only at the renewals that wait for it", (t) => {
+  const leader = new Leader();
+  const ids = Array.from({ length: 400 }, (_, at) => BigInt(at + 1) as LeaseId);
+  for (const id of ids) leader.grant(id, 2);
+  leader.pass(3000);
+  const responses = ids.map((id) => leader.renew(id));
+  leader.keeper.proposeWhatIsDue();
+  const lookup = t.mock.method(leader.lessor, "lookup");
+  leader.complete();
+  assert.deepEqual(responses.flat(), Array(ids.length).fill(0));
+  assert.ok(lookup.mock.callCount() <= 3 * ids.length);
 });
 
 test("a new leader gives each lease its TTL and an election timeout", () => {

@@ -2,6 +2,7 @@
 // keepalives, locally or through the leader. A member revokes or renews leases only after it has confirmed its
 // leadership.
 import type { LeaseId } from "../../base/brand.ts";
+import { IdMap } from "../../base/client-maps.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { type Key, keyToBytes } from "../../base/key.ts";
@@ -11,12 +12,12 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Metronome } from "../../ports/metronome.ts";
 import { encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Job } from "../job.ts";
-import { callLeader } from "../network/leader-calls.ts";
-import type { LeaseTimeToLive } from "../network/transport.ts";
+import { LeaseForwarder } from "../network/lease-forwarder.ts";
+import { type LeaseTimeToLive, RENEW_ALONE } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import { afterAnnounced } from "../requests/announced.ts";
 import type { ReadWaiter } from "../requests/applied-waits.ts";
-import { EtcdFault, etcdErrorOf } from "../requests/fault.ts";
+import { EtcdFault } from "../requests/fault.ts";
 import type { Waiter } from "../requests/proposals.ts";
 import { RequestField } from "../requests/request.ts";
 import { ExpiryTime } from "./expiry-time.ts";
@@ -51,11 +52,12 @@ export class LeaseKeeper implements Job {
   readonly #replica: Replica;
   readonly #time: ExpiryTime;
   readonly #checkpoints: LeaseCheckpoints;
+  readonly #forwarder: LeaseForwarder;
   #timer: Timer | undefined;
   /** True while this member confirms its leadership before it handles due leases. */
   #proving = false;
   /** Keepalives of expired leases. They get their response when the revocation is applied. */
-  #waiting: { readonly id: LeaseId; readonly waiter: RenewWaiter }[] = [];
+  #waiting = new IdMap<LeaseId, RenewWaiter[]>();
   /** Keepalives that wait until an entry is applied here, which may never happen on a leader that hands over. */
   readonly #delayed = new Set<Pick<RenewWaiter, "notPrimary">>();
 
@@ -65,6 +67,11 @@ export class LeaseKeeper implements Job {
     this.#observeExpiry = observeExpiry;
     this.#replica = replica;
     this.#checkpoints = new LeaseCheckpoints(replica);
+    this.#forwarder = new LeaseForwarder(replica, {
+      renew: (id) => this.renewed(id),
+      renewAll: (ids) => this.renewedAll(ids),
+      timeToLive: (id, withKeys) => this.foundHere(id, withKeys),
+    });
     this.#time = new ExpiryTime(replica.clock, replica.options.heartbeatMillis);
   }
 
@@ -89,9 +96,13 @@ export class LeaseKeeper implements Job {
 
   stop(): void {
     this.#timer?.cancel();
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { waiter } of waiting) waiter.failed(errors.stopped);
+    for (const waiter of this.#takeWaiting()) waiter.failed(errors.stopped);
+  }
+
+  #takeWaiting(): RenewWaiter[] {
+    const waiting = [...this.#waiting.values()].flat();
+    this.#waiting = new IdMap();
+    return waiting;
   }
 
   /** Call when this leader has applied all entries of earlier terms. */
@@ -112,9 +123,7 @@ export class LeaseKeeper implements Job {
     if (!lessor.isPrimary) return;
     lessor.demote();
     for (const waiter of this.#delayed) if (this.#delayed.delete(waiter)) waiter.notPrimary();
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { waiter } of waiting) waiter.notPrimary();
+    for (const waiter of this.#takeWaiting()) waiter.notPrimary();
   }
 
   /**
@@ -129,20 +138,11 @@ export class LeaseKeeper implements Job {
 
   /** Renews a lease through the leader. */
   forward(id: LeaseId, waiter: RenewWaiter, abandoned: () => boolean): void {
-    const { peers } = this.#replica.network;
-    callLeader(this.#replica, {
-      ask: (peerUrls, timeoutMillis) => peers.renewLease(peerUrls, id, timeoutMillis),
-      own: () => this.renewed(id),
-      isFinal: (error) => error === errors.leaseNotFound,
+    this.#forwarder.renew(id, {
       abandoned,
-    }).then(
-      (ttl) => waiter.renewed(ttl),
-      (error: unknown) => {
-        const failure = etcdErrorOf(error);
-        if (failure === errors.leaseNotFound) waiter.renewed(0);
-        else waiter.failed(failure);
-      },
-    );
+      done: (ttl) => waiter.renewed(ttl),
+      failed: (error) => (error === errors.leaseNotFound ? waiter.renewed(0) : waiter.failed(error)),
+    });
   }
 
   /** Renews a lease only if this member is the leader; otherwise rejects with `notPrimary`. */
@@ -153,6 +153,43 @@ export class LeaseKeeper implements Job {
         notPrimary: () => reject(new EtcdFault(errors.notPrimary)),
         failed: (error) => reject(new EtcdFault(error)),
       });
+    });
+  }
+
+  /**
+   * Like `renewed`, for a batch. A lease that waits for its revocation, or for a stalled disk, must not hold up the batch
+   * and those behind it, so its result is RENEW_ALONE.
+   */
+  renewedAll(ids: readonly LeaseId[]): Promise<number[]> {
+    const { lessor, clock, options } = this.#replica;
+    return new Promise((resolve, reject) => {
+      const ttls = ids.map(() => RENEW_ALONE);
+      const timer = clock.after(options.electionMillis / 2, () => resolve([...ttls]));
+      let left = 1;
+      const countDown = (): void => {
+        if (--left > 0) return;
+        timer.cancel();
+        resolve(ttls);
+      };
+      let hasFailed = false;
+      const failed = (error: EtcdError): void => {
+        if (hasFailed) return;
+        hasFailed = true;
+        timer.cancel();
+        reject(new EtcdFault(error));
+      };
+      const notPrimary = (): void => failed(errors.notPrimary);
+      for (const [at, id] of ids.entries()) {
+        const lease = lessor.lookup(id);
+        if (lease !== undefined && lessor.isExpired(lease, this.#time.now())) continue;
+        const renewed = (ttl: number): void => {
+          ttls[at] = ttl;
+          countDown();
+        };
+        left++;
+        this.renew(id, { renewed, notPrimary, failed });
+      }
+      countDown();
     });
   }
 
@@ -167,26 +204,18 @@ export class LeaseKeeper implements Job {
   }
 
   #askLeader(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
-    const { network } = this.#replica;
-    callLeader(this.#replica, {
-      ask: (peerUrls, timeoutMillis) => network.peers.leaseTimeToLive(peerUrls, id, withKeys, timeoutMillis),
-      own: () =>
-        new Promise<LeaseTimeToLive>((resolve, reject) => {
-          this.timeToLiveHere(id, withKeys, {
-            found: resolve,
-            failed: (error) => reject(new EtcdFault(error)),
-          });
-        }),
-      isFinal: (error) => error === errors.leaseNotFound,
+    this.#forwarder.timeToLive(id, withKeys, {
       abandoned,
-    }).then(
-      (lease) => waiter.found(lease),
-      (error: unknown) => {
-        const failure = etcdErrorOf(error);
-        if (failure === errors.leaseNotFound) waiter.found(NO_LEASE);
-        else waiter.failed(failure);
-      },
-    );
+      done: (lease) => waiter.found(lease),
+      failed: (error) => (error === errors.leaseNotFound ? waiter.found(NO_LEASE) : waiter.failed(error)),
+    });
+  }
+
+  /** Looks a lease up only if this member is the leader; otherwise rejects with `leaderChanged`. */
+  foundHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive> {
+    return new Promise((found, reject) => {
+      this.timeToLiveHere(id, withKeys, { found, failed: (error) => reject(new EtcdFault(error)) });
+    });
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned = () => false): void {
@@ -240,13 +269,17 @@ export class LeaseKeeper implements Job {
     });
   }
 
-  /** Called after a lease is revoked. */
-  revoked(): void {
-    if (this.#waiting.length === 0) return;
-    const { lessor } = this.#replica;
-    const over = this.#waiting.filter(({ id }) => lessor.lookup(id) === undefined);
-    this.#waiting = this.#waiting.filter(({ id }) => lessor.lookup(id) !== undefined);
-    for (const { waiter } of over) waiter.renewed(0);
+  /** Call after a snapshot has replaced the leases. The lessor is then no longer primary. */
+  replaced(): void {
+    for (const waiter of this.#takeWaiting()) waiter.notPrimary();
+  }
+
+  /** Call after a revocation of this lease has been applied. */
+  revoked(id: LeaseId): void {
+    const waiters = this.#waiting.get(id);
+    if (waiters === undefined || this.#replica.lessor.lookup(id) !== undefined) return;
+    this.#waiting.delete(id);
+    for (const waiter of waiters) waiter.renewed(0);
   }
 
   /**
@@ -310,7 +343,9 @@ export class LeaseKeeper implements Job {
       return;
     }
     if (lessor.isExpired(lease, this.#time.now())) {
-      this.#waiting.push({ id, waiter });
+      const waiters = this.#waiting.get(id);
+      if (waiters === undefined) this.#waiting.set(id, [waiter]);
+      else waiters.push(waiter);
       return;
     }
     // The next leader would use the checkpoint instead of the renewed TTL.

@@ -31,6 +31,7 @@ function peers(remote: Remote | undefined): PeerClient {
     downgradeEnabled: async () => remote?.downgrade ?? false,
     promote: unused,
     renewLease: unused,
+    renewLeases: unused,
     leaseTimeToLive: unused,
     hashKv: unused,
     copies: unused,

@@ -43,7 +43,7 @@ const PEER_GETS = words(
   "/raft/probing /raft/stream/message/1 /raft/stream/msgapp/2 /raft/snapshot/1 /members /members/hashkv /version /downgrade/enabled",
 );
 const PEER_POSTS = words(
-  "/raft /raft/snapshot /leases /leases/internal /members/promote/1 /cairn/copies /cairn/holdings",
+  "/raft /raft/snapshot /leases /leases/internal /members/promote/1 /cairn/leases /cairn/copies /cairn/holdings",
 );
 const VIEWS = words("setup login logout list search usage head value history write leases lease access");
 

@@ -7,10 +7,12 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { type LeaseId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
+import { Signal } from "../../base/signal.ts";
 import { newEntry } from "../../core/raft/message.ts";
 import {
   type PeerClient,
   PIECES_MAX,
+  RENEW_ALONE,
   WANTED_BYTES_MAX,
   WANTED_MAX,
   type Wanted,
@@ -24,6 +26,8 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
 import { decodeCopies, decodeHoldings } from "./copies.ts";
+import { LIMITED_SOCKETS_MAX } from "./dialer.ts";
+import { encodeLeaseBatch } from "./lease-batch.ts";
 import { SMALL_BODY_BYTES_MAX } from "./limits.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
 import { CLUSTER, type TestMember } from "./testing/test-member.ts";
@@ -42,6 +46,7 @@ const REQUESTS = {
   versions: (client, urls) => client.versions(urls, TIMEOUT),
   promote: (client, urls) => client.promote(urls, memberId(7n), TIMEOUT),
   renewLease: (client, urls) => client.renewLease(urls, LEASE, TIMEOUT),
+  renewLeases: (client, urls) => client.renewLeases(urls, [LEASE], TIMEOUT),
   leaseTimeToLive: (client, urls) => client.leaseTimeToLive(urls, LEASE, true, TIMEOUT),
   hashKv: (client, urls) => client.hashKv(urls, 3, TIMEOUT),
   downgradeEnabled: (client, urls) => client.downgradeEnabled(urls, TIMEOUT),
@@ -180,6 +185,10 @@ test("every argument reaches the other member's service, and every field of its 
     await relays("promote", [promoted, token], members, () => client.promote(urls, promoted, TIMEOUT, token));
     const ttl = flag ? lease.ttl : 1;
     await relays("renewLease", [leaseId], ttl, () => client.renewLease(urls, leaseId, TIMEOUT));
+    const ids = [leaseId, LEASE, leaseId];
+    await relays("renewLeases", [ids], [ttl % 2 ** 33, 0, RENEW_ALONE], () =>
+      client.renewLeases(urls, ids, TIMEOUT),
+    );
     // A lease in its last second still exists.
     const alive = { ...lease, ttl: flag ? lease.ttl : 0 };
     await relays("leaseTimeToLive", [leaseId, flag], alive, () =>
@@ -240,6 +249,7 @@ test("a definitive error returns as etcd's own, and any other moves on to the ne
     // A lease must never seem to have expired because its leader is slow or has changed.
     ...[errors.timeout, errors.timeoutWaitAppliedIndex, errors.notPrimary].flatMap((each) => [
       ["renewLease", each, next] as const,
+      ["renewLeases", each, next] as const,
       ["leaseTimeToLive", each, next] as const,
     ]),
     ["downgradeEnabled", errors.timeout, next],
@@ -283,6 +293,9 @@ test("an error page, a truncated response or a response about another lease is n
   await fails("leaseTimeToLive", responding(200, encodeLeaseInternalResponse({ leaseTimeToLiveResponse })));
   const etcd = [network.serve("b", responding(404, "404 page not found"))];
   assert.equal(await outcome(network, REQUESTS.copies(client, etcd)), undefined);
+  assert.equal(await outcome(network, REQUESTS.renewLeases(client, etcd)), undefined);
+  for (const ttls of [[], [5, 5], [-2], [2 ** 60]])
+    await fails("renewLeases", responding(200, encodeLeaseBatch(ttls)));
   assert.ok(isFailure(await outcome(network, REQUESTS.holdings(client, etcd))));
 });
 
@@ -337,6 +350,26 @@ test("a request is repeated once if its idle connection closes, but never a prom
     assert.equal(posts, expected, name);
     await network.clear();
   }
+});
+
+test("requests to a silent member share a bounded pool, and end in time or when they are canceled", async (t) => {
+  const network = new MemoryNetwork(t);
+  const { client } = network.member(0xan).network;
+  const urls = [network.serve("silent", () => {}), "http://next:2380"];
+  const canceled = new Signal();
+  const send = (signal?: Signal) =>
+    Array.from({ length: LIMITED_SOCKETS_MAX }, () =>
+      client.renewLease(urls, LEASE, TIMEOUT, signal).catch(({ etcdError }: EtcdFault) => etcdError),
+    );
+  const start = network.clock.now();
+  const [first, second] = [send(canceled), send()];
+  await network.advance();
+  assert.equal(network.links.length, LIMITED_SOCKETS_MAX);
+  canceled.emit();
+  assert.deepEqual(new Set(await network.result(Promise.all(first))), new Set([errors.requestCanceled]));
+  assert.ok(network.clock.now() - start < TIMEOUT);
+  assert.deepEqual(new Set(await network.result(Promise.all(second))), new Set([errors.timeout]));
+  assert.equal(Math.round(network.clock.now() - start), TIMEOUT);
 });
 
 test("a value from etcd is a copy only if it has the wanted revision and comes from this cluster", async (t) => {

@@ -8,8 +8,10 @@ import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { parseBool, strconvError } from "../../base/go/values.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
+import type { Signal } from "../../base/signal.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { LEASE_TTL_SECONDS_MAX } from "../../core/lease/lessor.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
 import type {
   Copy,
@@ -23,6 +25,7 @@ import type {
   Slowness,
   ValueQuery,
 } from "../../member/network/transport.ts";
+import { RENEW_ALONE } from "../../member/network/transport.ts";
 import { EtcdFault } from "../../member/requests/fault.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { memberFromJson } from "../../storage/etcdfile/member-json.ts";
@@ -45,6 +48,7 @@ import {
   HOLDINGS_PATH,
 } from "./copies.ts";
 import { type Dialer, readBody } from "./dialer.ts";
+import { decodeLeaseBatch, encodeLeaseBatch, LEASE_BATCH_PATH } from "./lease-batch.ts";
 import { BODIES_BYTES_MAX, LEASE_RESPONSE_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "./limits.ts";
 import { PeerTexts } from "./service-handlers.ts";
 
@@ -59,6 +63,7 @@ type PeerRequest = {
    * closes, the sender cannot tell whether the request arrived.
    */
   readonly once: boolean;
+  readonly canceled?: Signal | undefined;
 };
 
 type PeerResponse = {
@@ -73,6 +78,7 @@ type Outcome<T> =
   | { readonly kind: "final"; readonly error: EtcdError }
   | { readonly kind: "failed"; readonly text: string };
 
+const CANCELED = new EtcdFault(errors.requestCanceled);
 const JSON_TYPE = { "Content-Type": "application/json" };
 const PROTOBUF = { "Content-Type": "application/protobuf" };
 
@@ -136,7 +142,12 @@ export class HttpPeerClient implements PeerClient {
     });
   }
 
-  renewLease(peerUrls: readonly string[], id: LeaseId, timeoutMillis: number): Promise<number> {
+  renewLease(
+    peerUrls: readonly string[],
+    id: LeaseId,
+    timeoutMillis: number,
+    canceled?: Signal,
+  ): Promise<number> {
     const request = createLeaseKeepAliveRequest();
     request.id = id;
     const peerRequest = post(
@@ -145,7 +156,7 @@ export class HttpPeerClient implements PeerClient {
       PROTOBUF,
       LEASE_RESPONSE_BYTES_MAX,
     );
-    return this.#request(peerUrls, timeoutMillis, peerRequest, ({ status, body }) => {
+    return this.#request(peerUrls, timeoutMillis, { ...peerRequest, canceled }, ({ status, body }) => {
       const refused = leaseRefusal(status, body);
       if (refused === "notFound") return value(0);
       if (refused !== undefined) return failed(refused);
@@ -154,25 +165,53 @@ export class HttpPeerClient implements PeerClient {
     });
   }
 
+  renewLeases(
+    peerUrls: readonly string[],
+    ids: readonly LeaseId[],
+    timeoutMillis: number,
+    canceled?: Signal,
+  ): Promise<number[] | undefined> {
+    const peerRequest = {
+      ...post(LEASE_BATCH_PATH, encodeLeaseBatch(ids), {}, SMALL_BODY_BYTES_MAX),
+      canceled,
+    };
+    return this.#request<number[] | undefined>(peerUrls, timeoutMillis, peerRequest, ({ status, body }) => {
+      if (status === 404) return value(undefined);
+      const refused = leaseRefusal(status, body);
+      if (refused !== undefined) return failed(refused);
+      const ttls = decodeLeaseBatch(body)?.map(Number);
+      const isValid =
+        ttls?.length === ids.length &&
+        ttls.every((ttl) => ttl >= RENEW_ALONE && ttl <= LEASE_TTL_SECONDS_MAX);
+      return isValid ? value(ttls) : failed("lease: malformed response to a batch of renewals");
+    });
+  }
+
   leaseTimeToLive(
     peerUrls: readonly string[],
     id: LeaseId,
     withKeys: boolean,
     timeoutMillis: number,
+    canceled?: Signal,
   ): Promise<LeaseTimeToLive> {
     const request = createLeaseTimeToLiveRequest();
     request.id = id;
     request.keys = withKeys;
     const bytes = encodeLeaseInternalRequest({ leaseTimeToLiveRequest: request });
     const peerRequest = post("/leases/internal", bytes, PROTOBUF, LEASE_RESPONSE_BYTES_MAX);
-    return this.#request<LeaseTimeToLive>(peerUrls, timeoutMillis, peerRequest, ({ status, body }) => {
-      const refused = leaseRefusal(status, body);
-      if (refused === "notFound") return value({ ttl: -1, grantedTtl: 0, keys: [] });
-      if (refused !== undefined) return failed(refused);
-      const reply = decodeLeaseInternalResponse(body).leaseTimeToLiveResponse;
-      if (reply === undefined || reply.id !== id) return failed("lease: TTL id mismatch");
-      return value({ ttl: reply.ttl, grantedTtl: reply.grantedTtl, keys: reply.keys });
-    });
+    return this.#request<LeaseTimeToLive>(
+      peerUrls,
+      timeoutMillis,
+      { ...peerRequest, canceled },
+      ({ status, body }) => {
+        const refused = leaseRefusal(status, body);
+        if (refused === "notFound") return value({ ttl: -1, grantedTtl: 0, keys: [] });
+        if (refused !== undefined) return failed(refused);
+        const reply = decodeLeaseInternalResponse(body).leaseTimeToLiveResponse;
+        if (reply === undefined || reply.id !== id) return failed("lease: TTL id mismatch");
+        return value({ ttl: reply.ttl, grantedTtl: reply.grantedTtl, keys: reply.keys });
+      },
+    );
   }
 
   hashKv(peerUrls: readonly string[], revision: number, timeoutMillis: number): Promise<PeerHash> {
@@ -275,7 +314,7 @@ export class HttpPeerClient implements PeerClient {
     try {
       return judge(await this.#roundTrip(url, timeoutMillis, peerRequest));
     } catch (error) {
-      return failed(errorText(error));
+      return error === CANCELED ? final(CANCELED.etcdError) : failed(errorText(error));
     }
   }
 
@@ -292,7 +331,7 @@ export class HttpPeerClient implements PeerClient {
       let answered = false;
       let late = false;
       const call = this.#dialer.call(
-        { method, url, path, headers, once },
+        { method, url, path, headers, once, isLimited: true },
         (response) => {
           answered = true;
           timer.refresh();
@@ -309,12 +348,17 @@ export class HttpPeerClient implements PeerClient {
           else reject(error);
         },
       );
-      const timer = setTimeout(() => {
+      const giveUp = (error: Error): void => {
         late = true;
-        call.destroy(new Error("context deadline exceeded"));
-      }, timeoutMillis).unref();
+        // A request that still waits for a connection reports no error until it gets one.
+        reject(error);
+        call.destroy(error);
+      };
+      const timer = setTimeout(() => giveUp(new Error("context deadline exceeded")), timeoutMillis).unref();
+      const forget = peerRequest.canceled?.add(() => giveUp(CANCELED));
       call.once("close", () => {
         clearTimeout(timer);
+        forget?.();
         if (!answered) reject(new Error("connection closed"));
       });
       call.end(body);

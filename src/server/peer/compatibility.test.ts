@@ -160,6 +160,7 @@ test("a client's certificate reaches only the paths without data, and is not tol
     "POST /members/promote/1",
     "POST /leases",
     "POST /leases/internal",
+    "POST /cairn/leases",
     "POST /cairn/copies",
     "POST /cairn/holdings",
   ])

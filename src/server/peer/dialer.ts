@@ -44,8 +44,8 @@ export type DialerOptions = {
   readonly openSocket?: ((authority: string, onread: OnReadOpts | undefined) => Socket) | undefined;
 };
 
-/** etcd keeps up to 1,024 idle connections per host; this is enough for the renewals that are forwarded at once. */
-const IDLE_SOCKETS_MAX = 128;
+/** Further limited requests to an address wait for a connection. All forwarded requests together need fewer. */
+export const LIMITED_SOCKETS_MAX = 128;
 const KEEPALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 };
 
 export type GetOptions = {
@@ -59,12 +59,15 @@ export type CallOptions = GetOptions & {
   readonly method: "GET" | "POST";
   /** Use a new connection instead of an idle one. */
   readonly once: boolean;
+  /** True for requests other than Raft's. They share a bounded pool, and never take a connection that Raft could use. */
+  readonly isLimited?: boolean;
 };
 
 export class Dialer {
   readonly #options: DialerOptions;
   readonly #kept: Agent;
   readonly #fresh: Agent;
+  readonly #limited: Agent;
   readonly #sockets = new Set<Socket>();
   readonly #pacer: DialPacer;
   /** The address to try first, for each peer URL that has several and has failed. */
@@ -75,7 +78,11 @@ export class Dialer {
     this.#options = options;
     this.#pacer = new DialPacer(options.clock);
     const connect = (target: Target): Socket => this.#connect(target);
-    this.#kept = new Pool({ keepAlive: true, maxFreeSockets: IDLE_SOCKETS_MAX, scheduling: "lifo" }, connect);
+    this.#kept = new Pool({ keepAlive: true, scheduling: "lifo" }, connect);
+    this.#limited = new Pool(
+      { keepAlive: true, maxSockets: LIMITED_SOCKETS_MAX, scheduling: "lifo" },
+      connect,
+    );
     this.#fresh = new Pool({ keepAlive: false }, connect);
   }
 
@@ -90,7 +97,7 @@ export class Dialer {
   ): Call {
     const target = parseTarget(options.url);
     const call = httpRequest({
-      agent: options.once ? this.#fresh : this.#kept,
+      agent: options.once ? this.#fresh : options.isLimited === true ? this.#limited : this.#kept,
       host: target.host,
       port: target.port,
       socketPath: target.socketPath,
@@ -124,6 +131,7 @@ export class Dialer {
     this.#pacer.close();
     this.#kept.destroy();
     this.#fresh.destroy();
+    this.#limited.destroy();
     for (const socket of this.#sockets) socket.destroy();
   }
 

@@ -11,6 +11,7 @@ import { errors } from "../../base/errors.ts";
 import { InputAccount } from "../../base/input-account.ts";
 import { MessageType } from "../../core/raft/message.ts";
 import { messageToWire } from "../../core/raft/wire-message.ts";
+import { RENEWALS_PER_REQUEST } from "../../member/network/transport.ts";
 import { EtcdFault } from "../../member/requests/fault.ts";
 import type { AuditSink } from "../../service/audit/auditor.ts";
 import { encodeMessage } from "../../wire/generated/raftpb.ts";
@@ -225,6 +226,8 @@ test("lease requests fail if they are invalid, name a missing lease, or reach a 
     checks(await post(path, ""), path === "/leases" ? 400 : 500, "not a primary lessor\n");
     member.lease = { ttl: -1, grantedTtl: 0, keys: [] };
   }
+  for (const bytes of [7, 8 * (RENEWALS_PER_REQUEST + 1)])
+    checks(await post("/cairn/leases", Buffer.alloc(bytes)), 400, "error unmarshalling request\n");
 });
 
 test("hash requests fail if they are invalid, come from another cluster, or name a missing revision", async (t) => {
@@ -333,6 +336,7 @@ test("each request that gives or takes data has an audit line", async (t) => {
     assert.deepEqual([...uses], expected);
   };
   await records(() => client.leaseTimeToLive([b.url], 1n as LeaseId, true, 1000), "PeerLease get");
+  await records(() => client.renewLeases([b.url], [1n as LeaseId], 1000), "PeerLease");
   await records(() => client.copies([b.url], { history: new Uint8Array(0), wanted }, 1000), "PeerCopies get");
   await records(() => client.holdings([b.url], { term: 1, first: 1, last: 1 }, 1000), "PeerEntries get");
   a.knows(b);

@@ -7,6 +7,7 @@ import { exceptionHandlerOf } from "../../node/net/containment.ts";
 import { cleanPath, sendError, sendNotFound, sendRedirect } from "../../node/net/http-reply.ts";
 import type { PeerEvent } from "../../service/audit/peer-auditor.ts";
 import { COPIES_PATH, CopiesHandler, HOLDINGS_PATH } from "./copies.ts";
+import { LEASE_BATCH_PATH } from "./lease-batch.ts";
 import type { PeerHost } from "./peer-host.ts";
 import { handleOffer, handlePipeline, handleProbing, handleStream } from "./raft-handlers.ts";
 import {
@@ -33,17 +34,17 @@ export function createPeerHandler(host: PeerHost): RequestHandler {
     (method: PeerEvent["method"], handle: Handler): Handler =>
     (request, response, path) =>
       host.access.checkMember(method, request, response) ? handle(request, response, path) : undefined;
+  const lease = (kind: Parameters<typeof handleLease>[3]): Handler =>
+    forMembers("PeerLease", (request, response) => handleLease(host, request, response, kind));
   const exact = new Map<string, Handler>([
     ["/raft", forMembers("PeerMessage", (request, response) => handlePipeline(host, request, response))],
     ["/raft/snapshot", forMembers("PeerMessage", (request, response) => snapshots.handle(request, response))],
     ["/raft/probing", (_request, response) => handleProbing(response)],
     ["/members", (request, response) => handleMembers(host, request, response)],
     ["/members/hashkv", forMembers("PeerHash", (request, response) => handleHashKv(host, request, response))],
-    ["/leases", forMembers("PeerLease", (request, response) => handleLease(host, request, response, false))],
-    [
-      "/leases/internal",
-      forMembers("PeerLease", (request, response) => handleLease(host, request, response, true)),
-    ],
+    ["/leases", lease("renewal")],
+    ["/leases/internal", lease("timeToLive")],
+    [LEASE_BATCH_PATH, lease("batch")],
     ["/downgrade/enabled", (request, response) => handleDowngradeEnabled(host, request, response)],
     [COPIES_PATH, forMembers("PeerCopies", (request, response) => copies.copies(request, response))],
     [HOLDINGS_PATH, forMembers("PeerEntries", (request, response) => copies.holdings(request, response))],

@@ -23,6 +23,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
 import { CLUSTER_ID_MISMATCH, HEALTH_FIGURES, headerText } from "./compatibility.ts";
+import { decodeLeaseBatch, encodeLeaseBatch } from "./lease-batch.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import { type PeerHost, sendHttpError, setClusterId } from "./peer-host.ts";
 import { checkMethod, remoteAddress } from "./raft-handlers.ts";
@@ -104,12 +105,14 @@ function refusePromotion(
   }
 }
 
-/** POST /leases and /leases/internal. */
+const LEASE_REQUESTS = { renewal: renewedLease, batch: renewedLeases, timeToLive: leaseTimeToLive };
+
+/** POST /leases, /cairn/leases and /leases/internal. */
 export async function handleLease(
   host: PeerHost,
   request: IncomingMessage,
   response: ServerResponse,
-  internal: boolean,
+  kind: keyof typeof LEASE_REQUESTS,
 ): Promise<void> {
   if (request.method !== "POST") {
     sendError(response, 405, "Method Not Allowed");
@@ -126,17 +129,18 @@ export async function handleLease(
   }
   let reply: Uint8Array | undefined;
   try {
-    reply = internal ? await leaseTimeToLive(host, request, body) : await renewedLease(host, request, body);
+    reply = await LEASE_REQUESTS[kind](host, request, body);
   } catch (error) {
-    if (error instanceof DecodeError) sendError(response, 400, "error unmarshalling request");
-    else refuseLease(response, etcdErrorOf(error), internal);
+    if (error instanceof DecodeError || error instanceof FormatError)
+      sendError(response, 400, "error unmarshalling request");
+    else refuseLease(response, etcdErrorOf(error), kind === "timeToLive");
     return;
   }
   if (reply === undefined) {
     sendError(response, 404, PeerTexts.leaseNotFound);
     return;
   }
-  response.setHeader("Content-Type", "application/protobuf");
+  response.setHeader("Content-Type", kind === "batch" ? "application/octet-stream" : "application/protobuf");
   send(response, 200, Buffer.from(reply.buffer, reply.byteOffset, reply.length));
 }
 
@@ -154,6 +158,13 @@ async function renewedLease(
   reply.id = id;
   reply.ttl = ttl;
   return encodeLeaseKeepAliveResponse(reply);
+}
+
+async function renewedLeases(host: PeerHost, request: IncomingMessage, body: Buffer): Promise<Uint8Array> {
+  const ids = decodeLeaseBatch(body);
+  if (ids === undefined) throw new FormatError(0, "the body is not a batch of lease ids");
+  host.access.record(request, { method: "PeerLease" });
+  return encodeLeaseBatch(await host.service.renewLeases(ids as LeaseId[]));
 }
 
 async function leaseTimeToLive(

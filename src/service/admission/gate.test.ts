@@ -7,7 +7,7 @@ import type { BidiMethod } from "../../ports/call.ts";
 import { createRangeRequest, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { LocalCall } from "../local-call.ts";
 import { pipelineOf } from "../testing/requests.ts";
-import { Gate } from "./gate.ts";
+import { CANCELS_PER_TURN, Gate } from "./gate.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const WATCH = "/etcdserverpb.Watch/Watch";
@@ -110,6 +110,19 @@ test("a running stream that requires a leader is cancelled after three checks wi
   assert.equal(wanting.error, errors.noLeader);
   assert.equal(told, errors.noLeader);
   assert.equal(content.done, false);
+});
+
+test("streams are canceled in slices, and no longer once there is a leader", () => {
+  const { member, stream, timers } = setup();
+  const streams = Array.from({ length: 3 * CANCELS_PER_TURN }, () => stream(WATCH, { hasleader: "true" }));
+  const canceledAfterTimer = (): number => {
+    timers.shift()!();
+    return streams.filter(({ done }) => done).length / CANCELS_PER_TURN;
+  };
+  member.engine.leader = 0n;
+  assert.deepEqual([1, 2, 3, 4].map(canceledAfterTimer), [0, 0, 1, 2]);
+  member.engine.leader = 1n;
+  assert.deepEqual([1, 2].map(canceledAfterTimer), [2, 2]);
 });
 
 test("the checks stop when no stream requires a leader", () => {

@@ -28,6 +28,8 @@ export interface GateMember {
  * short wait (etcd's maxNoLeaderCnt).
  */
 const NO_LEADER_CHECKS = 3;
+/** Canceling a stream ends its watches or renewals and writes a response, so thousands are canceled in slices. */
+export const CANCELS_PER_TURN = 256;
 /** Cluster versions that support this API. */
 const CAPABLE = /^3\.[0-7]\./;
 
@@ -103,8 +105,19 @@ export class Gate implements Stage {
       return;
     }
     if (++this.#checksWithoutLeader < NO_LEADER_CHECKS) return;
-    for (const call of this.#streams) cancel(call, errors.noLeader);
-    this.#streams.clear();
+    this.#cancelStreams(this.#streams.values());
+  }
+
+  /** Spares the remaining streams if a leader is elected meanwhile. */
+  #cancelStreams(streams: Iterator<ServerCall>): void {
+    if (this.#member.engine.leader !== 0n) return;
+    for (let count = 0; count < CANCELS_PER_TURN; count++) {
+      const { done, value: call } = streams.next();
+      if (done === true) return;
+      this.#streams.delete(call);
+      if (!call.done) cancel(call, errors.noLeader);
+    }
+    this.#member.clock.after(0, () => this.#cancelStreams(streams));
   }
 }
 

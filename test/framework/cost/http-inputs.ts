@@ -73,7 +73,14 @@ const SITES: readonly Site[] = [
       "/members/hashkv",
       "/raft/stream/message/1",
     ],
-    uploads: ["/raft", "/raft/snapshot", "/leases", "/leases/internal", "/members/promote/1"],
+    uploads: [
+      "/raft",
+      "/raft/snapshot",
+      "/leases",
+      "/leases/internal",
+      "/cairn/leases",
+      "/members/promote/1",
+    ],
     headerNames: [
       "x-etcd-cluster-id",
       "x-server-from",

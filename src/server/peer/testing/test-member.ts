@@ -197,6 +197,10 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     return Math.max(0, this.lease.ttl);
   }
 
+  renewLeases(ids: readonly LeaseId[]): Promise<number[]> {
+    return Promise.all(ids.map((id) => this.renewLease(id)));
+  }
+
   async leaseTimeToLive(_id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive> {
     if (this.lease instanceof EtcdFault) throw this.lease;
     return withKeys ? this.lease : { ...this.lease, keys: [] };
