@@ -46,6 +46,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
     steps: [
       sim("--minutes 20"),
       sim("--journal --minutes 10"),
+      sim("--backlog --minutes 5"),
       campaign("model --large"),
       campaign("elections"),
     ],

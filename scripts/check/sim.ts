@@ -18,6 +18,7 @@ type Task = {
   readonly together: boolean;
   readonly degraded: boolean;
   readonly liveness: boolean;
+  readonly backlog: boolean;
   readonly log: boolean;
 };
 
@@ -26,6 +27,8 @@ type Task = {
  * collector, which must not use the cores of other jobs.
  */
 const NODE_FLAGS = ["--max-semi-space-size=32", "--single-threaded-gc"];
+/** Makes the code of the members count its work. */
+const COUNTING_FLAGS = ["--import", new URL("./backlog/register.js", import.meta.url).href];
 /** The argument that starts this script as a job process. */
 const JOB_ARGUMENT = "--a-job";
 /**
@@ -44,6 +47,7 @@ const DAMAGED_MEMBERS_BY_SEED = [3, 3, 3, 3, 3, 3, 5] as const;
 const DAMAGED_JOURNAL_EVERY = 5;
 
 async function simulateSeed(task: Task): Promise<Report> {
+  if (task.backlog) return { ...task, ...(await backlogResult(task)) };
   let turns = 0;
   // A nextTick callback also runs after all microtasks.
   const turn = (): Promise<void> =>
@@ -60,6 +64,21 @@ async function simulateSeed(task: Task): Promise<Report> {
       digest: nodeDigest(),
       turn,
     })),
+  };
+}
+
+async function backlogResult({ seed, log }: Task): Promise<SimulationResult> {
+  // Imported late, because no other mode needs the peer network.
+  const { simulateBacklog } = await import("./backlog/backlog.ts");
+  const { plan, violations, summary } = await simulateBacklog(seed, log ? console.log : undefined);
+  const drawn = [`outages: ${plan.outage}`, ...plan.kinds.map((kind) => `waiters: ${kind}`)];
+  const calls = 5 * plan.clients * plan.kinds.length;
+  return {
+    ...NOTHING,
+    violations,
+    calls,
+    faults: new Map(drawn.map((name) => [name, 1])),
+    fingerprint: summary,
   };
 }
 
@@ -94,6 +113,8 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
                 its disk, beside the other faults; by default on three or five members
   --liveness    a short history, and then faults that stay or return periodically; while a quorum can work, clients
                 must be served within bounds that follow from the faults; by default on three or five members
+  --backlog     an outage with N and with 4 N waiting clients; the counted work must grow linearly, in short turns,
+                and hold up nobody else; the seed chooses the cluster
   --bail        starts no further history after a failure
   --log         prints the members' logs and the damage; use it with one seed
   --jobs N      processes that simulate (one per core)`;
@@ -108,6 +129,7 @@ const OPTIONS = {
   together: { type: "boolean" },
   degraded: { type: "boolean" },
   liveness: { type: "boolean" },
+  backlog: { type: "boolean" },
   bail: { type: "boolean" },
   log: { type: "boolean" },
   jobs: { type: "string" },
@@ -131,6 +153,9 @@ function main(): void {
   const { damage = false, together = false, degraded = false, liveness = false, log = false } = values;
   if (liveness && (damage || degraded || values.journal || (members ?? 3) < 2))
     refuse(USAGE, "--liveness needs several members, and cannot be combined with another mode");
+  const { backlog = false } = values;
+  if (backlog && (damage || degraded || liveness || values.journal || members !== undefined))
+    refuse(USAGE, "--backlog cannot be combined with --members or another mode");
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;
@@ -158,6 +183,7 @@ function main(): void {
       together,
       degraded,
       liveness,
+      backlog,
       log,
     };
     job.send(task);
@@ -165,7 +191,7 @@ function main(): void {
   };
   const startJob = (): void => {
     const job = fork(fileURLToPath(import.meta.url), [JOB_ARGUMENT], {
-      execArgv: [...process.execArgv, ...NODE_FLAGS],
+      execArgv: [...process.execArgv, ...NODE_FLAGS, ...(backlog ? COUNTING_FLAGS : [])],
       serialization: "advanced",
     });
     let task = sendNext(job);
@@ -225,7 +251,8 @@ class Tally {
     }
     this.#failed++;
     const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.degraded ? "--degraded " : ""}${report.liveness ? "--liveness " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
-    console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${cluster}--seed ${report.seed}`);
+    const mode = report.backlog ? "--backlog " : cluster;
+    console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${mode}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);
   }

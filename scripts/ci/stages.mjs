@@ -80,6 +80,7 @@ export function stages(seed) {
         `node dist/scripts/check/sim.js --seeds 6 --seed ${seed}`,
         `node dist/scripts/check/sim.js --journal --seeds 12 --seed ${seed}`,
         "node dist/scripts/check/sim.js --damage --seeds 8",
+        "node dist/scripts/check/sim.js --backlog --seeds 6",
         [
           "node dist/scripts/check/sim.js --liveness --seeds 6 --jobs 1",
           "node dist/scripts/check/sim.js --degraded --seeds 2 --jobs 1",

@@ -96,6 +96,8 @@ export type MachineOptions = {
   readonly network?: Pick<SimNetwork, "attach">;
   /** The speed of its clock relative to true time; 1 by default. */
   readonly clockRate?: number;
+  /** Called for each process, so that a test can decide when its callbacks run. */
+  readonly wrapClock?: (clock: ProcessClock) => ProcessClock;
   /** Whether the member keeps a lineage file. The simulated network does not compare lineages. */
   readonly hasLineage?: boolean;
   /** Undefined for a member on Raft. */
@@ -270,7 +272,8 @@ export class Machine {
     this.fatal = undefined;
     this.disk.restart();
     const memory = this.#options.newClientMemory?.() ?? new HeldMemory();
-    const clock = this.#options.clock.attach(this.clockDrift);
+    const attached = this.#options.clock.attach(this.clockDrift);
+    const clock = this.#options.wrapClock?.(attached) ?? attached;
     const process: Process = { clock, alive: true, network: undefined, ended: new Set() };
     this.#process = process;
     try {

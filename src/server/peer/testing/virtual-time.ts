@@ -3,7 +3,6 @@
 // does not suffice: on Node 20 it ignores `refresh`.
 import assert from "node:assert/strict";
 import { syncBuiltinESMExports } from "node:module";
-import type { TestContext } from "node:test";
 import timers from "node:timers";
 import timerPromises from "node:timers/promises";
 import { sleep, type Timer } from "../../../ports/clock.ts";
@@ -46,7 +45,7 @@ export class VirtualTime {
   readonly clock = new SimClock();
 
   /** Calls `finish` at the end of the test, while time is still virtual. */
-  constructor(t: TestContext, finish: () => Promise<void>) {
+  constructor(t: { after(hook: () => Promise<void>): void }, finish: () => Promise<void>) {
     const { clock } = this;
     const clear = (timeout: NodeJS.Timeout | VirtualTimeout | undefined): void =>
       timeout instanceof VirtualTimeout ? timeout.cancel() : clearRealTimeout(timeout);

@@ -1,0 +1,79 @@
+// `npm run sim -- --backlog`: plays a seed's outage with N and with 4 N waiting clients, and checks the rules for waiting
+// work (docs/limits.md). It judges by counted steps and virtual time, never by a real clock.
+import { FULL_TURN_MILLIS, STEP_MILLIS } from "./event-loop.ts";
+import { describe, drawPlan, type Plan } from "./plan.ts";
+import { type Recovery, recover } from "./recovery.ts";
+import { WAITERS } from "./waiters.ts";
+
+const WORK_GROWTH_MAX = 5;
+/** Halfway between linear and quadratic growth. One place shows it long before the total does. */
+const PLACE_GROWTH_MAX = 8;
+/** Below this many steps per client, a place may grow faster, as a queue does that the smaller crowd hardly fills. */
+const PLACE_STEPS_PER_CLIENT = 50;
+const TURN_GROWTH_MAX = 1.5;
+const CONNECTIONS_MAX = 256;
+const BYSTANDER_MILLIS_MAX = 2000;
+/** Enough to remove a waiter from its queue, and too little to read a key and respond. */
+const STEPS_PER_DEPARTED_CLIENT = 50;
+
+export type BacklogResult = {
+  readonly plan: Plan;
+  readonly violations: string[];
+  /** The plan and its figures in one line. */
+  readonly summary: string;
+};
+
+export async function simulateBacklog(seed: number, log?: (line: string) => void): Promise<BacklogResult> {
+  const plan = drawPlan(seed);
+  const small = await recover(plan, plan.clients, log);
+  const large = await recover(plan, 4 * plan.clients, log);
+  const broken = [...judgeGrowth(plan, small, large), ...judge(large), ...judge(small)];
+  const both = (figure: (recovery: Recovery) => number): string =>
+    `${Math.round(figure(small))} and ${Math.round(figure(large))}`;
+  const figures = [
+    `${both(({ steps }) => steps)} steps`,
+    `longest turn ${both(turnMillis)} ms`,
+    `bystander ${both(({ bystanderMillis }) => bystanderMillis)} ms`,
+    `${both(({ connectionsMax }) => connectionsMax)} connections`,
+  ];
+  return {
+    plan,
+    violations: broken.length === 0 ? [] : [[describe(plan), ...broken].join("\n    ")],
+    summary: `${describe(plan)}: ${figures.join(", ")}`,
+  };
+}
+
+const turnMillis = ({ longestTurnSteps }: Recovery): number => Math.round(longestTurnSteps * STEP_MILLIS);
+
+/** Leaves out the helpers that all code uses, which would hide their callers. */
+function busiest({ longestTurnPlaces }: Recovery): string {
+  const places = [...longestTurnPlaces].filter(([place]) => !/ in (base|wire)\//.test(place));
+  const names = places.sort(([, a], [, b]) => b - a).map(([place]) => place);
+  return `most steps are in ${names.slice(0, 8).join(", ")}`;
+}
+
+function* judge({ clients, failures, bystanderMillis, connectionsMax }: Recovery): Generator<string> {
+  for (const [reason, count] of failures) yield `${count} of ${clients} clients: ${reason}`;
+  if (bystanderMillis > BYSTANDER_MILLIS_MAX)
+    yield `beside ${clients} clients, a write and a read take ${Math.round(bystanderMillis)} ms under a leader`;
+  if (connectionsMax > CONNECTIONS_MAX)
+    yield `for ${clients} clients, a member opens ${connectionsMax} peer connections at once`;
+}
+
+function* judgeGrowth(plan: Plan, small: Recovery, large: Recovery): Generator<string> {
+  if (large.steps > WORK_GROWTH_MAX * small.steps)
+    yield `the work grows from ${Math.round(small.steps)} to ${Math.round(large.steps)} steps`;
+  for (const [place, steps] of large.stepsByPlace) {
+    const before = small.stepsByPlace.get(place) ?? 0;
+    // Code that only the larger run reaches, such as that for a second log segment, counts in the total alone.
+    if (before === 0) continue;
+    if (steps > PLACE_GROWTH_MAX * before && steps > PLACE_STEPS_PER_CLIENT * large.clients)
+      yield `${place} grows from ${Math.round(before)} to ${Math.round(steps)} steps`;
+  }
+  if (turnMillis(large) > Math.max(FULL_TURN_MILLIS, TURN_GROWTH_MAX * turnMillis(small)))
+    yield `the longest turn grows from ${turnMillis(small)} to ${turnMillis(large)} ms; ${busiest(large)}`;
+  if (small.stepsForNobody === undefined || large.stepsForNobody === undefined) return;
+  const perClient = (large.stepsForNobody - small.stepsForNobody) / (large.clients - small.clients);
+  if (plan.kinds.every((kind) => WAITERS[kind].onlyReads) && perClient > STEPS_PER_DEPARTED_CLIENT)
+    yield `each client that has left still costs ${Math.round(perClient)} steps`;
+}
