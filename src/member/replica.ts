@@ -66,6 +66,8 @@ const APPLY_GAP_MAX = 5000;
  * stays below APPLY_GAP_MAX.
  */
 const BACKLOG_MAX = 3000;
+/** The writes of locks and elections have a higher limit, so that a flood of other writes does not hold them up. */
+export const LOCK_BACKLOG_MAX = 4500;
 
 /** What a proposal needs of the call that has caused it. */
 type Origin = {
@@ -296,8 +298,8 @@ export class Replica {
 }
 
 /** Whether another proposal would be rejected, or would have to wait behind thousands of others. */
-export function isBacklogged({ engine, proposals, conditions }: Replica): boolean {
+export function isBacklogged({ engine, proposals, conditions }: Replica, backlogMax = BACKLOG_MAX): boolean {
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
-  return proposals.backlog >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
+  return proposals.backlog >= backlogMax || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

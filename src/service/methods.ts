@@ -3,7 +3,7 @@ import { HeldMemory } from "../base/held-memory.ts";
 import type { Health } from "../member/health/health.ts";
 import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
-import { isBacklogged, type Replica } from "../member/replica.ts";
+import { isBacklogged, LOCK_BACKLOG_MAX, type Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { TokenGranter } from "../member/requests/grant-token.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
@@ -96,7 +96,7 @@ export function methodTable(
     rules: FLOWS,
     rejectsLate: false,
     bytesMax: Number.POSITIVE_INFINITY,
-    admitsWrites: () => true,
+    admitsWrites: () => !isBacklogged(replica, LOCK_BACKLOG_MAX),
     onLimit: memory.onLimit,
   });
   const { clock, ownDamage, options } = replica;

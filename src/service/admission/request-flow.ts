@@ -1,4 +1,4 @@
-// Determines the flow of a KV request: requests of one flow wait for each other, and flows are served round-robin
+// Determines the flow of a read or write: requests of one flow wait for each other, and flows are served round-robin
 // (fair-queue.ts). A flow consists of the operation (write, read one key, list) and the key's prefix, because in
 // Kubernetes each resource has its own prefix, such as `/registry/events/`.
 import { isLeasePrefix, prefixOf } from "../../base/key-prefix.ts";
@@ -33,6 +33,8 @@ export const FLOWS: ReadonlyMap<string, FlowRule> = new Map([
   ["/etcdserverpb.KV/Put", writeRule((request) => request.decode(decodePutRequest).key)],
   ["/etcdserverpb.KV/DeleteRange", writeRule((request) => request.decode(decodeDeleteRangeRequest).key)],
   ["/etcdserverpb.KV/Txn", writeRule(({ bytes }) => txnKey(bytes))],
+  ["/etcdserverpb.Lease/LeaseGrant", { writes: true, flowOf: () => "grant leases" }],
+  ["/etcdserverpb.Lease/LeaseRevoke", { writes: true, flowOf: () => "revoke leases" }],
 ]);
 
 /**
