@@ -27,7 +27,12 @@ export function cairnOnShippedNode(nodeFlags: readonly string[]): ServerCommand 
 export async function serverNamed(text: string): Promise<ServerCommand> {
   const commit = text.startsWith("etcd") ? undefined : await findCommit(text);
   if (commit === undefined) return await subject(text);
-  const program = join(await programsOf(commit), "etcd");
+  return cairnIn(await programsOf(commit));
+}
+
+/** Runs the server of a `bin` folder on the shipped Node, with its own start flags. */
+export function cairnIn(programs: string): ServerCommand {
+  const program = join(programs, "etcd");
   const flags = /exec node((?: --\S+)*)/.exec(readFileSync(program, "utf8"))?.[1]?.split(" ").slice(1) ?? [];
   return { label: "cairn", argv: [...shippedNode(flags), program] };
 }

@@ -17,6 +17,7 @@ import { FAULTS, type Member, makeCold, mountDisk, NOT_BLOCKED } from "./faults.
 import { Load } from "./load.ts";
 import { longestLag } from "./progress.ts";
 import { recover } from "./recovery.ts";
+import { highestTerm } from "./terms.ts";
 
 export type Task = {
   readonly cell: Cell;
@@ -69,15 +70,6 @@ function chooseVictim(
   const planned = members.at(killsLeader ? 0 : -1)!;
   const alike = members.filter((member) => degraded.includes(member) === degraded.includes(planned));
   return alike.find(({ server }) => (server === load.leader) === killsLeader) ?? planned;
-}
-
-/** The status would not do: a hung member does not respond, and etcd reports only the term of the last applied entry. */
-function highestTerm(members: readonly Member[]): number {
-  const terms = members.flatMap(
-    ({ server }) => server.log().match(/(?<=became [a-z]{6,9} at term )\d+/g) ?? [],
-  );
-  if (terms.length === 0) throw new Error("no member has logged its term");
-  return Math.max(...terms.map(Number));
 }
 
 async function kill({ server, cgroup }: Member): Promise<void> {

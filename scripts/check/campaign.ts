@@ -13,6 +13,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["sound-directories", "interop/sound-directories/run", "the checks for damage, on undamaged data"],
   ["networks", "interop/networks/run", "slow and lossy networks, beside etcd"],
   ["grid", "bench/grid/run", "degraded members, beside etcd"],
+  ["recovery", "bench/recovery/run", "the recovery from outages under a crowd of clients, beside etcd"],
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
   ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
   ["accidents", "interop/incidents/data/run", "the doctor's repairs of data and membership"],

@@ -153,9 +153,9 @@ export const CAMPAIGNS: readonly Campaign[] = [
   },
   {
     schedule: "weekly/grid",
-    covers: ["src/member/health/", "bench/grid/"],
+    covers: ["src/member/health/", "bench/grid/", "bench/recovery/", "interop/go/crowd/"],
     needs: [needs.ROOT, needs.CGROUPS, needs.LOOP_DEVICES],
-    steps: [campaign("grid")],
+    steps: [campaign("grid"), campaign("recovery")],
     sample: campaign("grid reads-hung-two-kill"),
   },
   {

@@ -104,6 +104,7 @@ const peers = {
   network: { module: "interop/go", package: "./network", coldSeconds: 30 },
   dayload: { module: "interop/go", package: "./dayload", coldSeconds: 30, rare: true },
   kubeload: { module: "interop/go", package: "./kubeload", coldSeconds: 30, rare: true },
+  crowd: { module: "interop/go", package: "./crowd", coldSeconds: 30, rare: true },
   conformance: {
     module: "interop/conformance",
     package: "go.etcd.io/etcd/tests/v3/common",

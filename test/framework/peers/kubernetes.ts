@@ -107,7 +107,8 @@ export class Kubernetes {
 
   async waitReady(): Promise<void> {
     const ready = async () => {
-      if (this.#child.exitCode !== null) throw new Error(`exit code ${this.#child.exitCode}`);
+      const exit = this.#child.exitCode ?? this.#child.signalCode;
+      if (exit !== null) throw new Error(`it has exited with ${exit}`);
       return (await this.call("GET", "/readyz")).status === 200;
     };
     try {
