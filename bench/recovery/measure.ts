@@ -1,5 +1,5 @@
 // Measures how one server recovers from each outage under one crowd. The outages share a cluster, but none may begin
-// before that cluster is calm again; after a collapse, the next one gets a new cluster.
+// before the last one is over. After a collapse, the next one gets a new cluster.
 import { spawn } from "node:child_process";
 import { copyFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -35,7 +35,7 @@ export interface Task {
   report(outage: Outage, outcome: Outcome): void;
 }
 
-const CALM_SECONDS_MAX = 30;
+const CALM_SECONDS_MAX = 20;
 /** Ends a crowd whose setup hangs. */
 const SETUP_SECONDS_MAX = 120;
 
@@ -62,13 +62,14 @@ async function startCrowd(cluster: Cluster, { crowd, settings }: Task) {
 async function runOutages(cluster: Cluster, task: Task, pending: Outage[]): Promise<void> {
   const servers = cluster.members.map(({ server }) => server);
   const crowd = await startCrowd(cluster, task);
-  let [outage, isCalm] = [pending[0]!, false];
+  let outage = pending[0]!;
   try {
+    if ((await crowd.observe(CALM_SECONDS_MAX)).writeSeconds === null) {
+      const error = "the cluster does not carry the crowd even without a fault";
+      for (const each of pending.splice(0)) task.report(each, { error });
+    }
     while (pending.length > 0) {
       outage = pending[0]!;
-      for (const server of servers) if (!server.running) server.spawn();
-      if (!isCalm && (await crowd.observe(CALM_SECONDS_MAX)).writeSeconds === null)
-        throw new Error("the cluster does not carry the crowd even without a fault");
       const leader = (await cluster.leader()).server;
       const firstTerm = highestTerm(cluster.members);
       // The lists that the announcement causes must meet the fault, so it comes second.
@@ -81,7 +82,6 @@ async function runOutages(cluster: Cluster, task: Task, pending: Outage[]): Prom
       const extraElections = Math.max(0, highestTerm(cluster.members) - firstTerm - 1);
       task.report(pending.shift()!, { ...found, extraElections });
       if (found.writeSeconds === null) return;
-      isCalm = dead === -1;
     }
   } finally {
     crowd.stop();

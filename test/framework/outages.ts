@@ -21,14 +21,14 @@ async function restart(servers: readonly Server[]): Promise<void> {
   for (const server of servers) server.spawn();
 }
 
-/** Each needs one election. Those that kill come last, because they leave the clients' streams spread unevenly. */
+/** Each needs one election. They can follow each other on one cluster, because only the last leaves a member dead. */
 export const OUTAGES: readonly Outage[] = [
   { name: "pause", title: "leader paused for 8 s", inject: (leader) => freeze([leader], 8000) },
   { name: "quorum", title: "10 s without a quorum", inject: (_, followers) => freeze(followers, 10_000) },
-  { name: "kill", title: "leader killed", inject: (leader) => leader.kill() },
   {
     name: "restart",
     title: "restart of all",
     inject: (leader, followers) => restart([leader, ...followers]),
   },
+  { name: "kill", title: "leader killed", inject: (leader) => leader.kill() },
 ];

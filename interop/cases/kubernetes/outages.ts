@@ -60,11 +60,9 @@ async function surviveOutages(cluster: Cluster, apis: readonly Kubernetes[]): Pr
       leader,
       servers.filter((server) => server !== leader),
     );
-    const dead = servers.filter((server) => !server.running);
     const seconds = await Promise.all(apis.map((api, n) => recover(api, `object-${n}`, outage.name)));
     say(`${outage.title}: ready after ${seconds.map((each) => `${each.toFixed(1)} s`).join(", ")}`);
-    for (const server of dead) server.spawn();
-    for (const server of servers) await server.waitReady();
+    for (const server of servers) if (server.running) await server.waitReady();
   }
 }
 

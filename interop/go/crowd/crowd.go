@@ -41,6 +41,7 @@ type crowd struct {
 	// Since the outage began.
 	failedCalls atomic.Int64
 	lostLeases  sync.Map
+	hasLeases   bool
 	// Makes the API servers list again.
 	outages []chan struct{}
 }
@@ -202,6 +203,7 @@ func (c *crowd) listAndWatch(self *caller, client *clientv3.Client, prefix strin
 
 // startLeaseHolders returns when all leases are granted. Each holder has a keep-alive stream of its own.
 func (c *crowd) startLeaseHolders() {
+	c.hasLeases = true
 	var granted sync.WaitGroup
 	granted.Add(c.scaled(holderCount))
 	c.spawn(c.scaled(holderCount), leaseTTL/3, func(_ int, self *caller, client *clientv3.Client) {
@@ -238,13 +240,16 @@ func (c *crowd) keepAlive(self *caller, lessor clientv3.Lease, id clientv3.Lease
 
 // countLostLeases also asks the cluster, because a holder may not know yet. A cluster that does not answer adds nothing.
 func (c *crowd) countLostLeases() (count int) {
+	if !c.hasLeases {
+		return 0
+	}
 	missing := map[clientv3.LeaseID]bool{}
 	for _, each := range c.callers {
 		if id := each.lease.Load(); id != 0 {
 			missing[clientv3.LeaseID(id)] = true
 		}
 	}
-	ctx, cancel := context.WithTimeout(background, time.Second)
+	ctx, cancel := context.WithTimeout(background, callTimeout)
 	defer cancel()
 	if list, err := c.clients[0].Leases(ctx); err == nil {
 		for _, lease := range list.Leases {

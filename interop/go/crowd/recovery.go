@@ -21,6 +21,8 @@ const (
 	patience = time.Second
 	// Longer than the patience, so that a client whose request was lost in the outage is noticed in time.
 	calmPeriod = 2 * time.Second
+	// For an election, and for the first revocations.
+	expiryMargin = 5 * time.Second
 )
 
 // probe writes through one member at fixed times, whether or not its earlier writes have returned.
@@ -107,6 +109,10 @@ func observe(c *crowd, probes []*probe, limit time.Duration, dead int) observati
 		isFast, isServed := judged-fastSince >= calmPeriod, now()-servedSince >= patience
 		if !(isFast && isServed) && max(fastSince, servedSince) <= began+limit {
 			continue
+		}
+		// A new leader extends all leases, so a backlog can only cost one a whole TTL later.
+		for c.hasLeases && c.longestWait() > patience && now() < began+leaseTTL+expiryMargin {
+			time.Sleep(pollInterval)
 		}
 		found := observation{LostLeases: c.countLostLeases(), FailedCalls: c.failedCalls.Load()}
 		if isServed {
