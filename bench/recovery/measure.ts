@@ -37,7 +37,7 @@ export interface Task {
 
 const CALM_SECONDS_MAX = 20;
 /** Ends a crowd whose setup hangs. */
-const SETUP_SECONDS_MAX = 120;
+const SETUP_SECONDS_MAX = 60;
 
 async function startCrowd(cluster: Cluster, { crowd, settings }: Task) {
   const flags = [...cluster.clientFlags, "--crowd", crowd, "--percent", `${settings.percent}`];

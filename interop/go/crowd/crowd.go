@@ -201,24 +201,21 @@ func (c *crowd) listAndWatch(self *caller, client *clientv3.Client, prefix strin
 	}
 }
 
-// startLeaseHolders returns when all leases are granted. Each holder has a keep-alive stream of its own.
+// startLeaseHolders returns when all holders have begun. Each holder has a keep-alive stream of its own.
 func (c *crowd) startLeaseHolders() {
 	c.hasLeases = true
-	var granted sync.WaitGroup
-	granted.Add(c.scaled(holderCount))
 	c.spawn(c.scaled(holderCount), leaseTTL/3, func(_ int, self *caller, client *clientv3.Client) {
-		lessor, done := clientv3.NewLease(client), sync.OnceFunc(granted.Done)
+		lessor := clientv3.NewLease(client)
 		for {
 			id := retry(c, callTimeout, func(ctx context.Context) (*clientv3.LeaseGrantResponse, error) {
 				return lessor.Grant(ctx, int64(leaseTTL.Seconds()))
 			}).ID
 			self.lease.Store(int64(id))
-			done()
 			c.keepAlive(self, lessor, id)
 			c.lostLeases.Store(id, true)
 		}
 	})
-	granted.Wait()
+	time.Sleep(leaseTTL / 3)
 }
 
 // keepAlive returns when the cluster says that the lease is gone. clientv3 also closes the channel if it only suspects that.
