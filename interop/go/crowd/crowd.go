@@ -27,6 +27,8 @@ const (
 	writerCount, writePeriod = 3000, 5 * time.Second
 	holderCount, leaseTTL    = 5000, 20 * time.Second
 	loginCount, loginPeriod  = 100, 20 * time.Second
+	// clientv3 looks for due renewals this often.
+	renewalTick = 500 * time.Millisecond
 
 	apiServerCount, resourceCount = 3, 100
 	objectCount, objectBytes      = 20000, 1000
@@ -221,9 +223,12 @@ func (c *crowd) startLeaseHolders() {
 // keepAlive returns when the cluster says that the lease is gone. clientv3 also closes the channel if it only suspects that.
 func (c *crowd) keepAlive(self *caller, lessor clientv3.Lease, id clientv3.LeaseID) {
 	for {
-		for range must(lessor.KeepAlive(background, id)) {
-			// clientv3 looks for due renewals twice a second.
-			self.due.Store(int64(now() + leaseTTL/3 + 500*time.Millisecond))
+		if renewUntilLate(self, lessor, id) {
+			// An outage makes all holders renew at the same moment from then on, and the next outage could miss them.
+			pause := rand.N(leaseTTL / 3)
+			self.due.Store(int64(now() + pause + renewalTick))
+			time.Sleep(pause)
+			continue
 		}
 		c.failedCalls.Add(1)
 		left := retry(c, callTimeout, func(ctx context.Context) (*clientv3.LeaseTimeToLiveResponse, error) {
@@ -233,6 +238,19 @@ func (c *crowd) keepAlive(self *caller, lessor clientv3.Lease, id clientv3.Lease
 			return
 		}
 	}
+}
+
+// renewUntilLate returns true after a renewal that had to wait, and false if clientv3 has closed the channel.
+func renewUntilLate(self *caller, lessor clientv3.Lease, id clientv3.LeaseID) bool {
+	ctx, cancel := context.WithCancel(background)
+	defer cancel()
+	for range must(lessor.KeepAlive(ctx, id)) {
+		if self.waited() > patience {
+			return true
+		}
+		self.due.Store(int64(now() + leaseTTL/3 + renewalTick))
+	}
+	return false
 }
 
 // countLostLeases also asks the cluster, because a holder may not know yet. A cluster that does not answer adds nothing.
