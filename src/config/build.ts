@@ -127,7 +127,6 @@ export function buildConfig(input: BuildInput): Config {
     walDir: values.text("wal-dir"),
     member: memberSettings(values),
     journal: journalConfig(values),
-    initialElectionTickAdvance: values.bool("initial-election-tick-advance"),
     raftReadTimeoutMillis: Math.max(RAFT_TIMEOUT_MILLIS_MIN, values.millis("raft-read-timeout")),
     raftWriteTimeoutMillis: Math.max(RAFT_TIMEOUT_MILLIS_MIN, values.millis("raft-write-timeout")),
     snapshotCount: values.number("snapshot-count"),

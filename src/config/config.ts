@@ -92,7 +92,6 @@ export type Config = {
     | { readonly url: string; readonly schema: string; readonly durability: Durability }
     | undefined;
 
-  readonly initialElectionTickAdvance: boolean;
   readonly raftReadTimeoutMillis: number;
   readonly raftWriteTimeoutMillis: number;
 

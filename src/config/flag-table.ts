@@ -66,7 +66,7 @@ const MEMBER = section("Member", [
     "initial-election-tick-advance",
     "bool",
     "true",
-    "No effect: a single member always starts without waiting.",
+    "With pre-vote, a restarted member without a leader campaigns as soon as another one has connected.",
   ],
   ["listen-peer-urls", "urls", "http://localhost:2380", "URLs to listen on for peer traffic."],
   [

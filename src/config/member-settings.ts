@@ -35,6 +35,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
     heartbeatMillis: values.number("heartbeat-interval"),
     electionMillis: values.number("election-timeout"),
     preVote: values.bool("pre-vote"),
+    initialElectionTickAdvance: values.bool("initial-election-tick-advance"),
     earlyCommit: gates.enabled("EarlyCommit"),
     quotaBytes: quota < 0 ? Number.POSITIVE_INFINITY : quota || QUOTA_BYTES_DEFAULT,
     prefixQuotas: prefixQuotas.ok ? prefixQuotas.value : [],

@@ -65,7 +65,7 @@ function member(config: Config): Fields {
     "force-new-cluster": config.member.forceNewCluster,
     "heartbeat-interval": duration(config.member.heartbeatMillis),
     "election-timeout": duration(config.member.electionMillis),
-    "initial-election-tick-advance": config.initialElectionTickAdvance,
+    "initial-election-tick-advance": config.member.initialElectionTickAdvance,
     "snapshot-count": config.snapshotCount,
     "max-wals": config.walFilesMax,
     "max-snapshots": config.snapshotFilesMax,

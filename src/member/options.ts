@@ -40,6 +40,7 @@ export type MemberOptions = {
   readonly heartbeatMillis: number;
   readonly electionMillis: number;
   readonly preVote: boolean;
+  readonly initialElectionTickAdvance: boolean;
   /** If false, the member neither offers early commits as a follower, nor announces entries as a leader. */
   readonly earlyCommit: boolean;
   /** Infinity means no quota. */

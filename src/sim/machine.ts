@@ -61,6 +61,7 @@ export const SIM_MEMBER_OPTIONS: MemberOptions = {
   heartbeatMillis: 100,
   electionMillis: 1000,
   preVote: true,
+  initialElectionTickAdvance: true,
   quotaBytes: Number.POSITIVE_INFINITY,
   requestBytesMax: 1_572_864,
   txnOpsMax: 128,

@@ -76,6 +76,8 @@ export class SimNetwork {
   readonly counts = { sent: 0, lost: 0, doubled: 0, cut: 0, snapshots: 0, copies: 0, logSummaries: 0 };
   /** Removes the log summary from every message, so that each member sees the others as it sees etcd. */
   dropsLogSummaries = false;
+  /** Whether the host of a dead process refuses connections. Otherwise it is silent, as after a power loss. */
+  refusesConnections = false;
   /**
    * Whether members advertise that they accept snapshots as copies of log files. If not, all snapshots are database
    * files, as with etcd.
@@ -117,6 +119,8 @@ export class SimNetwork {
     for (const other of taken === undefined ? this.#endpoints.values() : [])
       if (other !== endpoint) this.#connect(endpoint, other);
     const close = (): void => {
+      if (endpoint.alive && this.refusesConnections)
+        for (const other of this.#endpoints.values()) if (other !== endpoint) this.#refuse(endpoint, other);
       endpoint.alive = false;
       for (const reset of endpoint.resets.splice(0)) reset();
       if (this.#endpoints.get(receiver.localId) === endpoint) this.#endpoints.delete(receiver.localId);
@@ -306,6 +310,13 @@ export class SimNetwork {
     const { localId } = from.receiver;
     this.#transmit(localId, to.receiver.localId, to, () => {
       if (to.alive) to.receiver.reportConnected(localId);
+    });
+  }
+
+  #refuse(dead: Endpoint, to: Endpoint): void {
+    const { localId } = dead.receiver;
+    this.#transmit(localId, to.receiver.localId, to, () => {
+      if (to.alive) to.receiver.reportExited?.(localId);
     });
   }
 

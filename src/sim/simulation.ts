@@ -223,6 +223,7 @@ class Simulation {
         ...(network === undefined ? {} : { network }),
       });
     const network = isCluster ? new SimNetwork(this.#clock, this.#random.fork()) : undefined;
+    if (network !== undefined) network.refusesConnections = this.#random.once(2);
     this.#durable = journal && new DurableCheck(this.#history, journal.database, network!);
     if (this.#durable !== undefined) this.#checks = [this.#durable, new LeaderCheck(this.#history)];
     else

@@ -86,6 +86,13 @@ export class RawNode {
     if (raft.lead !== NONE) raft.electionElapsed = Math.min(raft.electionElapsed, -ticks);
   }
 
+  /** Lets the election timeout of a member without a leader end at the next tick. A leader's message restarts it as usual. */
+  endElectionTimeout(): void {
+    const raft = this.#raft;
+    if (raft.lead === NONE)
+      raft.electionElapsed = Math.max(raft.electionElapsed, raft.randomizedElectionTimeout);
+  }
+
   /** Starts a campaign now, without waiting for the election timeout. */
   campaign(): void {
     step(this.#raft, newMessage(MessageType.MsgHup, NONE));

@@ -36,7 +36,13 @@ test("raft accepts the election settings", () => {
 
 test("without pre-vote, each answered campaign adds a timeout, until there is a leader or a member connects", () => {
   const node = new LoneNode(1, { voters: [1, 2, 3, 4, 5], random: () => 0 });
-  const timing = { clock: new SimClock(), electionTicks: 10, heartbeatMillis: 100, preVote: false };
+  const timing = {
+    clock: new SimClock(),
+    electionTicks: 10,
+    heartbeatMillis: 100,
+    random: () => 0,
+    preVote: false,
+  };
   const timer = new ElectionTimer(node.raw, { isStoringVote: false }, timing);
   const receive = (type: MessageType, from: number): void => {
     const message = { ...newMessage(type, id(1)), from: id(from), term: node.raw.term, reject: true };
@@ -52,7 +58,7 @@ test("without pre-vote, each answered campaign adds a timeout, until there is a 
     });
   assert.deepEqual(campaigns(3, []), [1, 1, 1]);
   assert.deepEqual(campaigns(10), [1, 1, 2, 3, 4, 5, 6, 7, 8, 8]);
-  timer.endBackoff();
+  timer.connected();
   assert.deepEqual(campaigns(3), [1, 1, 2]);
   for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat]) receive(type, 2);
   assert.deepEqual(campaigns(3), [1, 1, 2]);
@@ -64,7 +70,7 @@ function fixture(preVote = true) {
   const log = { retryUnreadable: (): void => void calls.push("retry") } as RawNode["log"];
   const node = { term: 2, lead: id(0), log, tick: (): void => void calls.push("tick") };
   const [clock, disk] = [manualClock(5000), { isStoringVote: false }];
-  const timing = { clock, electionTicks: 10, heartbeatMillis: 100, preVote };
+  const timing = { clock, electionTicks: 10, heartbeatMillis: 100, random: () => 0, preVote };
   return { timer: new ElectionTimer(node as RawNode, disk, timing), node, disk, clock, calls };
 }
 

@@ -1,9 +1,12 @@
 // Election timing. etcd spreads campaigns over a whole election timeout, so that two members rarely campaign at the
 // same time. With pre-vote a campaign cannot disrupt a leader, so half a timeout is enough, which shortens the time
-// without a leader. An election must also end when an fsync takes longer than the timeout (decision 030).
+// without a leader. It need not wait at all when it has news: its leader is gone, or a quorum may be back. An election must
+// also end when an fsync takes longer than the timeout (decision 030).
+import type { MemberId } from "../../base/brand.ts";
 import type { Config } from "../../core/raft/config.ts";
 import { isTransferRequest } from "../../core/raft/election.ts";
 import { type Message, MessageType, NONE } from "../../core/raft/message.ts";
+import { StateType } from "../../core/raft/raft.ts";
 import type { RawNode } from "../../core/raft/raw-node.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { LogThread } from "./log-thread.ts";
@@ -21,12 +24,21 @@ export function elections(electionTicks: number, preVote: boolean): Elections {
 
 /** Votes that take longer than this many election timeouts would let no request finish either. */
 const SLOWDOWN_MAX = 8;
+/** The first early campaign can fail because another member has not had the same news yet. */
+const EARLY_CAMPAIGNS = 2;
+/** In this many ticks, a working leader sends a heartbeat, and a pre-candidate becomes a candidate. */
+const PAUSE_TICKS = 2;
+/** The term of a new cluster's first entries. Its members start one after another, and the first two should not hurry. */
+const BOOTSTRAP_TERM = 1;
 
 type Timing = {
   readonly clock: Pick<Clock, "now">;
   readonly electionTicks: number;
   readonly heartbeatMillis: number;
   readonly preVote: boolean;
+  /** Whether a restarted member campaigns as soon as another one has connected. */
+  readonly initialTickAdvance?: boolean;
+  readonly random: (bound: number) => number;
 };
 type OwnDisk = Pick<LogThread, "isStoringVote">;
 
@@ -40,6 +52,9 @@ export class ElectionTimer {
   #answeredTerm = 0;
   #skipped = 0;
   #transferredAt = Number.NEGATIVE_INFINITY;
+  /** The campaigns that begin before the election timeout, unless the term changes or a leader appears first. */
+  #early: { readonly term: number; campaigns: number; ticks: number } | undefined;
+  #hasHadLeader = false;
 
   constructor(node: RawNode, disk: OwnDisk, timing: Timing) {
     this.#node = node;
@@ -59,7 +74,9 @@ export class ElectionTimer {
     const isTransfer =
       type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
     if (isTransfer && term >= this.#node.term) this.transferBegun();
-    if (this.#node.lead !== NONE) this.endBackoff();
+    if (type === MessageType.MsgPreVote && term > this.#node.term) this.#preVoteReceived(message.from);
+    this.#hasHadLeader ||= this.#node.lead !== NONE;
+    if (this.#node.lead !== NONE) this.#campaigns = 0;
     else if (type === MessageType.MsgVoteResp && term > this.#answeredTerm && !this.#timing.preVote) {
       this.#answeredTerm = term;
       this.#campaigns++;
@@ -72,9 +89,33 @@ export class ElectionTimer {
     this.#transferredAt = this.#timing.clock.now();
   }
 
+  #preVoteReceived(from: MemberId): void {
+    // Only a leader that has stepped down or restarted asks for the next term.
+    if (from === this.#node.lead) this.#node.forgetLeader();
+    // Two candidates would split the vote.
+    if (this.#early !== undefined) this.#early.ticks = Math.max(this.#early.ticks, PAUSE_TICKS);
+  }
+
   /** Call when a member has connected, because the next campaign may find a quorum that the earlier ones lacked. */
-  endBackoff(): void {
+  connected(): void {
     this.#campaigns = 0;
+    if (this.#hasHadLeader || this.#timing.initialTickAdvance === true) this.#campaignEarly(PAUSE_TICKS);
+  }
+
+  /** Call when a member's process has ended. A wrong report costs no election, unless a quorum gets it. */
+  exited(id: MemberId): void {
+    if (id !== this.#node.lead || !this.#timing.preVote) return;
+    this.#node.forgetLeader();
+    this.#campaignEarly(1);
+  }
+
+  #campaignEarly(ticks: number): void {
+    const { lead, term, state } = this.#node;
+    if (!this.#timing.preVote || lead !== NONE || state === StateType.Candidate || term <= BOOTSTRAP_TERM)
+      return;
+    const drawn = ticks + this.#timing.random(2);
+    const planned = this.#early?.term === term ? this.#early.ticks : drawn;
+    this.#early = { term, campaigns: EARLY_CAMPAIGNS, ticks: Math.min(planned, drawn) };
   }
 
   /** Advances the clock of a member that is neither the leader nor the only voter. */
@@ -85,7 +126,19 @@ export class ElectionTimer {
       return;
     }
     this.#skipped = 0;
+    this.#tickEarly();
     node.tick();
+  }
+
+  #tickEarly(): void {
+    const [node, early] = [this.#node, this.#early];
+    if (early === undefined) return;
+    if (node.lead !== NONE || node.term !== early.term || early.campaigns === 0) this.#early = undefined;
+    else if (--early.ticks === 0) {
+      node.endElectionTimeout();
+      early.campaigns--;
+      early.ticks = PAUSE_TICKS + this.#timing.random(2);
+    }
   }
 
   /**

@@ -24,7 +24,7 @@ function fixture({ isOwnHistory = true, isTimely = true } = {}) {
     reportSnapshot: record("snapshot"),
   };
   const history: Partial<HistoryGuard> = { admits: () => isOwnHistory, forget: record("forget") };
-  const timer: Partial<ElectionTimer> = { admits: () => isTimely, endBackoff: record("end backoff") };
+  const timer: Partial<ElectionTimer> = { admits: () => isTimely, connected: record("end backoff") };
   const memory = ampleMemory();
   const inbox = new Inbox({
     node: node as RawNode,

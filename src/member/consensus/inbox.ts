@@ -72,7 +72,11 @@ export class Inbox {
 
   reportConnected(id: MemberId): void {
     this.#parts.history.forget(id);
-    this.#parts.electionTimer.endBackoff();
+    this.#parts.electionTimer.connected();
+  }
+
+  reportExited(id: MemberId): void {
+    this.#report(() => this.#parts.electionTimer.exited(id));
   }
 
   reportUnreachable(id: MemberId): void {

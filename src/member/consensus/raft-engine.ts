@@ -100,6 +100,7 @@ export type RaftEngineOptions = {
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
   readonly preVote: boolean;
+  readonly initialTickAdvance?: boolean;
   readonly earlyCommit: boolean;
   /** The timeout for reads that get no read index and for proposals that find no leader. */
   readonly requestTimeoutMillis: number;

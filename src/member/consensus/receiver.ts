@@ -38,6 +38,7 @@ export function newReceiver(
     },
     receiveSnapshot: (message, body) => snapshots.receive(message, body),
     reportConnected: (id) => report(() => inbox.reportConnected(id)),
+    reportExited: (id) => report(() => inbox.reportExited(id)),
     reportUnreachable: (id) => report(() => inbox.reportUnreachable(id)),
     reportSnapshot: (id, failed) => report(() => snapshots.reported(id, failed)),
   };

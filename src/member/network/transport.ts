@@ -91,6 +91,8 @@ export interface TransportReceiver {
   receiveSnapshot(message: Message, body: AsyncIterable<Uint8Array>): Promise<void>;
   /** Called when a member connects or reconnects, so that messages to it can be delivered. */
   reportConnected(id: MemberId): void;
+  /** Called once after the connections with a member have closed, if its host then refuses a new one. */
+  reportExited?(id: MemberId): void;
   reportUnreachable(id: MemberId): void;
   reportSnapshot(id: MemberId, failed: boolean): void;
 }

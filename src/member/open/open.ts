@@ -314,6 +314,7 @@ function newEngine(
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: electionTicks(options),
       preVote: options.preVote,
+      initialTickAdvance: options.initialElectionTickAdvance,
       earlyCommit: options.earlyCommit,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),

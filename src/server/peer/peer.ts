@@ -59,6 +59,8 @@ export class Peer {
   readonly #received = new ReceivedProposals();
   #probers: readonly Prober[];
   #reporting = false;
+  /** True from a connection of the other member until its exit is reported. */
+  #isRunning = false;
   #stopped = false;
 
   constructor(id: MemberId, urls: readonly string[], context: PeerContext) {
@@ -114,6 +116,7 @@ export class Peer {
         proposals: kind === "message" ? this.#received : undefined,
         deliver,
         onRemoved,
+        onRefused: () => this.#refused(),
       });
     this.#readers = [reader("msgappv2"), reader("message")];
     for (const each of this.#readers) each.start();
@@ -180,7 +183,15 @@ export class Peer {
     for (const message of this.#pipeline.takeProposals()) this.send(message);
     this.flush();
     this.#context.dialer.resetBackoff(this.#picker.urls);
+    this.#isRunning = true;
     this.#context.receiver.reportConnected(this.id);
+  }
+
+  /** A member that is still connected to this one runs, although its URL is wrong or a firewall rejects it. */
+  #refused(): void {
+    if (!this.#isRunning || this.#messageWriter.working) return;
+    this.#isRunning = false;
+    this.#context.receiver.reportExited?.(this.id);
   }
 
   stop(): void {

@@ -54,6 +54,8 @@ export type StreamReaderOptions = {
   readonly deliver: (message: Message) => void;
   /** Called when the other member reports that this one was removed from the cluster. */
   readonly onRemoved: () => void;
+  /** Called when the other host says that nothing listens on the port. */
+  readonly onRefused: () => void;
 };
 
 /** The first version with the current stream paths. */
@@ -158,6 +160,8 @@ export class StreamReader {
       data: (part) => body?.data(part),
       ended: (error) => {
         this.#attempts.delete(get);
+        if ((error?.cause as NodeJS.ErrnoException | undefined)?.code === "ECONNREFUSED")
+          this.#options.onRefused();
         if (body === undefined) this.#failed(url, error?.message ?? "EOF");
         else body.ended(error);
       },

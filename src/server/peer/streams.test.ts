@@ -336,3 +336,15 @@ test("nothing behind an invalid frame is delivered, even if it arrives in the sa
   await network.advance();
   assert.deepEqual([b.messages.length, b.count(LOST)], [1, 1]);
 });
+
+test("a member that has ended is reported once, and one that is still connected never is", async (t) => {
+  const network = new MemoryNetwork(t);
+  const [a, b] = await network.pair();
+  a.network.transport.updatePeer(b.localId, ["http://nowhere:2380"]);
+  for (const link of network.linksOf("GET /raft/stream/message/a")) link.server.destroy();
+  await network.advance(1000);
+  assert.equal(a.count("exited"), 0);
+  await network.stop(b);
+  await network.advance(1000);
+  assert.equal(a.count("exited", { id: b.localId }), 1);
+});

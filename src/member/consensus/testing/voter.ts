@@ -74,6 +74,7 @@ export class Voter {
       clock,
       electionTicks: ELECTION_TICKS,
       heartbeatMillis: HEARTBEAT_MILLIS,
+      random: (bound) => random.below(bound),
       preVote: preVote || !rules.includes("backoff"),
     });
     clock.after(HEARTBEAT_MILLIS * random.fraction(), this.#tick);

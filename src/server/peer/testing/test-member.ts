@@ -165,6 +165,10 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     this.event("connected", { id });
   }
 
+  reportExited(id: MemberId): void {
+    this.event("exited", { id });
+  }
+
   reportUnreachable(id: MemberId): void {
     this.event("unreachable", { id });
   }
