@@ -118,3 +118,32 @@ test("only responses to votes slow the timer down, once for each term, and only 
     assert.deepEqual(calls, expected);
   }
 });
+
+test("a follower votes for its own leader's next term, even if an old append follows the pre-vote", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], ...elections(10, true) });
+  const timing = {
+    clock: new SimClock(),
+    electionTicks: 10,
+    heartbeatMillis: 100,
+    random: () => 0,
+    preVote: true,
+  };
+  const timer = new ElectionTimer(node.raw, { isStoringVote: false }, timing);
+  const receive = (type: MessageType, from: number, term: number): void => {
+    const message = {
+      ...newMessage(type, id(1)),
+      from: id(from),
+      term,
+      logTerm: type === MessageType.MsgApp ? 0 : 2,
+    };
+    if (timer.admits(message)) node.raw.step(message);
+  };
+  receive(MessageType.MsgApp, 2, 2);
+  receive(MessageType.MsgVote, 3, 3);
+  assert.deepEqual([node.raw.lead, node.raw.term], [id(2), 2], "another member cannot depose the leader");
+  receive(MessageType.MsgPreVote, 2, 3);
+  assert.equal(node.raw.lead, id(0));
+  receive(MessageType.MsgApp, 2, 2);
+  receive(MessageType.MsgVote, 2, 3);
+  assert.equal(node.raw.term, 3);
+});

@@ -74,7 +74,8 @@ export class ElectionTimer {
     const isTransfer =
       type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
     if (isTransfer && term >= this.#node.term) this.transferBegun();
-    if (type === MessageType.MsgPreVote && term > this.#node.term) this.#preVoteReceived(message.from);
+    const asksForVote = type === MessageType.MsgPreVote || type === MessageType.MsgVote;
+    if (asksForVote && term > this.#node.term) this.#voteRequested(message.from);
     this.#hasHadLeader ||= this.#node.lead !== NONE;
     if (this.#node.lead !== NONE) this.#campaigns = 0;
     else if (type === MessageType.MsgVoteResp && term > this.#answeredTerm && !this.#timing.preVote) {
@@ -89,8 +90,8 @@ export class ElectionTimer {
     this.#transferredAt = this.#timing.clock.now();
   }
 
-  #preVoteReceived(from: MemberId): void {
-    // Only a leader that has stepped down or restarted asks for the next term.
+  #voteRequested(from: MemberId): void {
+    // Only a leader that has stepped down or restarted asks for the next term. Its last appends may arrive between its two requests.
     if (from === this.#node.lead) this.#node.forgetLeader();
     // Two candidates would split the vote.
     if (this.#early !== undefined) this.#early.ticks = Math.max(this.#early.ticks, PAUSE_TICKS);
