@@ -1,11 +1,13 @@
 // Goal: a follower commits exactly what it and its leader have flushed in this term, and the leader's reads cover that.
 // Method: one node, whose peers the test plays.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY } from "../../base/bytes.ts";
 import { ConfChangeType } from "./conf-change.ts";
 import { LOCAL_APPEND_THREAD, type Message, newMessage, newSnapshot, MessageType as T } from "./message.ts";
 import { confState, id, LoneNode, type LoneOptions, logOf } from "./testing/lone-node.ts";
+import { proposedChange } from "./testing/proposed-change.ts";
 
 const earlyCommit = { isOffered: () => true, isDistant: () => true };
 
@@ -43,12 +45,14 @@ test("nothing is announced to a learner, among five voters, nearby, or during a 
     [],
   );
   const node = leader([2, 3]);
-  node.raw.proposeConfChange({
-    version: 2,
-    transition: 0,
-    changes: [{ type: ConfChangeType.AddNode, nodeId: id(4) }],
-    context: EMPTY,
-  });
+  node.raw.proposeAll(
+    proposedChange({
+      version: 2,
+      transition: 0,
+      changes: [{ type: ConfChangeType.AddNode, nodeId: id(4) }],
+      context: EMPTY,
+    }),
+  );
   assert.deepEqual(announcements(node.propose("a")), []);
 });
 
@@ -203,7 +207,7 @@ test("announcements resume as soon as a membership change is applied", () => {
     nodeId: id(4),
     context: EMPTY,
   } as const;
-  node.raw.proposeConfChange(removal);
+  node.raw.proposeAll(proposedChange(removal));
   node.pump();
   node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
   assert.deepEqual(announcements(node.propose("a")), ["3 to 2", "3 to 3"]);

@@ -1,5 +1,6 @@
 // Goal: membership changes happen one at a time, through joint configurations where needed, starting from a
 // bootstrap. The traces compare every step with etcd's; these tests check what the application relies on.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
@@ -7,6 +8,7 @@ import { ConfChangeTransition, ConfChangeType } from "./conf-change.ts";
 import { decodeConfChange } from "./conf-change-codec.ts";
 import { EntryType, newMessage, newSnapshot, MessageType as T } from "./message.ts";
 import { confState, id, ids, LoneNode, newLeader } from "./testing/lone-node.ts";
+import { proposedChange } from "./testing/proposed-change.ts";
 
 test("bootstrap writes the members as committed changes, which the application applies again", () => {
   const node = new LoneNode(1, { voters: [] });
@@ -44,7 +46,7 @@ test("a second membership change becomes an empty entry until the first is appli
       nodeId: id(target),
       context: EMPTY,
     } as const;
-    assert.equal(node.raw.proposeConfChange(change), undefined);
+    assert.equal(node.raw.proposeAll(proposedChange(change)), undefined);
     node.pump();
   };
   add(4);
@@ -64,7 +66,7 @@ test("the leader leaves an automatic joint configuration as soon as the change i
     { type: ConfChangeType.AddLearnerNode, nodeId: id(3) },
   ];
   const transition = ConfChangeTransition.Auto;
-  node.raw.proposeConfChange({ version: 2, transition, changes, context: EMPTY });
+  node.raw.proposeAll(proposedChange({ version: 2, transition, changes, context: EMPTY }));
   node.pump();
   node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
   const { config: joint } = node.raw.status();

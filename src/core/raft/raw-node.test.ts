@@ -1,5 +1,6 @@
 // Goal: RawNode's contract with the member: which calls fail and how, the content and order of each Ready,
 // the effect of limits, and starting and restarting.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, utf8ToBytes } from "../../base/bytes.ts";
@@ -22,6 +23,7 @@ import { RawNode } from "./raw-node.ts";
 import { describeStatus } from "./status.ts";
 import { confState, id, LoneNode, type LoneOptions, logOf, newLeader } from "./testing/lone-node.ts";
 import { MemoryStorage } from "./testing/memory-storage.ts";
+import { proposedChange } from "./testing/proposed-change.ts";
 
 const normal = (text: string): Entry => newEntry(0, 0, EntryType.Normal, utf8ToBytes(text));
 
@@ -153,8 +155,11 @@ test("a membership change that the byte limit drops does not block the next one"
   node.step(T.MsgAppResp, 2, { term: 1, index: 1 });
   node.propose("x");
   const change = { version: 1, id: 0n, type: 0, nodeId: id(9), context: EMPTY } as const;
-  assert.equal(node.raw.proposeConfChange({ ...change, context: new Uint8Array(99) }), PROPOSAL_DROPPED);
-  assert.equal(node.raw.proposeConfChange(change), undefined);
+  assert.equal(
+    node.raw.proposeAll(proposedChange({ ...change, context: new Uint8Array(99) })),
+    PROPOSAL_DROPPED,
+  );
+  assert.equal(node.raw.proposeAll(proposedChange(change)), undefined);
   node.pump();
   assert.ok(node.readies.flatMap((ready) => ready.entries).at(-1)!.data.length > 1);
 });

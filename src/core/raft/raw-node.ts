@@ -2,10 +2,8 @@
 // proposals), output as Ready. It never sends, writes or waits.
 
 import type { MemberId } from "../../base/brand.ts";
-import { EMPTY } from "../../base/bytes.ts";
 import { bootstrap, type Peer } from "./bootstrap.ts";
 import { type ConfChange, type ConfChangeV2, confChangeAsV2 } from "./conf-change.ts";
-import { encodeConfChange } from "./conf-change-codec.ts";
 import type { Config } from "./config.ts";
 import type { Announcements } from "./early-commit.ts";
 import { type RaftError, STEP_LOCAL_MESSAGE, STEP_PEER_NOT_FOUND } from "./errors.ts";
@@ -102,13 +100,6 @@ export class RawNode {
   propose(data: Uint8Array): RaftError | undefined {
     if (this.#raft.state === StateType.Leader) return proposeOne(this.#raft, EntryType.Normal, data);
     return this.proposeAll([newEntry(0, 0, EntryType.Normal, data)]);
-  }
-
-  /** Proposes a membership change. Pass `undefined` to exit the joint configuration. */
-  proposeConfChange(change: ConfChange | ConfChangeV2 | undefined): RaftError | undefined {
-    const type = change?.version === 1 ? EntryType.ConfChange : EntryType.ConfChangeV2;
-    const data = change === undefined ? EMPTY : encodeConfChange(change);
-    return this.proposeAll([newEntry(0, 0, type, data)]);
   }
 
   /**

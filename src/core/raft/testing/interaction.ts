@@ -1,5 +1,6 @@
 // Runs the commands of the interaction traces on an InteractionEnv and returns the output that the trace
 // expects. Test support only.
+
 import { assert } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
@@ -11,6 +12,7 @@ import { jointHas } from "../quorum/joint.ts";
 import { describeState } from "../raft.ts";
 import { describeProgressMap } from "../tracker/progress.ts";
 import type { InteractionEnv, NodeOptions, Recipient, TestNode } from "./interaction-env.ts";
+import { proposedChange } from "./proposed-change.ts";
 
 const INFLIGHT_MESSAGES = 0x7fff_ffff;
 
@@ -217,7 +219,7 @@ function proposeConfChange(env: InteractionEnv, directive: Directive): string | 
     }
     change = { version: 1, id: 0n, type: only.type, nodeId: only.nodeId, context: EMPTY };
   }
-  return firstNode(env, directive).raw.proposeConfChange(change)?.message;
+  return firstNode(env, directive).raw.proposeAll(proposedChange(change))?.message;
 }
 
 function reportUnreachable(env: InteractionEnv, directive: Directive): string | undefined {

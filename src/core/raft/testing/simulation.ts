@@ -1,5 +1,6 @@
 // A cluster of SimMembers on a network that loses, duplicates, reorders and blocks messages, all determined
 // by one seed. After the faults end, the members must agree again. Test support only.
+
 import { assert, unreachable } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
@@ -8,6 +9,7 @@ import { type ConfChangeSingle, ConfChangeTransition, ConfChangeType } from "../
 import { type ConfState, EntryType, type Message, MessageType, newEntry } from "../message.ts";
 import { isJoint } from "../quorum/joint.ts";
 import { StateType } from "../raft.ts";
+import { proposedChange } from "./proposed-change.ts";
 import { SafetyChecker } from "./safety.ts";
 import { SimMember, type SimOptions } from "./sim-member.ts";
 
@@ -290,7 +292,7 @@ export class Simulation {
     if (!this.#changesMembers || !member.running || member.raw.state !== StateType.Leader) return;
     const { voters } = member.raw.status().config;
     if (isJoint(voters)) {
-      member.with((raw) => raw.proposeConfChange(undefined));
+      member.with((raw) => raw.proposeAll(proposedChange(undefined)));
       return;
     }
     const target = this.#anyMember().id;
@@ -302,7 +304,7 @@ export class Simulation {
     const first: ConfChangeSingle = { type, nodeId: target };
     if (this.#chance(50)) {
       member.with((raw) =>
-        raw.proposeConfChange({ version: 1, id: 0n, type, nodeId: target, context: EMPTY }),
+        raw.proposeAll(proposedChange({ version: 1, id: 0n, type, nodeId: target, context: EMPTY })),
       );
       return;
     }
@@ -315,7 +317,7 @@ export class Simulation {
       ConfChangeTransition.JointImplicit,
       ConfChangeTransition.JointExplicit,
     ][this.#random(3)]!;
-    member.with((raw) => raw.proposeConfChange({ version: 2, transition, changes, context: EMPTY }));
+    member.with((raw) => raw.proposeAll(proposedChange({ version: 2, transition, changes, context: EMPTY })));
   }
 
   #otherThan(id: MemberId): MemberId {
@@ -361,7 +363,7 @@ export class Simulation {
     const leader = this.#leader();
     if (leader === undefined) return;
     if (isJoint(leader.raw.status().config.voters)) {
-      leader.with((raw) => raw.proposeConfChange(undefined));
+      leader.with((raw) => raw.proposeAll(proposedChange(undefined)));
     }
     this.#propose(leader);
   }
