@@ -73,6 +73,10 @@ test("keys of other forms share a few flows", () => {
 
 test("a request that cannot be decoded or is empty has a flow", () => {
   for (const [path, { flowOf: nameOf }] of FLOWS) {
+    if (path.startsWith("/etcdserverpb.Lease/")) {
+      assert.match(nameOf(requestOf(Uint8Array.of(0x0a, 0xff))), /^(grant|revoke) leases$/, path);
+      continue;
+    }
     assert.equal(nameOf(requestOf(Uint8Array.of(0x0a, 0xff))), "", path);
     assert.match(nameOf(requestOf(new Uint8Array(0))), / $/, path);
   }
