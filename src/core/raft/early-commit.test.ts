@@ -1,6 +1,5 @@
 // Goal: a follower commits exactly what it and its leader have flushed in this term, and the leader's reads cover that.
 // Method: one node, whose peers the test plays.
-
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY } from "../../base/bytes.ts";

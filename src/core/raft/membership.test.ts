@@ -1,6 +1,5 @@
 // Goal: membership changes happen one at a time, through joint configurations where needed, starting from a
 // bootstrap. The traces compare every step with etcd's; these tests check what the application relies on.
-
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";

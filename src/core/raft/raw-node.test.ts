@@ -1,6 +1,5 @@
 // Goal: RawNode's contract with the member: which calls fail and how, the content and order of each Ready,
 // the effect of limits, and starting and restarting.
-
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, utf8ToBytes } from "../../base/bytes.ts";

@@ -1,6 +1,5 @@
 // Runs the commands of the interaction traces on an InteractionEnv and returns the output that the trace
 // expects. Test support only.
-
 import { assert } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { EMPTY, utf8ToBytes } from "../../../base/bytes.ts";

@@ -1,6 +1,5 @@
 // A cluster of SimMembers on a network that loses, duplicates, reorders and blocks messages, all determined
 // by one seed. After the faults end, the members must agree again. Test support only.
-
 import { assert, unreachable } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
