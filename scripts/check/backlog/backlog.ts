@@ -1,5 +1,6 @@
 // `npm run sim -- --backlog`: plays a seed's outage with N and with 4 N waiting clients, and checks the rules for waiting
 // work (docs/limits.md). It judges by counted steps and virtual time, never by a real clock.
+import { BATCH_ENTRIES_MAX } from "../../../src/member/journal/proposal-queue.ts";
 import { FULL_TURN_MILLIS, STEP_MILLIS } from "./event-loop.ts";
 import { describe, drawPlan, type Plan } from "./plan.ts";
 import { type Recovery, recover } from "./recovery.ts";
@@ -70,7 +71,10 @@ function* judgeGrowth(plan: Plan, small: Recovery, large: Recovery): Generator<s
     if (steps > PLACE_GROWTH_MAX * before && steps > PLACE_STEPS_PER_CLIENT * large.clients)
       yield `${place} grows from ${Math.round(before)} to ${Math.round(steps)} steps`;
   }
-  if (turnMillis(large) > Math.max(FULL_TURN_MILLIS, TURN_GROWTH_MAX * turnMillis(small)))
+  // A row of the journal is applied as a whole, so that turn grows until the crowd fills a row.
+  const rowGrowth = plan.journal ? Math.min(4, BATCH_ENTRIES_MAX / plan.clients) : 0;
+  const turnGrowthMax = Math.max(TURN_GROWTH_MAX, 1.1 * rowGrowth);
+  if (turnMillis(large) > Math.max(FULL_TURN_MILLIS, turnGrowthMax * turnMillis(small)))
     yield `the longest turn grows from ${turnMillis(small)} to ${turnMillis(large)} ms; ${busiest(large)}`;
   if (small.stepsForNobody === undefined || large.stepsForNobody === undefined) return;
   const perClient = (large.stepsForNobody - small.stepsForNobody) / (large.clients - small.clients);

@@ -9,8 +9,11 @@ import { meter } from "./meter.ts";
 export const STEP_MILLIS = 0.0001;
 /** Up to a heartbeat interval, a turn delays nothing. Turns may grow until their slices and batches are full. */
 export const FULL_TURN_MILLIS = 100;
-/** A real server also reads only a part of its input per turn. */
-const INPUTS_PER_TURN = 64;
+/**
+ * About the small requests in one read of 64 KiB. With far fewer, a backlog would wait in the socket instead of the fair
+ * queue, and each request would run before its cancellation is read.
+ */
+const INPUTS_PER_TURN = 512;
 
 export type Source = "peers" | "crowd" | "bystander";
 type Callback = () => void;

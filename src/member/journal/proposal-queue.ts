@@ -4,7 +4,7 @@ import type { Proposal } from "./row.ts";
 
 /** The maximum size of a row or message, unless a single entry is larger. A row is applied in one turn. */
 const BATCH_BYTES_MAX = 1 << 20;
-const BATCH_ENTRIES_MAX = 2048;
+export const BATCH_ENTRIES_MAX = 2048;
 /** Twice the limit for proposals from a member's own clients. */
 const QUEUED_BYTES_MAX = 512 << 20;
 const QUEUED_MAX = 200_000;
