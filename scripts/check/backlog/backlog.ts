@@ -11,8 +11,6 @@ const WORK_GROWTH_MAX = 5;
 const PLACE_GROWTH_MAX = 8;
 /** Below this many steps per client, a place may grow faster, as a queue does that the smaller crowd hardly fills. */
 const PLACE_STEPS_PER_CLIENT = 50;
-/** A cost may grow up to a bound, as a search does until its leaf is full. So a run with 8 N must confirm the growth. */
-const PLACE_DOUBLING_MAX = Math.sqrt(PLACE_GROWTH_MAX);
 const TURN_GROWTH_MAX = 1.5;
 const CONNECTIONS_MAX = 256;
 const BYSTANDER_MILLIS_MAX = 2000;
@@ -30,15 +28,12 @@ export async function simulateBacklog(seed: number, log?: (line: string) => void
   const plan = drawPlan(seed);
   const small = await recover(plan, plan.clients, log);
   const large = await recover(plan, 4 * plan.clients, log);
-  const suspects = fastGrowingPlaces(small, large);
+  const suspects = fastGrowing(small, large);
   const largest = suspects.length === 0 ? large : await recover(plan, 8 * plan.clients, log);
-  const growing = suspects.flatMap((place) => {
-    const [first, second, third] = [small, large, largest].map((run) =>
-      Math.round(run.stepsByPlace.get(place) ?? 0),
-    );
-    return third! > PLACE_DOUBLING_MAX * second!
-      ? [`${place} grows from ${first} to ${second} and ${third} steps`]
-      : [];
+  const growing = suspects.flatMap(({ name, growthMax, stepsOf }) => {
+    const [first, second, third] = [small, large, largest].map((run) => Math.round(stepsOf(run)));
+    const goesOn = third! > Math.sqrt(growthMax) * second!;
+    return goesOn ? [`${name} grows from ${first} to ${second} and ${third} steps`] : [];
   });
   const broken = [...growing, ...judgeGrowth(plan, small, large), ...judge(large), ...judge(small)];
   const both = (figure: (recovery: Recovery) => number): string =>
@@ -73,17 +68,24 @@ function* judge({ clients, failures, bystanderMillis, connectionsMax }: Recovery
     yield `for ${clients} clients, a member opens ${connectionsMax} peer connections at once`;
 }
 
-function fastGrowingPlaces(small: Recovery, large: Recovery): string[] {
-  return [...large.stepsByPlace].flatMap(([place, steps]) => {
+type Cost = { readonly name: string; readonly growthMax: number; stepsOf(run: Recovery): number };
+
+/**
+ * A run with 8 N must confirm these. A cost per client may grow up to a bound: that of a search until its leaf is full,
+ * and that of a crowd until one batch before the outage no longer serves much of it.
+ */
+function fastGrowing(small: Recovery, large: Recovery): Cost[] {
+  const costs: Cost[] = [{ name: "the work", growthMax: WORK_GROWTH_MAX, stepsOf: ({ steps }) => steps }];
+  for (const [name, steps] of large.stepsByPlace) {
+    const stepsOf = (run: Recovery): number => run.stepsByPlace.get(name) ?? 0;
     // Code that only the larger run reaches, such as that for a second log segment, counts in the total alone.
-    const before = small.stepsByPlace.get(place) || Number.POSITIVE_INFINITY;
-    return steps > PLACE_GROWTH_MAX * before && steps > PLACE_STEPS_PER_CLIENT * large.clients ? [place] : [];
-  });
+    if (stepsOf(small) > 0 && steps > PLACE_STEPS_PER_CLIENT * large.clients)
+      costs.push({ name, growthMax: PLACE_GROWTH_MAX, stepsOf });
+  }
+  return costs.filter(({ growthMax, stepsOf }) => stepsOf(large) > growthMax * stepsOf(small));
 }
 
 function* judgeGrowth(plan: Plan, small: Recovery, large: Recovery): Generator<string> {
-  if (large.steps > WORK_GROWTH_MAX * small.steps)
-    yield `the work grows from ${Math.round(small.steps)} to ${Math.round(large.steps)} steps`;
   // A row of the journal is applied as a whole, so that turn grows until the crowd fills a row.
   const rowGrowth = plan.journal ? Math.min(4, BATCH_ENTRIES_MAX / plan.clients) : 0;
   const turnGrowthMax = Math.max(TURN_GROWTH_MAX, 1.1 * rowGrowth);
