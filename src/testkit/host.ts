@@ -7,7 +7,6 @@ import type { Config } from "../config/config.ts";
 import type { Member } from "../member/member.ts";
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
 import { openMember } from "../member/open/open.ts";
-import type { World } from "../member/world.ts";
 import { nodeDigest } from "../node/digest.ts";
 import { createLogger, type NodeLogger } from "../node/logger/logger.ts";
 import type { MetricsRegistry } from "../node/metrics/registry.ts";
@@ -17,7 +16,8 @@ import type { Disk } from "../ports/disk.ts";
 import { ClientEdge } from "../server/embed/client-edge.ts";
 import { memberOptions } from "../server/embed/networked-member.ts";
 import { serverMetrics, signedTokens } from "../server/embed/server.ts";
-import { nodeWorld } from "../server/embed/world.ts";
+import { type NodeWorld, nodeWorld } from "../server/embed/world.ts";
+import { publicNames } from "../server/metrics/key-labels.ts";
 import { registerMember, registerTransport } from "../server/metrics/member.ts";
 import { HealthService } from "../service/health.ts";
 import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
@@ -182,6 +182,7 @@ export class Host {
     run.member = member;
     member.departure.announced.add(() => void this.kill());
     registerMember(metrics, member, world.clientMemory);
+    world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access, false));
     const intercept = { methods: this.#around.methods, connection: this.#remember };
     const parts = { config, member, metrics, processMetrics, intercept, logger: run.logger };
     const edge = new ClientEdge({
@@ -199,11 +200,7 @@ export class Host {
     void edge.publish();
   }
 
-  async #world(
-    run: Run,
-    config: Config,
-    metrics: MetricsRegistry,
-  ): Promise<World & Required<Pick<World, "clientMemory">>> {
+  async #world(run: Run, config: Config, metrics: MetricsRegistry): Promise<NodeWorld> {
     const { sandbox, logger } = run;
     const real = nodeWorld(config, logger, metrics, await signedTokens(config, logger));
     const disk = this.plan.isPrivate

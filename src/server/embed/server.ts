@@ -31,6 +31,7 @@ import { Metronome } from "../../ports/metronome.ts";
 import { HealthService } from "../../service/health.ts";
 import { registerCertificates } from "../metrics/certificates.ts";
 import { JournalMetrics } from "../metrics/journal.ts";
+import { publicNames } from "../metrics/key-labels.ts";
 import { registerMember, registerTransport } from "../metrics/member.ts";
 import { registerPrefixes } from "../metrics/prefixes.ts";
 import { registerVolumes } from "../metrics/volumes.ts";
@@ -131,7 +132,9 @@ async function startParts(
   removal.watch(member);
   warnOfLowMemory(member.replica);
   registerMember(metrics, member, world.clientMemory);
-  registerPrefixes(metrics, member.replica, config.listenMetricsUrls.length > 0);
+  const hasMetricsPort = config.listenMetricsUrls.length > 0;
+  registerPrefixes(metrics, member.replica, hasMetricsPort);
+  world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access, hasMetricsPort));
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);
   const { engine } = member.replica;

@@ -20,10 +20,13 @@ import type { SignedTokens } from "../../ports/credentials.ts";
 import { DiskError } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
 import { CorruptionError, diskStep } from "../../storage/log/errors.ts";
+import { ShedCounts } from "../metrics/shed.ts";
 import { clientLimits } from "./memory-limit.ts";
 
 /** The exit code of a Go panic. */
 const PANIC_EXIT_CODE = 2;
+
+export type NodeWorld = World & { readonly clientMemory: HeldMemory; readonly shedCounts: ShedCounts };
 
 /** `signedTokens` is undefined if --auth-token is `simple`. */
 export function nodeWorld(
@@ -31,7 +34,9 @@ export function nodeWorld(
   logger: NodeLogger,
   metrics: MetricsRegistry,
   signedTokens: SignedTokens | undefined,
-): World & { readonly clientMemory: HeldMemory } {
+): NodeWorld {
+  const report = limitReporter(logger.named("node/net/limit-reporter.ts"), metrics);
+  const shedCounts = new ShedCounts();
   return {
     disk: nodeDisk({ flushes: !config.unsafeNoFsync }),
     clock: nodeClock(),
@@ -45,8 +50,12 @@ export function nodeWorld(
     metrics,
     clientMemory: new HeldMemory(
       clientLimits(readProcessMemory().limitBytes, config.member),
-      limitReporter(logger.named("node/net/limit-reporter.ts"), metrics),
+      (limit, remoteAddress, shed) => {
+        if (shed !== undefined) shedCounts.add(shed);
+        report(limit, remoteAddress, shed);
+      },
     ),
+    shedCounts,
     lockDatabase: async (path) => tryLockDatabase(path, "shared"),
     onFatal: (error) => {
       if (error instanceof CannotContinueError) cannotContinue(logger, error);

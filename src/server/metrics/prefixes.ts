@@ -6,11 +6,11 @@ import type { PrefixSize } from "../../core/mvcc/prefix-sizes.ts";
 import type { Replica } from "../../member/replica.ts";
 import { labelList } from "../../node/metrics/format.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
+import { HIDDEN, publicNames } from "./key-labels.ts";
 
 const LARGEST = 10;
 /** Prometheus keeps every series that it has seen. Half of the names are kept for prefixes with a tenth of a quota. */
 const NAMES_MAX = 128;
-const RESOURCE_TYPE = /\/registry\/(?:[a-z\d.-]+\/){1,2}$/;
 
 type Parts = Pick<Replica, "store" | "options" | "applyContext">;
 type Read = (size: PrefixSize, at: number) => number;
@@ -18,14 +18,15 @@ type Read = (size: PrefixSize, at: number) => number;
 /** With `hasOwnPort`, a client that reaches the metrics may be unable to reach the keys. */
 export function registerPrefixes(metrics: MetricsRegistry, parts: Parts, hasOwnPort: boolean): void {
   const { quotaBytes, memory, prefixQuotas = [] } = parts.options;
+  const publicName = publicNames(parts.applyContext.access, hasOwnPort);
   const names = new Set<string>();
   const shareOf = ({ bytes, memoryBytes }: PrefixSize): number =>
     Math.max(bytes / quotaBytes, memory ? memoryBytes / memoryQuotaBytes(memory.limitBytes) : 0);
   const nameOf = (size: PrefixSize): string => {
-    const name = hasOwnPort ? RESOURCE_TYPE.exec(size.prefix)?.[0] : size.prefix || "(none)";
-    if (name === undefined || parts.applyContext.access.enabled) return "(hidden)";
+    const name = publicName(size.prefix || "(none)");
+    if (name === undefined) return HIDDEN;
     if (names.size < (shareOf(size) < 0.1 ? NAMES_MAX / 2 : NAMES_MAX)) names.add(name);
-    return names.has(name) ? name : "(hidden)";
+    return names.has(name) ? name : HIDDEN;
   };
   const gauge = (name: string, help: string, read: Read, isChosen = false): void =>
     metrics.rendered({ name, type: "gauge", help }, () => {

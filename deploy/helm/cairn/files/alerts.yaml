@@ -437,7 +437,7 @@ groups:
           severity: warning
         annotations:
           summary: The member {{ $labels.instance }} of {{ $labels.job }} rejects requests because it is overloaded.
-          description: The labels of cairn_requests_shed_total name the client and the prefix that cause it.
+          description: The labels of cairn_requests_shed_total name the client that causes it, and the log also names the prefix.
           runbook_url: docs/runbook.md#load-shedding
 
       - alert: CairnWatchersSlow
