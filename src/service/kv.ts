@@ -2,7 +2,7 @@
 // proposed in their canonical encoding, and reads are served in the same turn if leadership allows it. This is the
 // hot path: no promises, and no message objects for the responses of Put and of a Range of one key.
 
-import { copyBytes } from "../base/bytes.ts";
+import { copyBytes, EMPTY } from "../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
 import type { Applied } from "../core/apply/applier.ts";
@@ -41,7 +41,6 @@ import {
   encodePutResponse,
   encodeTxnRequest,
   encodeTxnResponse,
-  type PutRequest,
   type PutResponse,
   type RangeRequest,
   type TxnRequest,
@@ -63,6 +62,7 @@ import { LaterRowsWaiter } from "./txn/later-rows.ts";
 import { type Admission, admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
 import { isLongTxn, serveLongTxn } from "./txn/txn-reply.ts";
 import { TxnWaiter } from "./txn/txn-waiter.ts";
+import { checkQuota } from "./write-quota.ts";
 
 const PUT_LAYOUT = layoutOf("etcdserverpb.PutRequest", 0);
 const TXN_LAYOUT = layoutOf("etcdserverpb.TxnRequest", 2);
@@ -71,7 +71,7 @@ const TXN_LAYOUT = layoutOf("etcdserverpb.TxnRequest", 2);
 type KvParts = {
   readonly replica: Replica;
   readonly callers: Callers;
-  readonly alarms: Pick<AlarmRaiser, "admits" | "whenRaised">;
+  readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota" | "whenRaised">;
   readonly compaction: Pick<Compaction, "whenDone">;
 };
 
@@ -147,14 +147,17 @@ export class KvService {
     const { call } = request;
     const message = request.decode(decodePutRequest);
     const refused =
-      checkPut(message) ?? this.#quota(costOfPut(message.key.length, message.value.length), message);
+      checkPut(message) ??
+      checkQuota(this.#parts, call, costOfPut(message.key.length, message.value.length), message);
     if (refused !== undefined) {
       this.#refuse(call, refused);
       return;
     }
     const replier = new PutWaiter(call, this.#headers, this.#scratch);
     const waiter = message.prevKv ? new LaterRowsWaiter(this.#replica, call, replier) : replier;
-    const steps = message.prevKv ? valueSteps(this.#replica.store, message.key) : 0;
+    // The wait in a lane would reveal the length of the value.
+    const readsValue = message.prevKv && this.#callers.mayRead(call, message.key, EMPTY) === undefined;
+    const steps = readsValue ? valueSteps(this.#replica.store, message.key) : 0;
     const body = isCanonical(PUT_LAYOUT, request.bytes) ? request.bytes : encodePutRequest(message);
     this.#writes.propose(request, { field: RequestField.Put, body, waiter }, steps);
   }
@@ -200,11 +203,17 @@ export class KvService {
     else if (isReadOnlyTxn(message)) this.#readTxn(request, message);
     else if (mayBeExpensive(message)) this.#txnInSteps(request.retain(), false);
     else {
-      readCompared(this.#replica.applyContext, message);
-      const noSpace = this.#quota(costOfTxn(message), message);
+      // The error of a damaged value would reveal that its key exists.
+      if (!this.#callers.needed || this.#mayCompare(call, message))
+        readCompared(this.#replica.applyContext, message);
+      const noSpace = checkQuota(this.#parts, call, costOfTxn(message), message);
       if (noSpace === undefined) this.#proposeTxn(request, message, plainSteps(message));
       else this.#refuse(call, noSpace);
     }
+  }
+
+  #mayCompare(call: ServerCall, { compare }: TxnRequest): boolean {
+    return compare.every(({ key, rangeEnd }) => this.#callers.mayRead(call, key, rangeEnd) === undefined);
   }
 
   #proposeTxn(request: Request, txn: TxnRequest, steps: number): void {
@@ -344,11 +353,6 @@ export class KvService {
   #refuse(call: ServerCall, error: EtcdError): void {
     if (error === errors.noSpace) this.#parts.alarms.whenRaised(() => call.fail(error));
     else call.fail(error);
-  }
-
-  /** etcd's quota check, before anything is proposed. Raises the NOSPACE alarm if the quota is exceeded. */
-  #quota(cost: number, write: PutRequest | TxnRequest): EtcdError | undefined {
-    return this.#parts.alarms.admits(cost, write) ? undefined : errors.noSpace;
   }
 }
 

@@ -2,7 +2,7 @@
 // leases in memory, and other members forward to it (member/upkeep/lease-keeper.ts).
 
 import { leaseId } from "../base/brand.ts";
-import { concatBytes } from "../base/bytes.ts";
+import { concatBytes, EMPTY } from "../base/bytes.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { goSortSteps } from "../base/go/sort.ts";
 import type { Steps } from "../base/pace.ts";
@@ -40,7 +40,7 @@ import type { Request } from "./request.ts";
 type LeaseParts = {
   readonly replica: Replica;
   readonly callers: Callers;
-  readonly alarms: Pick<AlarmRaiser, "admits" | "whenRaised">;
+  readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota" | "whenRaised">;
   readonly leases: LeaseKeeper;
 };
 
@@ -71,8 +71,10 @@ export class LeaseService {
   grant(request: Request): void {
     const { call } = request;
     const message = request.decode(decodeLeaseGrantRequest);
-    if (!this.#parts.alarms.admits(LEASE_COST)) {
-      this.#parts.alarms.whenRaised(() => call.fail(errors.noSpace));
+    const { alarms, callers } = this.#parts;
+    const mayUseReserve = callers.requireUser(call) === undefined;
+    if (!(mayUseReserve ? alarms.admits(LEASE_COST) : alarms.admitsBelowQuota(LEASE_COST))) {
+      alarms.whenRaised(() => call.fail(errors.noSpace));
       return;
     }
     if (!this.#isUser(call)) return;
@@ -126,8 +128,11 @@ export class LeaseService {
     const { revision } = access.store;
     const waiter: TimeToLiveWaiter = {
       found: (lease) => {
-        if (keys && access.enabled && revision !== access.store.revision) {
-          call.fail(errors.authOldRevision);
+        const isOutdated = keys && access.enabled && revision !== access.store.revision;
+        // The leader lists the keys later, so they may be others than those that were checked above.
+        const forbidden = isOutdated ? errors.authOldRevision : this.#mayReadListed(call, lease.keys);
+        if (forbidden !== undefined) {
+          call.fail(forbidden);
           return;
         }
         const header = this.#headers.current();
@@ -145,6 +150,17 @@ export class LeaseService {
 
   #mayReadKeysOf(call: ServerCall, { keys }: Lease): EtcdError | undefined {
     return this.#replica.applyContext.access.mayUseKeys(this.#parts.callers.of(call), keys, "read");
+  }
+
+  #mayReadListed(call: ServerCall, keys: readonly Uint8Array[]): EtcdError | undefined {
+    const { access } = this.#replica.applyContext;
+    const caller = this.#parts.callers.of(call);
+    if (access.mayAdminister(caller) === undefined) return undefined;
+    for (const key of keys) {
+      const refused = access.mayRead(caller, key, EMPTY);
+      if (refused !== undefined) return refused;
+    }
+    return undefined;
   }
 
   /** The caller must be allowed to read the keys of all leases. */

@@ -9,65 +9,11 @@ import { type EtcdError, errors } from "../base/errors.ts";
 import { Rights, randomPermission } from "../core/apply/testing/permission-model.ts";
 import * as draw from "../core/apply/testing/random-requests.ts";
 import type { SeededRandom } from "../sim/random.ts";
-import { Serving } from "../sim/testing/member.ts";
 import { forEachSeed } from "../sim/testing/seeds.ts";
 import type { Permission } from "../wire/generated/authpb.ts";
 import type { MethodPath } from "../wire/generated/descriptors.ts";
 import * as pb from "../wire/generated/etcdserverpb.ts";
-import type { LocalCall } from "./local-call.ts";
-
-type Stream = ReturnType<Serving["open"]>;
-
-/** A member with authentication on, and the users root and ada, who has the role `r`. */
-class Member {
-  readonly serving = new Serving();
-  readonly #tokens = new Map([["forged", "abcdefghijklmnop.1"]]);
-
-  static async start(): Promise<Member> {
-    const member = new Member();
-    await member.serving.boot();
-    await member.asRoot("Auth/RoleAdd", pb.encodeAuthRoleAddRequest({ name: "r" }));
-    for (const [name, role] of Object.entries({ root: "root", ada: "r" })) {
-      const user = { name, password: "secret", hashedPassword: "", options: undefined };
-      await member.asRoot("Auth/UserAdd", pb.encodeAuthUserAddRequest(user));
-      await member.asRoot("Auth/UserGrantRole", pb.encodeAuthUserGrantRoleRequest({ user: name, role }));
-    }
-    await member.asRoot("Auth/AuthEnable", EMPTY);
-    for (const name of ["root", "ada"]) {
-      const login = await member.call(
-        "Auth/Authenticate",
-        pb.encodeAuthenticateRequest({ name, password: "secret" }),
-        "",
-      );
-      member.#tokens.set(name, pb.decodeAuthenticateResponse(login.messages[0]!).token);
-    }
-    return member;
-  }
-
-  optionsOf(user: string): { metadata?: { token: string } } {
-    const token = this.#tokens.get(user);
-    return token === undefined ? {} : { metadata: { token } };
-  }
-
-  async call(method: string, message: Uint8Array, user: string): Promise<LocalCall> {
-    const call = this.serving.begin(method, message, this.optionsOf(user));
-    await this.serving.until(call.ended);
-    return call;
-  }
-
-  async asRoot(method: string, message: Uint8Array): Promise<void> {
-    assert.equal((await this.call(method, message, "root")).error, undefined, method);
-  }
-
-  /** Sends a request on a stream, and waits for a response or for the end of the stream. */
-  async send({ call, requests }: Stream, message: Uint8Array): Promise<Uint8Array | undefined> {
-    const response = new Promise<Uint8Array>((resolve) => {
-      call.onMessage = resolve;
-    });
-    requests.message(message);
-    return await this.serving.until(Promise.race([response, call.ended.then(() => undefined)]));
-  }
-}
+import { AuthenticatedMember, type Stream } from "./testing/authenticated-member.ts";
 
 /** The first field is the key, the name or the URL in most requests. */
 const firstField = (value: string): Uint8Array => Uint8Array.of(10, value.length, ...latin1ToBytes(value));
@@ -161,7 +107,7 @@ function isDenial(error: EtcdError | undefined): boolean {
 }
 
 test("every RPC refuses the callers that lack what it needs, and no others", async () => {
-  const member = await Member.start();
+  const member = await AuthenticatedMember.start();
   await member.asRoot("Lease/LeaseGrant", pb.encodeLeaseGrantRequest({ id: 1n, ttl: 3600 }));
   // The election has a leader to reveal, and the lease has a key.
   await member.asRoot("/v3electionpb.Election/Campaign", LEASED_NAME);
@@ -182,13 +128,13 @@ test("every RPC refuses the callers that lack what it needs, and no others", asy
 
 class Session {
   readonly #random: SeededRandom;
-  readonly #member: Member;
+  readonly #member: AuthenticatedMember;
   readonly #permissions: Permission[] = [];
   readonly #rights: Rights;
   readonly #watches: Stream;
   #keepAlives: Stream | undefined;
 
-  constructor(random: SeededRandom, member: Member) {
+  constructor(random: SeededRandom, member: AuthenticatedMember) {
     const { lessor } = member.serving.machine.member.replica;
     this.#random = random;
     this.#member = member;
@@ -305,7 +251,7 @@ class Session {
 
 test("a call succeeds exactly if the caller's current permissions cover all of its keys", async () => {
   await forEachSeed({ short: 1, long: 40 }, async (random) => {
-    const session = new Session(random, await Member.start());
+    const session = new Session(random, await AuthenticatedMember.start());
     for (let step = 0; step < 450; step++) await session.step();
   });
 });

@@ -277,7 +277,10 @@ export class Applier {
     if (!exceedsQuota(context, cost, quotaBytes) || announcesCompaction(write)) return undefined;
     if (!fitsReserve(context, cost, quotaBytes, context.alarms.stopsGrowth ? CREATED_SHARE_MAX : 0))
       return errors.noSpace;
-    const growing = write === undefined ? [] : putsOf(write).filter((put) => !isUpdate(context.store, put));
+    // The error must not reveal a key that the caller may only write, so such a key counts as new.
+    const grows = (put: PutRequest): boolean =>
+      context.access.mayRead(this.#caller, put.key, EMPTY) !== undefined || !isUpdate(context.store, put);
+    const growing = write === undefined ? [] : putsOf(write).filter(grows);
     this.hasOutgrownQuota ||= growing.length > 0;
     // Whether a prefix may use the reserve was decided before the write was proposed.
     return growing.every(({ key }) => prefixLength(key) > 0) ? undefined : errors.noSpace;

@@ -8,7 +8,7 @@ import type { DeleteRangeRequest, PutRequest, TxnRequest } from "../../wire/gene
 import type { AccessControl } from "../auth/access-control.ts";
 import type { ApplyContext } from "./context.ts";
 
-type Context = Pick<ApplyContext, "access" | "lessor">;
+type Context = { readonly access: AccessControl; readonly lessor: Pick<ApplyContext["lessor"], "lookup"> };
 
 /**
  * Checks the permissions for a put. Attaching a lease requires write permission on all keys of the lease, because its

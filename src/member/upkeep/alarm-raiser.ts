@@ -129,6 +129,11 @@ export class AlarmRaiser {
     );
   }
 
+  /** etcd's rule, which has no reserve. It depends only on the alarms and on the size of the whole database. */
+  admitsBelowQuota(cost: number): boolean {
+    return this.admits(cost) && !this.#isUnderWay && !this.#replica.applyContext.alarms.stopsGrowth;
+  }
+
   /** The tombstones of a large deletion can use up the reserve, and only a compaction frees them. */
   #admitsAnnouncement(): boolean {
     const { compactedRevision } = this.#replica.store;

@@ -10,9 +10,7 @@ import { isReadOnlyTxn } from "../../core/apply/txn.ts";
 import { checkResponseSize, checkTxnWork, mayBeExpensive, readCompared } from "../../core/apply/txn-cost.ts";
 import { isTxn } from "../../core/apply/txn-tree.ts";
 import type { Replica } from "../../member/replica.ts";
-import type { Callers } from "../../member/requests/callers.ts";
 import { encodeRequest, RequestField } from "../../member/requests/request.ts";
-import type { AlarmRaiser } from "../../member/upkeep/alarm-raiser.ts";
 import type { Caller } from "../../ports/call.ts";
 import { DecodeError, requestDecodeError } from "../../wire/decode-error.ts";
 import { sizeTxnRequest, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
@@ -20,6 +18,7 @@ import { forgetSizes } from "../../wire/nested-writer.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import { checkTxnOps } from "../check-request.ts";
 import type { Request } from "../request.ts";
+import { checkQuota, type QuotaParts } from "../write-quota.ts";
 import { mayKeepDeleted } from "./deleted-first.ts";
 import { hasDuplicates, mayHaveDuplicates } from "./duplicate-keys.ts";
 
@@ -38,14 +37,11 @@ export type Admission =
    */
   | { readonly kind: "forbidden"; readonly error: EtcdError };
 
-type AdmissionParts = {
-  readonly replica: Replica;
-  readonly callers: Callers;
-  readonly alarms: Pick<AlarmRaiser, "admits">;
-};
+type AdmissionParts = QuotaParts & { readonly replica: Replica };
 
 /** `request` must be retained. */
-export function* admitTxn({ replica, callers, alarms }: AdmissionParts, request: Request): Steps<Admission> {
+export function* admitTxn(parts: AdmissionParts, request: Request): Steps<Admission> {
+  const { replica, callers } = parts;
   const { applyContext, options } = replica;
   const { pace } = replica.pacedWork;
   const txn = yield* decode(request, pace);
@@ -65,7 +61,9 @@ export function* admitTxn({ replica, callers, alarms }: AdmissionParts, request:
     return { kind: "refused", error: errors.duplicateKey };
   if (passesAreLong) yield* endTurn(pace);
   const cost = costOfTxn(txn);
-  if (!alarms.admits(cost, txn)) return { kind: "refused", error: errors.noSpace };
+  if (passesAreLong && callers.needed) yield* endTurn(pace);
+  const noSpace = checkQuota(parts, request.call, cost, txn);
+  if (noSpace !== undefined) return { kind: "refused", error: noSpace };
   if (passesAreLong) yield* endTurn(pace);
   const caller = callers.of(request.call);
   if (caller.refusal !== undefined) return { kind: "refused", error: caller.refusal };
