@@ -1,19 +1,16 @@
 // Asks the quotas about a write on behalf of its caller. The reserve and the prefix quotas treat an update differently from
 // a new key, and they are checked before the permissions, as etcd's quota is. Their verdict must never depend on a key
 // that the caller may not read (decision 105).
-import { concatBytes, EMPTY, latin1ToBytes } from "../base/bytes.ts";
+import { EMPTY } from "../base/bytes.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { mayPut, mayRunTxn } from "../core/apply/permitted.ts";
-import { putsOf, type Write } from "../core/apply/put-effect.ts";
-import type { AccessControl } from "../core/auth/access-control.ts";
+import type { Write } from "../core/apply/put-effect.ts";
+import { NO_SLOT } from "../core/mvcc/contract.ts";
 import type { Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
 import type { Caller, ServerCall } from "../ports/call.ts";
-import type { PutRequest, RequestOp } from "../wire/generated/etcdserverpb.ts";
 
-/** Appended to a key, this gives an unused key of the same prefix. */
-const UNUSED_SUFFIX = latin1ToBytes("\0\xffnew");
 /**
  * The keys of a lease can change before the write is applied, so they must not exempt it from a quota. A change of
  * roles cannot do that, because it outdates the write's auth revision.
@@ -21,7 +18,7 @@ const UNUSED_SUFFIX = latin1ToBytes("\0\xffnew");
 const NO_LEASES = { lookup: () => undefined };
 
 export type QuotaParts = {
-  readonly replica: Pick<Replica, "applyContext">;
+  readonly replica: Pick<Replica, "applyContext" | "store">;
   readonly callers: Pick<Callers, "needed" | "of">;
   readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota">;
 };
@@ -45,17 +42,12 @@ function admitsFor({ replica, alarms }: QuotaParts, caller: Caller, cost: number
   const context = { access, lessor: NO_LEASES };
   const forbidden = "compare" in write ? mayRunTxn(context, caller, write) : mayPut(context, caller, write);
   if (forbidden !== undefined) return alarms.admitsBelowQuota(cost);
-  return alarms.admits(cost, asSeenBy(access, caller, write));
-}
-
-/** Replaces each put of a key that the caller may write but not read with a put of a new key. */
-function asSeenBy(access: AccessControl, caller: Caller, write: Write): Write {
-  const isReadable = ({ key }: PutRequest): boolean => access.mayRead(caller, key, EMPTY) === undefined;
-  const puts = putsOf(write);
-  if (puts.every(isReadable)) return write;
-  const success = puts.map((put): RequestOp => {
-    const value = isReadable(put) ? put : { ...put, key: concatBytes([put.key, UNUSED_SUFFIX]) };
-    return { request: { case: "requestPut", value } };
+  const { store } = replica;
+  // A put of a key that the caller may write but not read counts as a put of a new key.
+  return alarms.admits(cost, write, {
+    currentRevision: store.currentRevision,
+    find: (key, revision) =>
+      access.mayRead(caller, key, EMPTY) === undefined ? store.find(key, revision) : NO_SLOT,
+    valueLengthOf: (slot) => store.valueLengthOf(slot),
   });
-  return { compare: [], success, failure: [] };
 }

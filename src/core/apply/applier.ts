@@ -36,14 +36,7 @@ import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
 import { announcesCompaction, isUpdate, putsOf } from "./put-effect.ts";
-import {
-  COST_OF_LEASE,
-  CREATED_SHARE_MAX,
-  costOfPut,
-  costOfTxn,
-  exceedsQuota,
-  fitsReserve,
-} from "./quota.ts";
+import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, RESERVE_SHARES } from "./quota.ts";
 import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
 
@@ -275,8 +268,7 @@ export class Applier {
     const { context } = this;
     const { quotaBytes } = context;
     if (!exceedsQuota(context, cost, quotaBytes) || announcesCompaction(write)) return undefined;
-    if (!fitsReserve(context, cost, quotaBytes, context.alarms.stopsGrowth ? CREATED_SHARE_MAX : 0))
-      return errors.noSpace;
+    if (exceedsQuota(context, cost, (1 + RESERVE_SHARES.bytes) * quotaBytes)) return errors.noSpace;
     // The error must not reveal a key that the caller may only write, so such a key counts as new.
     const grows = (put: PutRequest): boolean =>
       context.access.mayRead(this.#caller, put.key, EMPTY) !== undefined || !isUpdate(context.store, put);

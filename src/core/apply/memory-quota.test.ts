@@ -12,7 +12,7 @@ import { Importer } from "../mvcc/importer.ts";
 import { newSlotList } from "../mvcc/slot-list.ts";
 import { Store } from "../mvcc/store.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "./memory-quota.ts";
-import { databaseBytes, RESERVE_SHARE } from "./quota.ts";
+import { databaseBytes, RESERVE_SHARES } from "./quota.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
@@ -92,7 +92,7 @@ test("a compaction at the revision of a deletion frees enough of both quotas for
 
 test("the memory limit holds the process and two full indexes, as when a snapshot arrives", () => {
   for (const limitMib of [160, 256, 768, 4096, 65_536]) {
-    const indexMib = ((1 + RESERVE_SHARE) * memoryQuotaBytes(limitMib * 2 ** 20)) / 2 ** 20;
+    const indexMib = ((1 + RESERVE_SHARES.memoryBytes) * memoryQuotaBytes(limitMib * 2 ** 20)) / 2 ** 20;
     assert.ok(96 + 2 * indexMib <= limitMib, `an index of ${indexMib} MiB in ${limitMib} MiB`);
   }
 });

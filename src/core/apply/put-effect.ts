@@ -10,6 +10,7 @@ import type { Store } from "../mvcc/store.ts";
 import { allTxns } from "./txn-tree.ts";
 
 export type Write = PutRequest | TxnRequest;
+export type Effect = "create" | "update" | "cleanUp";
 export type StoredValues = Pick<Store, "currentRevision" | "find" | "valueLengthOf">;
 
 /** An update may grow the value by this many bytes, because Kubernetes adds a timestamp to an object before deleting it. */
@@ -57,19 +58,16 @@ export function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRe
 }
 
 /**
- * Whether an update is a step towards the deletion of its object. One that shrinks may have removed a finalizer. Of an
- * encrypted or compressed object, any change of the length may be such a step.
+ * An update cleans up if it may be a step towards the deletion of its object. One that shrinks may have removed a
+ * finalizer. Of an encrypted or compressed object, any change of the length may be such a step.
  */
-export function cleansUp(
-  store: StoredValues,
-  { key, value, ignoreValue }: PutRequest,
-): "yes" | "maybe" | "no" {
+export function effectOf(store: StoredValues, put: PutRequest): Effect {
+  if (!isUpdate(store, put)) return "create";
+  const { key, value, ignoreValue } = put;
   const known = store.find(key, store.currentRevision);
-  if (known === NO_SLOT || ignoreValue) return "no";
-  const growth = value.length - store.valueLengthOf(known);
-  if (growth === 0) return "no";
-  if (isTerminating(value)) return "yes";
-  return growth < 0 || startsWith(value, "k8s:enc:") || startsWith(value, "\0k8s") ? "maybe" : "no";
+  const growth = known === NO_SLOT || ignoreValue ? 0 : value.length - store.valueLengthOf(known);
+  const isOpaque = startsWith(value, "k8s:enc:") || startsWith(value, "\0k8s");
+  return growth < 0 || (growth > 0 && (isOpaque || isTerminating(value))) ? "cleanUp" : "update";
 }
 
 function isTerminating(value: Uint8Array): boolean {

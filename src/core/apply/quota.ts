@@ -15,19 +15,12 @@ const TABLES_BYTES = 20_480;
  * What a lease adds to the database size. Like ROW_BYTES, it must not exceed what it takes in etcd's
  * file, or data that fits etcd's quota would not fit ours. memory-quota.ts covers the rest of their memory.
  */
-const LEASE_BYTES = 32;
+export const LEASE_BYTES = 32;
 const KEY_OVERHEAD_BYTES = 256;
 const LEASE_OVERHEAD_BYTES = 64;
 
-/** Updates and leases may exceed the quota by this fraction, because they are needed to free space. */
-export const RESERVE_SHARE = 0.1;
-/** The share of the reserve that new keys may take. */
-export const CREATED_SHARE_MAX = 0.6;
-/**
- * A write above the quota is accepted only if the reserve could hold this many writes of its size. Otherwise large
- * updates could exhaust the reserve, which small writes need: kube-apiserver writes a 20-byte key before it compacts.
- */
-const RESERVE_WRITES_MIN = 16;
+/** The reserve above the storage quota and the memory quota, as a share of each (decision 105). */
+export const RESERVE_SHARES = { bytes: 0.15, memoryBytes: 0.1 } as const;
 
 type Database = {
   readonly store: Pick<Store, "liveBytes" | "rows" | "keptTombstones">;
@@ -47,18 +40,6 @@ export function databaseBytes({ store, lessor }: Database): number {
 /** Whether a request exceeds the quota. Requests without cost never do. */
 export function exceedsQuota(database: Database, cost: number, quotaBytes: number): boolean {
   return cost > 0 && databaseBytes(database) + cost >= quotaBytes;
-}
-
-/**
- * Whether the reserve above the quota has space for a request (docs/decisions/105). If new keys have taken a share of
- * it for good, the rest must still admit an update of the same size, or large objects could never be cleaned up.
- */
-export function fitsReserve(database: Database, cost: number, quotaBytes: number, createdShare = 0): boolean {
-  return !exceedsQuota(
-    database,
-    (1 - createdShare) * RESERVE_WRITES_MIN * cost,
-    (1 + RESERVE_SHARE) * quotaBytes,
-  );
 }
 
 export function costOfPut(keyBytes: number, valueBytes: number): number {

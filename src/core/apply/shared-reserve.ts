@@ -1,101 +1,117 @@
-// Shares the reserve above a full quota, when a few prefixes have filled the database: they may only be cleaned up, and
-// the others may still create keys (decision 105). It is asked before a write is proposed, and never when it is applied.
-import { isLeasePrefix, prefixOf } from "../../base/key-prefix.ts";
-import type { PutRequest } from "../../wire/generated/etcdserverpb.ts";
-import type { PrefixSize, PrefixSizes } from "../mvcc/prefix-sizes.ts";
-import { cleansUp, isUpdate, type StoredValues } from "./put-effect.ts";
-import { CREATED_SHARE_MAX, RESERVE_SHARE } from "./quota.ts";
+// Shares the reserve above a full quota among the prefixes, as a switch shares its buffer among queues: each may have grown
+// by at most a multiple of what is still free (Choudhury and Hahne, 1998; decision 105). It is asked before a write is
+// proposed, and never when it is applied.
+import { isLeasePrefix } from "../../base/key-prefix.ts";
+import type { Lessor } from "../lease/lessor.ts";
+import type { PrefixSize } from "../mvcc/prefix-sizes.ts";
+import type { Store } from "../mvcc/store.ts";
+import { HEAP_WEIGHT } from "./memory-quota.ts";
+import type { Effect } from "./put-effect.ts";
+import { LEASE_BYTES, RESERVE_SHARES } from "./quota.ts";
 
-/** A prefix is outsized if it has this share of what fills the quota. */
-export const OUTSIZED_SHARE = 0.3;
-/** The shares of the reserve that a full prefix may take with updates, by whether they clean up. */
-export const UPDATE_SHARES = { no: 0.1, maybe: 0.4, yes: 1 } as const;
-/** The shares of the reserve up to which keys are created. The rest stays for updates, leases and compaction. */
-const CREATE_SHARES = { ofOnePrefix: 0.4, bytes: 0.9, memoryBytes: 0.5 };
+/** A prefix is large if it has this share of the database. */
+const LARGE_SHARE = 0.3;
+/** The part of the reserve that only leases may take. */
+const LEASES_SHARE = 1 / 3;
+/** The multiples of the free reserve. With 1, a prefix gets half of what the others have left, and with 2 two thirds. */
+const ALPHA = { small: { create: 1, update: 1, cleanUp: 2 }, large: { create: 0, update: 0.25, cleanUp: 2 } };
 
-/** One of a member's two quotas. `used` and `quota` are in bytes. */
-export type Fill = {
-  readonly measure: "bytes" | "memoryBytes";
-  readonly used: number;
-  readonly quota: number;
+/** etcd's own leases count as a prefix. No key has it, because it lacks the last slash. */
+export const GRANTS = "grants";
+const isOfLeases = (prefix: string): boolean => prefix === GRANTS || isLeasePrefix(prefix);
+
+export type Measure = keyof typeof RESERVE_SHARES;
+/** One of a member's two quotas, in bytes. */
+export type Fill = { readonly quota: number; readonly used: number };
+export type Claim = { readonly prefix: string; readonly effect: Effect };
+type Parts = {
+  readonly store: Pick<Store, "prefixes" | "compactedRevision">;
+  readonly lessor: Pick<Lessor, "size" | "heapBytes">;
 };
-/** The sizes of the prefixes at some time, and the fill at that time. */
-export type Sample = Fill & { readonly sizes: ReadonlyMap<string, number> };
 
-export function sampleOf(prefixes: Iterable<PrefixSize>, fill: Fill): Sample {
-  return { ...fill, sizes: new Map(Array.from(prefixes, (one) => [one.prefix, one[fill.measure]])) };
-}
-
-/** A cluster cannot do without the updates of these, even if they are what fills it. */
-export function isVital(prefix: string): boolean {
-  return isLeasePrefix(prefix) || /.\/(?:pods|minions)\/$/.test(prefix);
-}
-
-/** Lasts as long as one alarm. */
+/** The reserve of one quota, for the duration of one alarm. */
 export class SharedReserve {
-  readonly outsized: readonly string[];
-  readonly #start: Sample;
-  /** The outsized prefixes that have also caused the latest growth. A large one at rest keeps all its updates. */
-  readonly #growing: readonly string[];
-  readonly #leases: readonly string[];
+  readonly #parts: Parts;
+  readonly #measure: Measure;
+  /** The lowest size of each prefix since the quota was reached. */
+  readonly #lowest = new Map<string, number>();
+  #newestRows: Iterator<PrefixSize> | undefined;
+  /** The bytes above the quota that no prefix has been charged with yet. */
+  #unexplained = Number.POSITIVE_INFINITY;
+  #leasesGrowth = 0;
+  /** The first keys of all new prefixes count as one prefix, or each of a flood of them would get a share. */
+  #founded = 0;
 
-  /** `start` is from the time of the alarm, and `earlier` from a time when there was still space. */
-  constructor(start: Sample, earlier: Sample | undefined, prefixes: PrefixSizes) {
-    const { sizes, used, measure } = start;
-    const before = earlier?.measure === measure ? earlier : undefined;
-    // A member that has started with a full database can recognize only a long history.
-    const hasGrown = (prefix: string): boolean =>
-      earlier === undefined
-        ? prefixes.of(prefix)!.revisions > 2 * prefixes.of(prefix)!.keys
-        : sizes.get(prefix)! - (before?.sizes.get(prefix) ?? 0) >=
-          OUTSIZED_SHARE * (used - (before?.used ?? 0));
-    this.#start = start;
-    this.outsized = [...sizes.keys()].filter((prefix) => sizes.get(prefix)! >= OUTSIZED_SHARE * used);
-    this.#growing = this.outsized.filter((prefix) => prefix !== "" && !isVital(prefix) && hasGrown(prefix));
-    this.#leases = [...sizes.keys()].filter(isLeasePrefix);
+  constructor(parts: Parts, measure: Measure) {
+    this.#parts = parts;
+    this.#measure = measure;
   }
 
-  get measure(): Fill["measure"] {
-    return this.#start.measure;
+  /**
+   * Finds out who has taken what is above the quota already, so that a restart gives nobody a second share: those are the
+   * newest rows, unless they were compacted. Reads up to `rowsMax` of them, and returns true when it is done.
+   */
+  open({ used, quota }: Fill, rowsMax: number): boolean {
+    const { prefixes, compactedRevision } = this.#parts.store;
+    if (this.#newestRows === undefined) {
+      if (!prefixes.catchUp(rowsMax)) return false;
+      for (const prefix of this.#prefixes) this.#lowest.set(prefix, this.#sizeOf(prefix));
+      [this.#newestRows, this.#unexplained] = [prefixes.newestRows(compactedRevision), used - quota];
+    }
+    for (let left = rowsMax; left > 0 && this.#unexplained > 0; left--) {
+      const row: PrefixSize | undefined = this.#newestRows.next().value;
+      const bytes = Math.min(row?.[this.#measure] ?? this.#unexplained, this.#unexplained);
+      if (row && this.#lowest.has(row.prefix))
+        this.#lowest.set(row.prefix, this.#lowest.get(row.prefix)! - bytes);
+      this.#unexplained -= bytes;
+    }
+    return this.#unexplained <= 0;
   }
 
-  /** The share of the reserve that the other prefixes have taken, apart from leases. */
-  createdShare(prefixes: PrefixSizes, { used, quota }: Fill): number {
-    const bytes = used - quota - this.#growthOf(prefixes, [...this.outsized, ...this.#leases]);
-    return Math.max(0, Math.min(CREATED_SHARE_MAX, bytes / (RESERVE_SHARE * quota)));
+  /** Call it once per heartbeat. A compaction gives back what a prefix has taken, but earns it no credit. */
+  poll(): void {
+    if (!this.#isKnown) return;
+    for (const [prefix, size] of this.#lowest) this.#lowest.set(prefix, Math.min(size, this.#sizeOf(prefix)));
+    this.#leasesGrowth = this.#prefixes.filter(isOfLeases).reduce((sum, one) => sum + this.#growthOf(one), 0);
   }
 
-  #growthOf(prefixes: PrefixSizes, names: readonly string[]): number {
-    const { measure, sizes } = this.#start;
-    return names.reduce((sum, name) => sum + (prefixes.of(name)?.[measure] ?? 0) - (sizes.get(name) ?? 0), 0);
+  /** `bytes` is what the request and the writes that are under way may add. */
+  admits(claims: readonly Claim[], bytes: number, { used, quota }: Fill): boolean {
+    const reserve = RESERVE_SHARES[this.#measure] * quota;
+    const freeForLeases = quota + reserve - used - bytes;
+    const free = freeForLeases - Math.max(0, LEASES_SHARE * reserve - this.#leasesGrowth);
+    const fits = ({ prefix, effect }: Claim): boolean => {
+      // Keys in no directory cannot be told apart.
+      if (effect === "create" && (!this.#isKnown || prefix === "")) return false;
+      const isLease = isOfLeases(prefix);
+      const alphas = this.#sizeOf(prefix) < LARGE_SHARE * used ? ALPHA.small : ALPHA.large;
+      const alpha = alphas[isLease && effect !== "create" ? "cleanUp" : effect];
+      // Until the store is counted, any prefix but those of leases may have caused all the growth.
+      const growth = this.#isKnown ? this.#growthOf(prefix) : Math.max(0, isLease ? 0 : used - quota);
+      return growth + bytes <= alpha * (isLease ? freeForLeases : free);
+    };
+    const founds = claims.some(({ prefix, effect }) => effect === "create" && this.#sizeOf(prefix) === 0);
+    if (!claims.every(fits) || (founds && this.#founded + bytes > free)) return false;
+    if (founds) this.#founded += bytes;
+    return true;
   }
 
-  /** `cost` is that of the whole request, and `pending` that of the proposals before it, both in the fill's measure. */
-  admits(
-    store: StoredValues & { readonly prefixes: PrefixSizes },
-    puts: readonly PutRequest[],
-    { measure, used, quota }: Fill,
-    cost: number,
-    pending: number,
-  ): boolean {
-    const reserve = RESERVE_SHARE * quota;
-    // The alarm may be that of a member with a smaller quota, whose reserve began where this member was then.
-    const taken = used + pending + cost - Math.min(quota, this.#start.used);
-    const ofLeases = Math.max(0, this.#growthOf(store.prefixes, this.#leases));
-    const hasSpace =
-      taken <= CREATE_SHARES[measure] * reserve && taken - ofLeases <= CREATED_SHARE_MAX * reserve;
-    return puts.every((put) => {
-      const prefix = prefixOf(put.key);
-      const share = (this.#growthOf(store.prefixes, [prefix]) + pending) / reserve;
-      if (isUpdate(store, put))
-        return (
-          used + cost < quota ||
-          !this.#growing.includes(prefix) ||
-          share < UPDATE_SHARES[cleansUp(store, put)]
-        );
-      // Keys outside any directory cannot be told apart.
-      if (prefix === "" || this.outsized.includes(prefix)) return false;
-      return hasSpace && share < CREATE_SHARES.ofOnePrefix;
-    });
+  /** A snapshot replaces the store, which is then counted again. */
+  get #isKnown(): boolean {
+    return this.#unexplained <= 0 && this.#parts.store.prefixes.isKnown;
+  }
+
+  get #prefixes(): string[] {
+    return [GRANTS, ...Array.from(this.#parts.store.prefixes.all(), ({ prefix }) => prefix)];
+  }
+
+  #growthOf(prefix: string): number {
+    return Math.max(0, this.#sizeOf(prefix) - (this.#lowest.get(prefix) ?? 0));
+  }
+
+  #sizeOf(prefix: string): number {
+    const { store, lessor } = this.#parts;
+    if (prefix !== GRANTS) return store.prefixes.of(prefix)?.[this.#measure] ?? 0;
+    return this.#measure === "bytes" ? LEASE_BYTES * lessor.size : HEAP_WEIGHT * lessor.heapBytes;
   }
 }

@@ -1,7 +1,7 @@
 // What fills the store, by prefix (decision 105). A cursor follows the rows in revision order, in slices, and a row that
 // compaction removes behind the cursor is subtracted. So writes and restarts do no extra work, and nothing is stored.
 import { latin1FromBytes } from "../../base/bytes.ts";
-import { mixByte, PREFIX_BYTES_MAX, prefixLength, startsWith } from "../../base/key-prefix.ts";
+import { mixByte, PREFIX_BYTES_MAX, prefixLength, prefixOf, startsWith } from "../../base/key-prefix.ts";
 import type { Slot } from "./contract.ts";
 import type { KeyArena } from "./key-arena.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, type RowTable, SUB, SUB_MASK } from "./row-table.ts";
@@ -93,11 +93,34 @@ export class PrefixSizes {
     return [...this.all()].sort((a, b) => b.bytes - a.bytes).slice(0, count);
   }
 
+  /** What each row after `revision` adds to its prefix, the newest first. The store may change between two steps. */
+  *newestRows(revision: number): Generator<Readonly<PrefixSize>> {
+    const rows = this.#rows;
+    for (let position = rows.order.length << CHUNK_BITS; position > 0; ) {
+      const chunk = rows.order[(position - 1) >>> CHUNK_BITS]!;
+      const slot = ((chunk << CHUNK_BITS) |
+        Math.min((position - 1) & CHUNK_MASK, rows.used[chunk]! - 1)) as Slot;
+      const [main, sub, id] = [rows.mainOf(slot), rows.word(slot, SUB) & SUB_MASK, rows.word(slot, KEY)];
+      if (main <= revision) return;
+      if (id !== 0) {
+        const key = this.#arena.bytesOf(id);
+        const entry = newEntry(prefixOf(key));
+        addTo(entry, rowBytes(rows, slot, key.length), 1, keysAddedBy(rows, slot), key.length);
+        yield entry;
+      }
+      position = rows.seek(main, sub);
+    }
+  }
+
   /** Call it while the row is still linked to the other rows of its key. */
   dropping(slot: Slot): void {
     this.#count.subtract(slot);
     this.#recount?.subtract(slot);
   }
+}
+
+function rowBytes(rows: RowTable, slot: Slot, keyLength: number): number {
+  return keyLength + (rows.isTombstone(slot) ? 0 : ROW_BYTES + rows.lengthOf(slot));
 }
 
 const keyStart = new Uint8Array(PREFIX_BYTES_MAX);
@@ -136,7 +159,7 @@ class Count {
       for (let row = position & CHUNK_MASK; row < rows.used[chunk]!; row++) {
         if (left-- === 0) return false;
         const slot = ((chunk << CHUNK_BITS) | row) as Slot;
-        if (rows.word(slot, KEY) !== 0) this.#add(slot, 1, this.#keysAddedBy(slot));
+        if (rows.word(slot, KEY) !== 0) this.#add(slot, 1, keysAddedBy(this.#rows, slot));
         this.#main = rows.mainOf(slot);
         this.#sub = (rows.word(slot, SUB) & SUB_MASK) + 1;
       }
@@ -149,18 +172,12 @@ class Count {
     if (!this.#isCounted(slot)) return;
     // Only the newest counted row of a key decides whether the key exists.
     const next = this.#rows.word(slot, NEXT) as Slot;
-    this.#add(slot, -1, next !== -1 && this.#isCounted(next) ? 0 : 0 - this.#keysAddedBy(slot));
+    this.#add(slot, -1, next !== -1 && this.#isCounted(next) ? 0 : 0 - keysAddedBy(this.#rows, slot));
   }
 
   #isCounted(slot: Slot): boolean {
     const main = this.#rows.mainOf(slot);
     return main < this.#main || (main === this.#main && (this.#rows.word(slot, SUB) & SUB_MASK) < this.#sub);
-  }
-
-  #keysAddedBy(slot: Slot): number {
-    const rows = this.#rows;
-    const previous = rows.word(slot, PREVIOUS) as Slot;
-    return (rows.isTombstone(slot) ? 0 : 1) - (previous === -1 || rows.isTombstone(previous) ? 0 : 1);
   }
 
   #add(slot: Slot, revisions: 1 | -1, keys: number): void {
@@ -169,7 +186,7 @@ class Count {
     const keyLength = this.#arena.lengthOf(id);
     if (keyLength <= PREFIX_BYTES_MAX) this.#arena.copyBytes(id, keyStart, 0);
     else keyStart.set(this.#arena.bytesOf(id).subarray(0, PREFIX_BYTES_MAX));
-    const bytes = revisions * (keyLength + (rows.isTombstone(slot) ? 0 : ROW_BYTES + rows.lengthOf(slot)));
+    const bytes = revisions * rowBytes(rows, slot, keyLength);
     this.#bytes += bytes;
     for (let i = 0; i < this.chosen.length; i++)
       if (startsWith(keyStart, this.chosen[i]!.prefix, keyLength))
@@ -209,4 +226,9 @@ function addTo(entry: Entry, bytes: number, revisions: number, keys: number, key
   entry.keys = Math.max(0, entry.keys + keys);
   entry.revisions = Math.max(0, entry.revisions + revisions);
   entry.memoryBytes = Math.max(0, entry.memoryBytes + memoryBytes);
+}
+
+function keysAddedBy(rows: RowTable, slot: Slot): number {
+  const previous = rows.word(slot, PREVIOUS) as Slot;
+  return (rows.isTombstone(slot) ? 0 : 1) - (previous === -1 || rows.isTombstone(previous) ? 0 : 1);
 }

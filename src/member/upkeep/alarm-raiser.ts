@@ -6,17 +6,12 @@ import { errors } from "../../base/errors.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { mayLiftCorruptAlarm } from "../../core/apply/older-versions.ts";
-import { announcesCompaction } from "../../core/apply/put-effect.ts";
-import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
+import { announcesCompaction, type StoredValues, type Write } from "../../core/apply/put-effect.ts";
+import { databaseBytes, exceedsQuota, RESERVE_SHARES } from "../../core/apply/quota.ts";
 import { type Alarm, AlarmType, alarmName, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Fields } from "../../ports/logger.ts";
-import {
-  AlarmAction,
-  encodeAlarmRequest,
-  type PutRequest,
-  type TxnRequest,
-} from "../../wire/generated/etcdserverpb.ts";
+import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../requests/request.ts";
@@ -53,7 +48,7 @@ const ANNOUNCEMENTS_MAX = 100;
  */
 export type Headroom = "quorum" | "absent" | "none" | "unknown";
 
-type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "largestFields" | "poll">;
+type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "poll">;
 
 export class AlarmRaiser {
   readonly #replica: Replica;
@@ -104,34 +99,31 @@ export class AlarmRaiser {
 
   /**
    * Checks a client request against the quota. The first request that exceeds the quota raises the alarm through the
-   * log. After that, there is only a reserve, which the prefixes share. `write` is undefined for a lease.
+   * log. After that, there is only a reserve, which the prefixes share. `write` is undefined for a lease, and `seen`
+   * is the part of the store that its caller may read.
    */
-  admits(cost: number, write?: PutRequest | TxnRequest): boolean {
+  admits(cost: number, write?: Write, seen: StoredValues = this.#replica.store): boolean {
     if (cost === 0) return true;
-    const { options, applyContext } = this.#replica;
-    const { quotaBytes } = options;
-    if (this.#isClusterFull) {
-      this.raise(AlarmType.NoSpace);
+    if (write !== undefined && !this.#isClusterFull && !this.#prefixes.admits(write, cost, seen))
       return false;
-    }
-    if (write !== undefined && !this.#prefixes.admits(write, cost)) return false;
-    const memoryUsed = this.#memoryUsed;
-    if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
-    else if (memoryUsed >= 1) this.#memoryExceeded();
-    else if (!this.#isUnderWay && !applyContext.alarms.stopsGrowth) return true;
-    if (applyContext.alarms.stopsWrites) return false;
-    const fits =
-      write === undefined
-        ? fitsReserve(this.#replica, cost, quotaBytes)
-        : this.#prefixes.admitsToReserve(write, cost);
+    if (this.admitsBelowQuota(cost)) return true;
+    if (this.#isClusterFull || this.#replica.applyContext.alarms.stopsWrites) return false;
     return (
-      (fits && memoryUsed < 1 + RESERVE_SHARE) || (announcesCompaction(write) && this.#admitsAnnouncement())
+      (this.#memoryUsed < 1 + RESERVE_SHARES.memoryBytes &&
+        this.#prefixes.admitsToReserve(write, cost, seen)) ||
+      (announcesCompaction(write) && this.#admitsAnnouncement())
     );
   }
 
   /** etcd's rule, which has no reserve. It depends only on the alarms and on the size of the whole database. */
   admitsBelowQuota(cost: number): boolean {
-    return this.admits(cost) && !this.#isUnderWay && !this.#replica.applyContext.alarms.stopsGrowth;
+    const { options, applyContext, proposals } = this.#replica;
+    if (this.#isClusterFull) this.raise(AlarmType.NoSpace);
+    else if (exceedsQuota(this.#replica, cost + proposals.bytes, options.quotaBytes))
+      this.refused(cost, proposals.bytes);
+    else if (this.#memoryUsed >= 1) this.#memoryExceeded();
+    else return !this.#isUnderWay && !applyContext.alarms.stopsGrowth;
+    return false;
   }
 
   /** The tombstones of a large deletion can use up the reserve, and only a compaction frees them. */
@@ -164,21 +156,20 @@ export class AlarmRaiser {
 
   /**
    * Called when a request of this cost exceeds the quota. `cost` is 0 if the request was applied anyway, because
-   * another member had admitted it.
+   * another member had admitted it. `pendingBytes` are the proposals before it.
    */
-  refused(cost: number): void {
+  refused(cost: number, pendingBytes = 0): void {
     if (this.#pending || this.#isRaised(AlarmType.NoSpace)) return;
     const { logger, options } = this.#replica;
     const { quotaBytes } = options;
     logger.warn("message exceeded backend quota; raising alarm", {
       "quota-size-bytes": quotaBytes,
       "quota-size": humanBytes(quotaBytes),
-      ...this.#prefixes.largestFields("bytes"),
       error: errors.noSpace.message,
     });
     // The alarm stays until space is freed, because the same request would otherwise be rejected again.
     const fitsAt = Math.max(QUOTA_CLEAR_SHARE * quotaBytes - cost, QUOTA_CLEAR_SHARE_MIN * quotaBytes);
-    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(this.#replica) - 1);
+    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(this.#replica) + pendingBytes - 1);
     this.#raising = true;
     this.#propose(STOP_GROWTH_ACTION, AlarmType.NoSpace);
   }
@@ -230,7 +221,6 @@ export class AlarmRaiser {
       keys: store.keysAlive,
       revisions: store.rows,
       leases: lessor.size,
-      ...this.#prefixes.largestFields("memoryBytes"),
       advice: "delete keys or revoke leases, and compact; or raise this member's memory limit",
     });
     this.#clearAtBytes = Number.POSITIVE_INFINITY;

@@ -2,39 +2,43 @@
 // --prefix-quota-bytes, and in the reserve of a full quota (decision 105).
 import { latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { prefixOf, startsWith } from "../../base/key-prefix.ts";
+import { isLeasePrefix, prefixOf, startsWith } from "../../base/key-prefix.ts";
 import { memoryQuotaBytes, memoryUseOf } from "../../core/apply/memory-quota.ts";
-import { cleansUp, isUpdate, putsOf, repeatedBytes, type Write } from "../../core/apply/put-effect.ts";
-import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
 import {
+  effectOf,
+  putsOf,
+  repeatedBytes,
+  type StoredValues,
+  type Write,
+} from "../../core/apply/put-effect.ts";
+import { databaseBytes } from "../../core/apply/quota.ts";
+import {
+  type Claim,
   type Fill,
-  isVital,
-  OUTSIZED_SHARE,
-  type Sample,
+  GRANTS,
+  type Measure,
   SharedReserve,
-  sampleOf,
-  UPDATE_SHARES,
 } from "../../core/apply/shared-reserve.ts";
 import { type PrefixSizes, ROW_BYTES } from "../../core/mvcc/prefix-sizes.ts";
-import type { Fields } from "../../ports/logger.ts";
 import type { PutRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { PrefixQuota } from "../options.ts";
 import type { Replica } from "../replica.ts";
 
 /** Counting this many rows takes less than a millisecond. */
 const SLICE_ROWS = 2048;
-/** A member with less than this share of its own quotas cannot judge the alarm of another. */
+/** A member with less than this share of its own quotas cannot judge the alarm of another, and creates no key. */
 const NEARLY_FULL = 0.8;
-/** What has grown since the database had this share of its quota is the cause of the alarm. */
-const EARLIER_SHARE = 0.9;
-/** The memory of a new key, for a proposal whose key is not at hand. */
+/** The memory of a revision and a new key, without the key's bytes. */
 const KEY_MEMORY_BYTES = 256;
+/** The share by which updates may exceed an operator's quota. */
+const EXCESS_SHARES = { update: 0.01, cleanUp: 0.05, lease: 0.1 };
+const MEASURES: readonly Measure[] = ["bytes", "memoryBytes"];
 const START_POLLS = 20;
 const LOG_MILLIS = 60_000;
 
 type Parts = Pick<
   Replica,
-  "store" | "lessor" | "options" | "proposals" | "logger" | "clock" | "log" | "stopped"
+  "store" | "lessor" | "options" | "proposals" | "logger" | "clock" | "log" | "stopped" | "membership"
 >;
 /** `pendingBytes` were admitted here, and were not among the `seenBytes` of the store. */
 type Account = PrefixQuota & { seenBytes: number; pendingBytes: number; loggedAt: number };
@@ -46,8 +50,7 @@ export class PrefixQuotas {
   readonly #accounts: readonly Account[];
   #polls = 0;
   #isCounting = false;
-  #earlier: Sample | undefined;
-  #reserve: SharedReserve | undefined;
+  readonly #reserves = new Map<Measure, SharedReserve>();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -73,33 +76,37 @@ export class PrefixQuotas {
     const isStarting =
       this.#polls++ < START_POLLS && !this.#sizes.isKnown && this.#parts.store.rows > SLICE_ROWS;
     if (isStarting && !isFull && this.#accounts.length === 0) return;
+    if (!isFull) this.#reserves.clear();
+    else for (const measure of MEASURES) this.#reserveOf(measure).poll();
     if (!this.#isCounting) this.#count();
-    if (isFull) return void this.#sharedReserve();
-    this.#reserve = undefined;
-    const fill = this.#fullest();
-    const hasChanged =
-      this.#earlier === undefined || Math.abs(fill.used - this.#earlier.used) > fill.quota / 100;
-    if (hasChanged && !this.#isCounting && fill.used <= EARLIER_SHARE * fill.quota)
-      this.#earlier = sampleOf(this.#sizes.all(), fill);
   }
 
   #count(): void {
-    this.#isCounting = !this.#parts.stopped && !this.#sizes.slice(SLICE_ROWS);
+    const isOpen = ([measure, reserve]: [Measure, SharedReserve]): boolean =>
+      reserve.open(this.#fillOf(measure), SLICE_ROWS);
+    this.#isCounting =
+      !this.#parts.stopped && !(this.#sizes.slice(SLICE_ROWS) && [...this.#reserves].every(isOpen));
     if (this.#isCounting) this.#parts.log.timeBudget.schedule("prefixes", () => this.#count());
   }
 
   /** Whether the write fits the quotas that the operator has set for its prefixes. */
-  admits(write: Write, cost: number): boolean {
+  admits(write: Write, cost: number, seen: StoredValues): boolean {
     if (this.#accounts.length === 0) return true;
     const puts = putsOf(write);
     return this.#accounts.every((account, at) => {
       const isInside = ({ key }: PutRequest): boolean => startsWith(key, account.prefix);
-      return !puts.some(isInside) || this.#charge(account, at, puts.filter(isInside), cost);
+      return !puts.some(isInside) || this.#charge(account, at, puts.filter(isInside), cost, seen);
     });
   }
 
-  #charge(account: Account, at: number, puts: readonly PutRequest[], requestCost: number): boolean {
-    const { store, proposals, clock, logger } = this.#parts;
+  #charge(
+    account: Account,
+    at: number,
+    puts: readonly PutRequest[],
+    requestCost: number,
+    seen: StoredValues,
+  ): boolean {
+    const { proposals, clock, logger } = this.#parts;
     const { prefix, quotaBytes } = account;
     this.#sizes.catchUp(SLICE_ROWS);
     const { bytes } = this.#sizes.chosen[at]!;
@@ -109,13 +116,14 @@ export class PrefixQuotas {
     account.seenBytes = bytes;
     // The request's cost counts only the larger branch of a txn, but also the puts of other prefixes.
     const ownBytes = puts.reduce((sum, { key, value }) => sum + ROW_BYTES + key.length + value.length, 0);
-    const cost = Math.min(ownBytes, requestCost) + repeatedBytes(store, puts);
+    const cost = Math.min(ownBytes, requestCost) + repeatedBytes(seen, puts);
     const excess = bytes + account.pendingBytes - quotaBytes;
     const mayUpdate = (put: PutRequest): boolean => {
-      const effect = isVital(prefixOf(put.key)) ? "yes" : cleansUp(store, put);
+      const effect = effectOf(seen, put);
+      if (effect === "create") return false;
+      const kind = isLeasePrefix(prefixOf(put.key)) ? "lease" : effect;
       // One object must be deletable, however large it is.
-      const counted = effect !== "no" && puts.length === 1 ? 0 : cost;
-      return isUpdate(store, put) && excess + counted < UPDATE_SHARES[effect] * RESERVE_SHARE * quotaBytes;
+      return excess + (kind !== "update" && puts.length === 1 ? 0 : cost) < EXCESS_SHARES[kind] * quotaBytes;
     };
     if (excess + cost <= 0 || puts.every(mayUpdate)) {
       account.pendingBytes += cost;
@@ -132,62 +140,45 @@ export class PrefixQuotas {
     return false;
   }
 
-  /** Whether a write may use the reserve of a full quota. If no prefix stands out, only updates may. */
-  admitsToReserve(write: Write, requestCost: number): boolean {
-    const { store, proposals, options } = this.#parts;
-    const puts = putsOf(write);
-    const cost = requestCost + repeatedBytes(store, puts);
-    const reserve = this.#sharedReserve();
-    const fill = this.#fillOf(reserve?.measure ?? "bytes");
-    // Below the quota, a request has only etcd's cost.
-    const counted = exceedsQuota(this.#parts, cost, options.quotaBytes) ? cost : requestCost;
-    if (!fitsReserve(this.#parts, counted, options.quotaBytes, reserve?.createdShare(store.prefixes, fill)))
-      return false;
-    if (reserve === undefined) return puts.every((put) => isUpdate(store, put));
-    if (fill.measure === "bytes") return reserve.admits(store, puts, fill, cost, proposals.bytes);
-    const memory = puts.reduce((sum, { key }) => sum + KEY_MEMORY_BYTES + key.length, 0);
-    return reserve.admits(store, puts, fill, memory, proposals.size * KEY_MEMORY_BYTES);
-  }
-
-  #sharedReserve(): SharedReserve | undefined {
-    const sizes = this.#sizes;
-    if (!sizes.catchUp(SLICE_ROWS) && (!sizes.isKnown || this.#reserve === undefined)) return undefined;
-    const fill = this.#fullest();
-    // Both quotas can fill up, one after the other.
-    if (fill.used >= fill.quota && fill.measure !== this.#reserve?.measure) this.#reserve = undefined;
-    if (
-      this.#reserve === undefined &&
-      fill.used >= NEARLY_FULL * fill.quota &&
-      this.#largest(fill).share >= OUTSIZED_SHARE
-    )
-      this.#reserve = new SharedReserve(sampleOf(sizes.all(), fill), this.#earlier, sizes);
-    return this.#reserve;
-  }
-
-  /** For the log line of an alarm. */
-  largestFields(measure: Fill["measure"]): Fields {
+  /** Whether a write may use the reserve of a full quota. `write` is undefined for a lease. */
+  admitsToReserve(write: Write | undefined, requestCost: number, seen: StoredValues): boolean {
+    const puts = write === undefined ? [] : putsOf(write);
+    const claims = puts.map((put): Claim => ({ prefix: prefixOf(put.key), effect: effectOf(seen, put) }));
+    if (write === undefined) claims.push({ prefix: GRANTS, effect: "update" });
+    const { proposals, membership } = this.#parts;
+    const keyBytes = puts.reduce((sum, { key }) => sum + key.length, 0);
+    const added = {
+      bytes: proposals.bytes + requestCost + repeatedBytes(seen, puts),
+      memoryBytes: KEY_MEMORY_BYTES * (proposals.size + claims.length) + keyBytes,
+    };
     this.#sizes.catchUp(SLICE_ROWS);
-    const { prefix, share } = this.#largest(this.#fillOf(measure));
-    if (prefix === "" || !this.#sizes.isKnown) return {};
-    return { "largest-prefix": shown(prefix), "largest-prefix-percent": Math.round(100 * share) };
+    // Below a quota, only new keys are limited, because they must not fill the member that has raised the alarm.
+    const creates = claims.some(({ effect }) => effect === "create");
+    const limiting = MEASURES.filter((measure) => {
+      const { used, quota } = this.#fillOf(measure);
+      return used + added[measure] >= (creates ? NEARLY_FULL : 1) * quota;
+    });
+    // A member sees only its own proposals, so it assumes that each of the others admits as much.
+    const fits = (measure: Measure): boolean =>
+      this.#reserveOf(measure).admits(
+        claims,
+        added[measure] * membership.voters.length,
+        this.#fillOf(measure),
+      );
+    return limiting.length === 0 ? !creates : limiting.every(fits);
   }
 
-  #largest({ measure, used }: Fill): { prefix: string; share: number } {
-    let largest = { prefix: "", share: 0 };
-    for (const one of this.#sizes.all())
-      if (one[measure] / used > largest.share) largest = { prefix: one.prefix, share: one[measure] / used };
-    return largest;
+  #reserveOf(measure: Measure): SharedReserve {
+    const reserve = this.#reserves.get(measure) ?? new SharedReserve(this.#parts, measure);
+    this.#reserves.set(measure, reserve);
+    reserve.open(this.#fillOf(measure), SLICE_ROWS);
+    return reserve;
   }
 
-  #fullest(): Fill {
-    const [storage, memory] = [this.#fillOf("bytes"), this.#fillOf("memoryBytes")];
-    return memory.used / memory.quota > storage.used / storage.quota ? memory : storage;
-  }
-
-  #fillOf(measure: Fill["measure"]): Fill {
+  #fillOf(measure: Measure): Fill {
     const { quotaBytes, memory } = this.#parts.options;
-    if (measure === "bytes") return { measure, used: databaseBytes(this.#parts), quota: quotaBytes };
+    if (measure === "bytes") return { used: databaseBytes(this.#parts), quota: quotaBytes };
     const quota = memory === undefined ? Number.POSITIVE_INFINITY : memoryQuotaBytes(memory.limitBytes);
-    return { measure, used: memoryUseOf(this.#parts).indexBytes, quota };
+    return { used: memoryUseOf(this.#parts).indexBytes, quota };
   }
 }

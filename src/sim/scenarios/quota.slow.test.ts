@@ -149,7 +149,7 @@ test("a member that restarts, and one that gets a snapshot, still reject new key
   await cluster.leader();
   assert.ok(stopsGrowth(stopped), "it is in the checkpoint");
   behind.kill();
-  for (let n = 0; n < 30; n++) assert.equal(await update(cluster, leader, "pod", POD), undefined);
+  for (let n = 0; n < 30; n++) assert.equal(await update(cluster, leader, "pod", ""), undefined);
   await cluster.finish("a checkpoint", leader.member.housekeeping.reclaimNow());
   await cluster.finish("a start", behind.start());
   assert.equal(new Set(await cluster.hashes()).size, 1);

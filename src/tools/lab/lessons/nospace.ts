@@ -1,13 +1,14 @@
 // The database has reached its quota, so the cluster rejects writes.
+import { errors } from "../../../base/errors.ts";
 import { fill } from "../engine/fill.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const nospace: Lesson = {
   name: "nospace",
   title: "The database has reached its quota",
-  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work. On etcd every create and update fails; Cairn still accepts those of other prefixes from a reserve.",
+  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work. On etcd every create and update fails; Cairn stops the prefix that keeps writing, and the others go on while its reserve lasts.",
   diagnose: [
-    "cairn doctor   # names the prefix that fills the database",
+    "cairn doctor   # on Cairn, names the prefix that has grown",
     "etcdctl alarm list",
     "etcdctl endpoint status --cluster -w table   # DB SIZE, QUOTA",
   ],
@@ -23,8 +24,12 @@ export const nospace: Lesson = {
   expected: ["db.nospace"],
   flags: { "quota-backend-bytes": "16777216" },
   inject: async (lab) => {
-    const history = { prefix: "/lab/history/", keys: 4, values: 200, valueBytes: 500_000 };
-    await lab.with((client) => fill(client, history)).catch(() => undefined); // The last writes are rejected, which is the intended fault.
+    // Small values leave the loop its share of the reserve, and the other prefixes theirs.
+    const history = { prefix: "/lab/history/", keys: 4, values: 1000, valueBytes: 50_000 };
+    const refusal = await lab.with((client) => fill(client, history)).then(() => "no write was rejected", String);
+    if (!refusal.includes(errors.noSpace.message)) throw new Error(`the quota was not reached: ${refusal}`);
+    // The ordinary client creates keys below another prefix.
+    if (lab.state.etcd === "") await lab.moreWrites();
   },
   isHealed: (lab) => lab.with(async ({ maintenance }) => (await maintenance.alarmList()).alarms.length === 0),
   solve: async (lab) => {

@@ -44,7 +44,7 @@ export const quotaFindings: readonly Finding[] = [
     id: "db.nospace",
     title: "The database is full",
     symptom:
-      "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false. Cairn still accepts small updates and, while its reserve lasts, new keys outside a prefix that has filled it.",
+      "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false. Cairn still accepts the writes of prefixes that write little, while its reserve lasts.",
     cause:
       "The database has reached its quota (--quota-backend-bytes), so a member raised the NOSPACE alarm.",
     check: judged((observation) => {
