@@ -42,6 +42,7 @@ import { AlarmRaiser, type Headroom } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
 import { CorruptionCheck } from "./upkeep/corruption-check.ts";
+import { GrowthTracker } from "./upkeep/growth-tracker.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
@@ -141,7 +142,7 @@ export class Member implements EngineEvents {
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
     const headroom = (): Headroom => this.health.memory?.headroom ?? "none";
-    this.alarms = new AlarmRaiser(replica, headroom, new PrefixQuotas(replica));
+    this.alarms = new AlarmRaiser(replica, headroom, new PrefixQuotas(replica), new GrowthTracker(replica));
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     const reports = new PeerReports(replica);

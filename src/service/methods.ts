@@ -129,6 +129,10 @@ export function methodTable(
   add(inner, handlers, { divert, queue: innerQueue, identify, gate, explain, count: load });
   // A health check needs no credentials, and a member reports its load in any state.
   add(table, health.methods(), { trace, audit, gate });
-  add(table, [[LOAD_PATH, load.method(parts.callers, replica)]], { trace, audit, identify });
+  add(table, [[LOAD_PATH, load.method(parts.callers, replica, parts.alarms.growth)]], {
+    trace,
+    audit,
+    identify,
+  });
   return table;
 }

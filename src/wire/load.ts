@@ -10,10 +10,35 @@ export type LoadRow = { name: string; reads: number; lists: number; writes: numb
  * Rows are sorted by load, highest first. The name of a prefix row is the key prefix in latin1, or "" for keys without
  * a prefix.
  */
-export type LoadReport = { prefixes: LoadRow[]; callers: LoadRow[]; sizes?: SizeRow[] | undefined };
+export type LoadReport = {
+  prefixes: LoadRow[];
+  callers: LoadRow[];
+  sizes?: SizeRow[] | undefined;
+  growth?: Growth | undefined;
+};
 
 /** The largest prefixes, with their history. They are absent until the member has counted them after a start. */
 export type SizeRow = { prefix: string; bytes: number; keys: number; revisions: number };
+
+/**
+ * The prefixes that have grown within `seconds`, up to now or up to the quota alarm. The list is empty if none stands
+ * out, or if the member has not seen the growth.
+ */
+export type Growth = { seconds: number; prefixes: GrownRow[] };
+
+/** `share` is the growth as a share of the quota, from 0 to 1. `key` is in latin1, and is set if one key has caused it. */
+export type GrownRow = { prefix: string; share: number; key?: string | undefined };
+
+/** Growth below this share of the quota is not reported. */
+export const GROWN_SHARE_MIN = 0.02;
+
+/** The rows that have a fifth of all growth, the fastest first. The others are the usual traffic beside them. */
+export function standingOut<Row extends { readonly share: number }>(rows: readonly Row[]): Row[] {
+  const total = rows.reduce((sum, { share }) => sum + Math.max(0, share), 0);
+  return rows
+    .filter(({ share }) => share >= Math.max(GROWN_SHARE_MIN, total / 5))
+    .sort((a, b) => b.share - a.share);
+}
 
 export const requestsOf = ({ reads, lists, writes }: LoadRow): number => reads + lists + writes;
 

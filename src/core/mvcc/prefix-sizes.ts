@@ -15,6 +15,10 @@ export const PREFIXES_MAX = 1024;
 /** The rows are counted again if a figure may be too low by this share of the total. A new count is within 1/512. */
 const ERROR_SHARE_MAX = 1 / 128;
 const RECENT_SLOTS = 64;
+/** The search for a rewritten key reads this many rows, twice. */
+const SEARCHED_ROWS_MAX = 2048;
+/** One key has caused the growth of its prefix if it has this share of it. */
+const ONE_KEY_SHARE = 0.8;
 
 export type PrefixSize = {
   /** In Latin-1. The keys that are in no directory have the empty prefix. */
@@ -93,23 +97,57 @@ export class PrefixSizes {
     return [...this.all()].sort((a, b) => b.bytes - a.bytes).slice(0, count);
   }
 
-  /** What each row after `revision` adds to its prefix, the newest first. The store may change between two steps. */
+  /** What each row after `revision` adds to its prefix, the newest first, up to the first that was compacted. */
   *newestRows(revision: number): Generator<Readonly<PrefixSize>> {
-    const rows = this.#rows;
-    for (let position = rows.order.length << CHUNK_BITS; position > 0; ) {
-      const chunk = rows.order[(position - 1) >>> CHUNK_BITS]!;
-      const slot = ((chunk << CHUNK_BITS) |
-        Math.min((position - 1) & CHUNK_MASK, rows.used[chunk]! - 1)) as Slot;
-      const [main, sub, id] = [rows.mainOf(slot), rows.word(slot, SUB) & SUB_MASK, rows.word(slot, KEY)];
-      if (main <= revision) return;
-      if (id !== 0) {
-        const key = this.#arena.bytesOf(id);
-        const entry = newEntry(prefixOf(key));
-        addTo(entry, rowBytes(rows, slot, key.length), 1, keysAddedBy(rows, slot), key.length);
-        yield entry;
-      }
-      position = rows.seek(main, sub);
+    for (const slot of this.#slotsAfter(revision)) {
+      const id = this.#rows.word(slot, KEY);
+      if (id === 0) return;
+      const key = this.#arena.bytesOf(id);
+      const entry = newEntry(prefixOf(key));
+      addTo(entry, rowBytes(this.#rows, slot, key.length), 1, keysAddedBy(this.#rows, slot), key.length);
+      yield entry;
     }
+  }
+
+  /** The newest first, including holes. The store may change between two steps. */
+  *#slotsAfter(revision: number): Generator<Slot> {
+    const rows = this.#rows;
+    for (let last = (rows.order.length << CHUNK_BITS) - 1; last >= 0; ) {
+      const chunk = rows.order[last >>> CHUNK_BITS]!;
+      const slot = ((chunk << CHUNK_BITS) | Math.min(last & CHUNK_MASK, rows.used[chunk]! - 1)) as Slot;
+      const [main, sub] = [rows.mainOf(slot), rows.word(slot, SUB) & SUB_MASK];
+      if (main <= revision) return;
+      yield slot;
+      last = rows.seek(main, sub) - 1;
+    }
+  }
+
+  /**
+   * The one key whose updates since `revision` explain the `grownBytes` of a prefix, if the store's newest rows have it.
+   * A history that is too long to add up is judged by those rows. The result is a view.
+   */
+  rewrittenKey(prefix: string, revision: number, grownBytes: number): Uint8Array | undefined {
+    const [rows, arena] = [this.#rows, this.#arena];
+    const keys = new Map<number, { newest: Slot; bytes: number }>();
+    let left = SEARCHED_ROWS_MAX;
+    for (const slot of this.#slotsAfter(revision)) {
+      if (left-- === 0) break;
+      const id = rows.word(slot, KEY);
+      if (id === 0 || prefixOf(arena.bytesOf(id)) !== prefix) continue;
+      const key = keys.get(id) ?? { newest: slot, bytes: 0 };
+      keys.set(id, key);
+      key.bytes += rowBytes(rows, slot, arena.lengthOf(id));
+    }
+    const [id, top] = [...keys].sort(([, a], [, b]) => b.bytes - a.bytes)[0] ?? [];
+    if (id === undefined || top === undefined) return undefined;
+    let [slot, length, bytes] = [top.newest, 0, 0];
+    for (; slot !== -1 && rows.mainOf(slot) > revision && length < SEARCHED_ROWS_MAX; length++) {
+      bytes += rowBytes(rows, slot, arena.lengthOf(id));
+      slot = rows.word(slot, PREVIOUS) as Slot;
+    }
+    const newestBytes = [...keys.values()].reduce((sum, key) => sum + key.bytes, 0);
+    const share = length === SEARCHED_ROWS_MAX ? top.bytes / newestBytes : bytes / grownBytes;
+    return length > 1 && share >= ONE_KEY_SHARE ? arena.bytesOf(id) : undefined;
   }
 
   /** Call it while the row is still linked to the other rows of its key. */

@@ -23,11 +23,16 @@ function setup(version = "3.7.0") {
     proposals: { bytes: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });
-  const raiser = new AlarmRaiser(replica, () => "none", {
-    admits: () => true,
-    admitsToReserve: (write, cost) => write === undefined && cost === 64,
-    poll() {},
-  });
+  const raiser = new AlarmRaiser(
+    replica,
+    () => "none",
+    {
+      admits: () => true,
+      admitsToReserve: (write) => write === undefined,
+      poll() {},
+    },
+    { alarmFields: () => ({}), report: () => ({ seconds: 0, prefixes: [] }), poll() {} },
+  );
   const { propose } = replica;
   replica.propose = (field, body, waiter) => {
     const { action, memberId, alarm } = decodeAlarmRequest(body);

@@ -15,6 +15,7 @@ import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserver
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../requests/request.ts";
+import type { GrowthTracker } from "./growth-tracker.ts";
 import type { PrefixQuotas } from "./prefix-quotas.ts";
 
 /**
@@ -49,8 +50,10 @@ const ANNOUNCEMENTS_MAX = 100;
 export type Headroom = "quorum" | "absent" | "none" | "unknown";
 
 type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "poll">;
+type Growth = Pick<GrowthTracker, "alarmFields" | "poll" | "report">;
 
 export class AlarmRaiser {
+  readonly growth: Growth;
   readonly #replica: Replica;
   readonly #headroom: () => Headroom;
   readonly #prefixes: Prefixes;
@@ -72,7 +75,8 @@ export class AlarmRaiser {
 
   #logged: readonly Alarm[];
 
-  constructor(replica: Replica, headroom: () => Headroom, prefixes: Prefixes) {
+  constructor(replica: Replica, headroom: () => Headroom, prefixes: Prefixes, growth: Growth) {
+    this.growth = growth;
     this.#prefixes = prefixes;
     this.#replica = replica;
     this.#headroom = headroom;
@@ -141,6 +145,7 @@ export class AlarmRaiser {
       conditions,
     } = this.#replica;
     if (!conditions.has("starting")) this.#prefixes.poll(this.#isUnderWay || alarms.stopsGrowth);
+    if (!conditions.has("starting")) this.growth.poll(this.#isUnderWay || alarms.has(AlarmType.NoSpace));
     this.checkMemory();
     if (alarms.has(AlarmType.NoSpace)) this.clearNoSpace();
   }
@@ -165,6 +170,7 @@ export class AlarmRaiser {
     logger.warn("message exceeded backend quota; raising alarm", {
       "quota-size-bytes": quotaBytes,
       "quota-size": humanBytes(quotaBytes),
+      ...this.growth.alarmFields(),
       error: errors.noSpace.message,
     });
     // The alarm stays until space is freed, because the same request would otherwise be rejected again.
@@ -221,6 +227,7 @@ export class AlarmRaiser {
       keys: store.keysAlive,
       revisions: store.rows,
       leases: lessor.size,
+      ...this.growth.alarmFields(),
       advice: "delete keys or revoke leases, and compact; or raise this member's memory limit",
     });
     this.#clearAtBytes = Number.POSITIVE_INFINITY;

@@ -133,7 +133,7 @@ async function startParts(
   warnOfLowMemory(member.replica);
   registerMember(metrics, member, world.clientMemory);
   const hasMetricsPort = config.listenMetricsUrls.length > 0;
-  registerPrefixes(metrics, member.replica, hasMetricsPort);
+  registerPrefixes(metrics, member.replica, member.alarms.growth, hasMetricsPort);
   world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access, hasMetricsPort));
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);

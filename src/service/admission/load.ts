@@ -3,6 +3,7 @@
 import { utf8ToBytes } from "../../base/bytes.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { Callers } from "../../member/requests/callers.ts";
+import type { GrowthTracker } from "../../member/upkeep/growth-tracker.ts";
 import { clientOf, type ServerCall } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { busiestRows, type LoadReport, type LoadRow } from "../../wire/load.ts";
@@ -53,7 +54,11 @@ export class LoadCounter implements Stage {
     };
   }
 
-  method(callers: Pick<Callers, "mayAdminister">, replica: Pick<Replica, "store">): Handler {
+  method(
+    callers: Pick<Callers, "mayAdminister">,
+    replica: Pick<Replica, "store">,
+    growth: Pick<GrowthTracker, "report">,
+  ): Handler {
     const handle = ({ call }: Request): void => {
       const forbidden = callers.mayAdminister(call);
       if (forbidden !== undefined) {
@@ -63,7 +68,7 @@ export class LoadCounter implements Stage {
       const { prefixes } = replica.store;
       const sizes =
         prefixes.catchUp(UNCOUNTED_ROWS_MAX) || prefixes.isKnown ? prefixes.largest(ROWS_MAX) : undefined;
-      call.send(utf8ToBytes(JSON.stringify({ ...this.report(), sizes })));
+      call.send(utf8ToBytes(JSON.stringify({ ...this.report(), sizes, growth: growth.report() })));
       call.end();
     };
     return { kind: "unary", handle };
