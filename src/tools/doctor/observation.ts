@@ -4,6 +4,7 @@
 
 import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
+import type { Growth } from "../../wire/load.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import type { SpareCopy } from "../host/data-directory/spare-copies.ts";
@@ -689,6 +690,8 @@ export type KeysView = {
     /** Of all stored revisions, and of the newest ones only; estimated from a sample of the values. */
     readonly bytes?: number;
     readonly liveBytes?: number;
+    /** What the writes since the last compaction have added. Without a compaction, only old revisions count. */
+    readonly grownBytes?: number;
     /** The largest object of the sample, if it is large. */
     readonly largest?: { readonly key: string; readonly bytes: number };
     /** The Kubernetes field manager that wrote the largest object last. */
@@ -700,7 +703,10 @@ export type KeysView = {
 
 /** The key prefixes and the clients with the largest shares of the load. */
 export type LoadView = Readonly<
-  Partial<Record<"written" | "listed" | "writers" | "readers", LoadShare | undefined>>
+  Partial<Record<"written" | "listed" | "writers" | "readers", LoadShare | undefined>> & {
+    /** What a member of Cairn has seen growing. Its names are text. */
+    growth?: Growth | undefined;
+  }
 >;
 export type LoadShare = { readonly name: string; readonly share: number };
 

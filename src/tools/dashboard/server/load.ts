@@ -5,7 +5,7 @@ import { Code } from "../../../base/errors.ts";
 import type { Client } from "../../../client/client.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { busiestRows, type LoadReport, type LoadRow, requestsOf } from "../../../wire/load.ts";
-import { loadViewOf, writtenBytes } from "../../doctor/facts/load-facts.ts";
+import { growthIn, loadViewOf, writtenBytes } from "../../doctor/facts/load-facts.ts";
 import type { LoadView } from "../../doctor/observation.ts";
 import { keyText } from "../key-text.ts";
 import { LOAD_ROWS, type Load, type MemberRow } from "../page/api.ts";
@@ -36,7 +36,7 @@ export async function loadOf(
   );
   return {
     load: { prefixes: sharesOf(prefixes), callers: sharesOf(callers), sizes, missing },
-    busiest: loadViewOf(prefixes, callers),
+    busiest: { ...loadViewOf(prefixes, callers), growth: growthIn(reports, keyText) },
   };
 }
 

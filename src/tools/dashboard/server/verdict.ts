@@ -32,10 +32,20 @@ export function verdictOf(target: Target, members: readonly MemberView[], load: 
     passed: isSilent ? 0 : healthy,
     undecided: undecided.length,
     // Without any response, even the type of server is unknown.
-    problems: isSilent ? [] : problems.map(row),
+    problems: isSilent ? [] : withoutEffects(problems).map(row),
     charts: charts({ symptoms, problems }).filter(({ bars }) => bars.length > 0),
     advisories: advisories.map(row),
   };
+}
+
+/** A full database is one problem. Its size, its growth and the writes that each member rejects only repeat it. */
+function withoutEffects(problems: readonly Problem[]): readonly Problem[] {
+  if (!problems.some(({ finding }) => finding.id === "db.nospace")) return problems;
+  return problems.filter(
+    ({ finding: { id }, occurrence: { summary } }) =>
+      !["db.quota", "db.full-soon", "db.quota-default"].includes(id) &&
+      !(id === "load.grpc-errors" && summary.endsWith("ResourceExhausted")),
+  );
 }
 
 function row({

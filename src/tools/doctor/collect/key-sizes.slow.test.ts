@@ -58,6 +58,10 @@ test("the prefix with the most bytes is named, with its large objects and their 
   );
   assert.match(many!.evidence.value, /600 keys, 600 writes/);
   assert.doesNotMatch(JSON.stringify(keys), /small/);
+  const grown = ({ prefixes }: typeof keys) => prefixes.flatMap((one) => (one.grownBytes ? one.prefix : []));
+  assert.deepEqual(grown(keys), ["/registry/a.io/things/"], "without a compaction, only history has grown");
+  const sinceEvents = await countKeys(client.kv, new Deadline(600_000), 601);
+  assert.deepEqual(grown(sinceEvents), ["/registry/configmaps/", "/registry/a.io/things/"]);
 
   const full = withStatus(withMember(healthy("cairn"), "all", { endpoint: server.endpoint }), "all", {
     dbSize: 8 * KIB ** 3,

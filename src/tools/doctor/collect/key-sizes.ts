@@ -84,8 +84,8 @@ function readerOf({ members }: Observation): MemberView | undefined {
   return up.find(({ id, status }) => status!.leader !== id && !status!.isLearner) ?? up[0];
 }
 
-/** `copies` is the number of revisions of the key that the database stores. */
-type Key = { readonly key: Uint8Array; readonly writes: number; readonly copies: number };
+/** `copies` is the number of revisions of the key that the database stores, and `added` that of the recent ones. */
+type Key = { readonly key: Uint8Array } & Readonly<Record<"writes" | "copies" | "added", number>>;
 type Value = { readonly key: Key; readonly bytes: number; readonly manager: string | undefined };
 /** `count` is the number of keys in the group, and `keys` are the first of them. */
 type Group = {
@@ -171,7 +171,9 @@ function keyOf(now: KeyValue, before: KeyValue | undefined, sinceRevision: numbe
   // A key that was deleted and created again has a version that starts at 1.
   const earlier = before?.createRevision === now.createRevision ? before.version : 0;
   const writes = now.modRevision <= sinceRevision ? 0 : now.version - earlier;
-  return { key: now.key.slice(), writes, copies: Math.max(1, writes + Math.min(1, earlier)) };
+  const copies = Math.max(1, writes + Math.min(1, earlier));
+  // Without a compaction, a key may have been created years ago.
+  return { key: now.key.slice(), writes, copies, added: sinceRevision > 0 ? writes : copies - 1 };
 }
 
 /** Picks keys in proportion to their copies. Stepping by the golden ratio spreads any number of samples evenly. */
@@ -197,6 +199,9 @@ function prefixView({ prefix, count, keys, values }: Group): KeysView["prefixes"
     ...counts,
     bytes: Math.round(copiesPerValue * sum(values, ({ bytes }) => bytes)),
     liveBytes: Math.round(copiesPerValue * sum(values, ({ bytes, key }) => bytes / key.copies)),
+    grownBytes: Math.round(
+      copiesPerValue * sum(values, ({ bytes, key }) => (bytes * key.added) / key.copies),
+    ),
     largest: largest.bytes < LARGE_BYTES ? undefined : { key: text(largest.key.key), bytes: largest.bytes },
     manager: largest.manager,
   });

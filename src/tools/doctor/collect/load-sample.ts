@@ -7,7 +7,7 @@ import { ZERO_BYTE } from "../../../base/key-range.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { portOf } from "../addresses.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
-import { largest, loadViewOf } from "../facts/load-facts.ts";
+import { growthIn, largest, loadViewOf } from "../facts/load-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { rate } from "../facts/metrics-view.ts";
 import { loadFindings, SENT, WRITTEN } from "../findings/bottlenecks.ts";
@@ -48,6 +48,7 @@ export async function withLoad(observation: Observation, { tls, auth }: Connecti
     listed: counted.listed,
     writers: counted.writers ?? local.writers,
     readers: local.readers ?? counted.readers,
+    growth: growthIn(reported, String),
   };
   return { ...observation, load };
 }

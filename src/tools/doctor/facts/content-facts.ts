@@ -1,9 +1,10 @@
 // What fills the database, and which client wrote it: from the sample of the keys or, without one, from the API
-// server's estimates.
+// server's estimates. A client is blamed only for a prefix that is known to have grown, never for the largest one.
 import { sh } from "../../../base/shell.ts";
-import { bytesText, evidence, percentText } from "../evidence.ts";
+import { type GrownRow, standingOut } from "../../../wire/load.ts";
+import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
 import type { Evidence, Step } from "../finding.ts";
-import type { KeysView, LoadView, Observation } from "../observation.ts";
+import type { KeysView, Observation } from "../observation.ts";
 import { storedResources } from "./api-load.ts";
 import { etcdctl } from "./cluster-facts.ts";
 import { fullest, isAllCairn } from "./space-facts.ts";
@@ -35,9 +36,12 @@ export type Content = {
 };
 
 /** Largest first. */
-export function contentOf({ keys, kubernetes, load }: Observation): Content[] {
+export function contentOf(observation: Observation): Content[] {
+  const { keys, kubernetes } = observation;
   if (keys !== undefined)
-    return keys.prefixes.map((prefix) => prefixContent(prefix, keys, load)).sort((a, b) => b.bytes - a.bytes);
+    return keys.prefixes
+      .map((one) => prefixContent(one, keys, writerOf(one.prefix, observation)))
+      .sort((a, b) => b.bytes - a.bytes);
   return storedResources(kubernetes?.replicas.flatMap(({ metrics }) => metrics ?? []) ?? []).map(
     ({ resource: name, bytes }) => ({
       name,
@@ -51,11 +55,10 @@ export function contentOf({ keys, kubernetes, load }: Observation): Content[] {
 function prefixContent(
   one: KeysView["prefixes"][number],
   { prefixes, sinceRevision }: KeysView,
-  load: LoadView | undefined,
+  client: string | undefined,
 ): Content {
-  const { prefix: name, keys, writes, bytes = 0, liveBytes = 0, largest, manager } = one;
+  const { prefix: name, keys, writes, bytes = 0, liveBytes = 0, largest } = one;
   const allWrites = prefixes.reduce((sum, other) => sum + other.writes, 0);
-  const client = manager ?? (load?.written?.name === name ? load.writers?.name : undefined);
   const parts = [
     `${name} takes about ${bytesText(bytes)}`,
     ...(liveBytes < bytes / 2 ? ["mostly in old revisions"] : []),
@@ -89,28 +92,53 @@ export function contentEvidence(observation: Observation, count: number): Eviden
     .map((one) => one.evidence);
 }
 
-/** The largest content, if it matters: free pages and deleted keys take space too, and no sample of keys shows them. */
-function fillerOf(observation: Observation): Content | undefined {
-  const [top] = contentOf(observation);
-  return top !== undefined && top.bytes > 0.1 * (fullest(observation)?.inUse ?? 0) ? top : undefined;
+/** What Cairn's members have measured or, without that, what a scan shows of the writes since the last compaction. */
+function grownOf(observation: Observation): { readonly rows: readonly GrownRow[]; readonly span: string } {
+  const { load: { growth } = {}, keys } = observation;
+  if (growth?.prefixes.length)
+    return { rows: growth.prefixes, span: `within ${secondsText(growth.seconds)}` };
+  const quota = fullest(observation)?.quota ?? Infinity;
+  const rows = (keys?.prefixes ?? []).map(({ prefix, grownBytes = 0 }) => ({
+    prefix,
+    share: grownBytes / quota,
+  }));
+  return { rows: standingOut(rows), span: "since the last compaction" };
 }
 
-/** The end of a summary: "; /registry/events/ takes about 1.2 GiB", or nothing. */
-export function fillerText(observation: Observation): string {
-  const filler = fillerOf(observation);
-  return filler === undefined ? "" : `; ${filler.text}`;
+/** The end of a summary, such as "; /registry/events/ has grown by 9 % of the quota within 3 min". */
+export function growthText(observation: Observation): string {
+  const { rows, span } = grownOf(observation);
+  const clauses = rows.map(({ prefix, share, key }) => {
+    const client = writerOf(prefix, observation);
+    const name = key === undefined ? prefix || "the top level" : `the key ${key}`;
+    return `; ${name} has grown by ${percentText(share)} of the quota ${span}${client ? `, written by ${client}` : ""}`;
+  });
+  if (clauses.length > 0) return clauses.join("");
+  // Free pages and deleted keys take space too, and no sample of keys shows them.
+  const [top] = contentOf(observation);
+  const matters = top !== undefined && top.bytes > 0.1 * (fullest(observation)?.inUse ?? 0);
+  return `${matters ? `; ${top.text}` : ""}; it is unknown what has grown`;
+}
+
+function writerOf(name: string, { keys, load }: Observation): string | undefined {
+  const manager = keys?.prefixes.find(({ prefix }) => prefix === name)?.manager;
+  return manager ?? (load?.written?.name === name ? load.writers?.name : undefined);
 }
 
 /** The deletion is not ready to paste, because only the operator knows which keys can be deleted. */
 export function reduceStep(observation: Observation, prefix?: string): Step {
-  const name = prefix ?? contentOf(observation)[0]?.name;
+  const { rows } = grownOf(observation);
+  const grown = rows.filter((row) => row.prefix !== "" && (row.key ?? row.prefix).startsWith(prefix ?? ""));
+  const name = prefix ?? grown[0]?.prefix ?? contentOf(observation)[0]?.name;
   if (name === undefined)
     return { text: "find what fills the database with `cairn doctor --count-keys --all` (db.who)." };
-  const isPrefix = prefix !== undefined || observation.keys !== undefined;
+  const isPrefix = prefix !== undefined || grown.length > 0 || observation.keys !== undefined;
   const isKubernetes = !isPrefix || name.startsWith("/registry/");
   const deletion = isKubernetes ? "kubectl delete" : etcdctl(observation, sh`del --prefix PREFIX`);
   const sentences = [
-    `stop the client that fills ${name}, and delete there what nobody needs, with \`${deletion}\`.`,
+    grown.length > 0
+      ? `stop the client that writes ${grown.map((row) => row.key ?? row.prefix).join(" and ")}, and delete there what nobody needs, with \`${deletion}\`.`
+      : `delete what nobody needs in ${name}, with \`${deletion}\`.${prefix ? "" : " It is the largest, but may be at rest."}`,
     isKubernetes && ADVICE.find(([resource]) => resource.test(name))?.[1],
     !prefix && isAllCairn(observation) && "--prefix-quota-bytes keeps one prefix from filling the database.",
   ];

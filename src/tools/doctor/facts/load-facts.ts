@@ -1,6 +1,6 @@
 // How much is written, and by which client. The doctor and the dashboard both take these values from here, so that they
 // never contradict each other.
-import type { LoadRow } from "../../../wire/load.ts";
+import type { Growth, LoadReport, LoadRow } from "../../../wire/load.ts";
 import type { LoadShare, LoadView, MemberView } from "../observation.ts";
 import { gauge, rate } from "./metrics-view.ts";
 
@@ -33,6 +33,22 @@ export function loadViewOf(prefixes: readonly LoadRow[], callers: readonly LoadR
     // lists.
     readers: largest(listers, { shareMin: 0.8 }),
   };
+}
+
+/** The report with the most growth, because a member that has restarted has seen only a part. `text` decodes a name. */
+export function growthIn(
+  reports: readonly (LoadReport | undefined)[],
+  text: (name: Buffer) => string,
+): Growth | undefined {
+  const total = ({ prefixes }: Growth): number => prefixes.reduce((sum, { share }) => sum + share, 0);
+  const [most] = reports.flatMap((report) => report?.growth ?? []).sort((a, b) => total(b) - total(a));
+  const shown = (name: string): string => text(Buffer.from(name, "latin1"));
+  const prefixes = most?.prefixes.map(({ prefix, share, key }) => ({
+    prefix: shown(prefix),
+    share,
+    key: key && shown(key),
+  }));
+  return most && prefixes && { seconds: most.seconds, prefixes };
 }
 
 type Amounts = readonly (readonly [name: string, amount: number])[];

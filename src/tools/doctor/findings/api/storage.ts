@@ -68,13 +68,13 @@ export const apiStorageFindings: readonly Finding[] = [
     check: judged(
       ofMetrics((replicas, observation) =>
         bulkyResources(replicas).map(({ resource, count, bytes }): Occurrence => {
-          const { who, steps, evidence: clients } = culpritOf(observation, "write", resource);
+          const { who, evidence: clients } = culpritOf(observation, "write", resource);
           return {
             severity: "info",
             subject: resource,
             summary: `${count} ${resource} take ${bytesText(bytes)}, and were written by ${who}`,
             evidence: [evidence("estimated mean size of an object", bytesText(bytes / count)), ...clients],
-            fix: [steps[0]!, { text: (PILES[resource] ?? OTHER_PILE)[1] }],
+            fix: [{ text: (PILES[resource] ?? OTHER_PILE)[1] }],
             verify: showObjectCounts(observation),
           };
         }),

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { GrownRow } from "../../../../wire/load.ts";
 import type { Observation } from "../../observation.ts";
 import { findingOf } from "../../testing/finding-cases.ts";
 import {
@@ -132,11 +133,43 @@ test("a full database names what fills it, and has objects deleted first if a co
       load: { written: { name: "/blobs/", share: 1 }, writers: { name: "10.0.0.7", share: 1 } },
     }).occurrences[0]!;
   };
-  assert.match(full(7 * GIB, 7 * GIB).summary, /; \/blobs\/ takes about 7.0 GiB, written by 10.0.0.7$/);
-  assert.match(full(7 * GIB, 7 * GIB).fix[0]!.text, /fills \/blobs\/, and delete/);
+  assert.match(
+    full(7 * GIB, 7 * GIB).summary,
+    /; \/blobs\/ takes about 7.0 GiB, written by 10.0.0.7; it is unknown what has grown$/,
+  );
+  assert.match(full(7 * GIB, 7 * GIB).fix[0]!.text, /^delete what nobody needs in \/blobs\//);
   assert.match(full(7 * GIB, 7 * GIB).fix[0]!.command!, /--keys-only .* \/blobs\/$/);
   assert.match(full(7 * GIB, GIB).fix[0]!.command!, /compact/);
   assert.doesNotMatch(full(1e7, 1e7).summary, /blobs/);
+});
+
+test("only the client of a prefix that is known to have grown is to be stopped", () => {
+  const advice = (grownBytes: number, grown: GrownRow[] = []): string => {
+    const prefixes = [
+      {
+        prefix: "/registry/secrets/",
+        keys: 9000,
+        writes: 9000,
+        bytes: 6 * GIB,
+        liveBytes: 6 * GIB,
+        grownBytes: 0,
+      },
+      { prefix: "/registry/configmaps/", keys: 1, writes: 7000, bytes: 2 * GIB, liveBytes: 1e5, grownBytes },
+    ];
+    const load = { growth: { seconds: 60, prefixes: grown } };
+    const observation = { ...alarmed("etcd", 0.99), keys: { prefixes }, load };
+    const stopped = ["db.nospace", "db.quota"].map((id) => {
+      const { fix } = findingOf(id).check(observation).occurrences[0]!;
+      return /stop the client that \w+ ([^,]+)/.exec(fix.map(({ text }) => text).join())?.[1] ?? "none";
+    });
+    return [...new Set(stopped)].join();
+  };
+  assert.equal(advice(0), "none");
+  assert.equal(advice(2 * GIB), "/registry/configmaps/");
+  assert.equal(
+    advice(0, [{ prefix: "/registry/configmaps/", share: 0.1, key: "/registry/configmaps/hot" }]),
+    "/registry/configmaps/hot",
+  );
 });
 
 test("Cairn's alarm names a full memory quota or an open snapshot as its cause", () => {

@@ -4,7 +4,7 @@ import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-
 import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
-import { contentEvidence, contentOf, fillerText, reduceStep } from "../../facts/content-facts.ts";
+import { contentEvidence, contentOf, growthText, reduceStep } from "../../facts/content-facts.ts";
 import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../facts/metrics-view.ts";
 import {
   COMPACTION_HELD,
@@ -159,7 +159,7 @@ export const quotaFindings: readonly Finding[] = [
       const span = `over ${secondsText(growth.seconds)}`;
       return {
         severity: seconds < 4 * HOUR && !isShort ? "critical" : "warning",
-        summary: `the database is full in ${secondsText(seconds)} if it goes on growing like this${fillerText(observation)}`,
+        summary: `the database is full in ${secondsText(seconds)} if it goes on growing like this${growthText(observation)}`,
         evidence: [
           evidence(
             "growth per hour",
@@ -350,7 +350,7 @@ function causeText(observation: Observation): string {
   if (held !== undefined) return `; a snapshot or another long read of ${nameOf(held)} holds back compaction`;
   const space = fullest(observation);
   const memory = space?.isMemoryBound ? ` (the memory limit of ${nameOf(space.member)} allows no more)` : "";
-  return memory + fillerText(observation);
+  return memory + growthText(observation);
 }
 
 function disarmStep(observation: Observation): Step {

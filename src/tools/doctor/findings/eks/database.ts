@@ -1,7 +1,6 @@
 // Findings about the etcd that AWS runs for an EKS cluster. Its users cannot compact or defragment it, so only fewer
 // objects or a larger tier give it more space.
 import { sh } from "../../../../base/shell.ts";
-import { culpritOf } from "../../advice/client-steps.ts";
 import { eventTtlStep, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
 import { kubectl, showObjectCounts, sum } from "../../facts/api-view.ts";
@@ -120,14 +119,12 @@ function hoursUntilFull({ series, limit, bytes }: DatabaseUse): number {
 
 /** The API server's estimate of the bytes is preferred, because the most numerous objects may be small. */
 function spaceSteps(observation: Observation, resource = contentOf(observation)[0]?.name): Step[] {
-  if (resource === undefined) {
-    const text = "find the resource with the most objects, stop its writer, and delete what is not needed";
-    return [{ text, command: showObjectCounts(observation) }, eventTtlStep(observation)];
-  }
+  // The largest resource may be at rest, and the API server does not say what has grown.
+  const text = "run this twice, a minute apart, and stop the writer of the resource whose count grows";
   return [
-    culpritOf(observation, "write", resource).steps[0]!,
-    { text: `delete the ${resource} that nobody needs, with \`kubectl delete\`` },
-    ...(/^events\b/.test(resource) ? [eventTtlStep(observation)] : []),
+    { text, command: showObjectCounts(observation) },
+    { text: `delete the ${resource ?? "objects"} that nobody needs, with \`kubectl delete\`` },
+    ...(/^events\b/.test(resource ?? "events") ? [eventTtlStep(observation)] : []),
   ];
 }
 
