@@ -345,11 +345,11 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", severity="warning"}', value: 1 }
 
-  - name: one prefix fills the database, and another its own quota
+  - name: a prefix fills its own quota, and a large one rests
     interval: 1m
     input_series:
       - series: cairn_prefix_fill_ratio{job="cairn", instance="a", prefix="/registry/events/"}
-        values: 0.49x9 0.51x50
+        values: 0.75x60
       - series: cairn_prefix_quota_used_bytes{job="cairn", instance="a", prefix="/tenant/"}
         values: 79x9 81x50
       - series: cairn_prefix_quota_bytes{job="cairn", instance="a", prefix="/tenant/"}
@@ -360,8 +360,26 @@ tests:
       - eval_time: 16m
         expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnPrefixFillsQuota", alertstate="firing"})
         exp_samples:
-          - { labels: '{job="cairn", prefix="/registry/events/", severity="warning"}', value: 1 }
           - { labels: '{job="cairn", prefix="/tenant/", severity="warning"}', value: 1 }
+
+  - name: a small prefix grows beside a large one, until the database is nearly full
+    interval: 1m
+    input_series:
+      - series: cairn_prefix_fill_ratio{job="cairn", instance="a", prefix="/registry/secrets/"}
+        values: 0.55x60
+      - series: cairn_prefix_growth_ratio{job="cairn", instance="a", prefix="/registry/configmaps/"}
+        values: 0.1x60
+      - series: etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="a"}
+        values: 69x9 71x50
+      - series: etcd_server_quota_backend_bytes{job="cairn", instance="a"}
+        values: 100x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnPrefixGrows, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname=~"CairnPrefix.*", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", prefix="/registry/configmaps/", severity="warning"}', value: 1 }
 
   - name: a member fills its memory quota
     interval: 1m

@@ -270,7 +270,6 @@ groups:
           max by (cluster, namespace, job, prefix) (
             cairn_prefix_quota_used_bytes{job=~".*(cairn|etcd).*"} / cairn_prefix_quota_bytes{job=~".*(cairn|etcd).*"}
           ) > 0.8
-          or max by (cluster, namespace, job, prefix) (cairn_prefix_fill_ratio{job=~".*(cairn|etcd).*"}) > 0.5
         for: 5m
         labels:
           severity: warning
@@ -278,8 +277,28 @@ groups:
           summary: >-
             The prefix {{ $labels.prefix }} takes {{ $value | humanizePercentage }} of a quota of {{ $labels.job }}.
           description: >-
-            It has over half of the database's quota, or is near its own in --prefix-quota-bytes. At the quota, its new keys
-            are rejected. Stop the client that fills it, delete keys and compact, or raise the quota.
+            It is near its quota in --prefix-quota-bytes, beyond which its writes are rejected. Delete keys and compact,
+            or raise that quota.
+          runbook_url: docs/space.md#set-a-quota-for-a-prefix
+
+      # The largest prefix may be at rest, so only growth names the cause.
+      - alert: CairnPrefixGrows
+        expr: |
+          max by (cluster, namespace, job, prefix) (cairn_prefix_growth_ratio{job=~".*(cairn|etcd).*"}) > 0.03
+          and on (cluster, namespace, job) (
+            etcd_mvcc_db_total_size_in_bytes{job=~".*(cairn|etcd).*"}
+            / (etcd_server_quota_backend_bytes{job=~".*(cairn|etcd).*"} > 0) > 0.7
+            or cairn_memory_quota_used_ratio{job=~".*(cairn|etcd).*"} > 0.7
+          )
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The prefix {{ $labels.prefix }} has grown by {{ $value | humanizePercentage }} of the quota of {{ $labels.job }}.
+          description: >-
+            Over 70 % of the quota are used. Stop the client that writes this prefix, and compact. If it updates one key
+            in a loop, `cairn doctor` names that key.
           runbook_url: docs/space.md#find-what-fills-the-database
 
       - alert: CairnOutOfMemory
