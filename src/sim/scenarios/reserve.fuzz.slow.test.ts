@@ -143,7 +143,8 @@ class Incident {
       // A small prefix gets half of what is left, and a large one a fifth.
       const share = isLarge && !isLease ? 1 / 5 : 1 / 2;
       const isPromised = (): boolean =>
-        quietBytes() + (value.length + ESTIMATE_BYTES) * machines.length <= share * (left() + (isLease ? floor : 0));
+        quietBytes() + (value.length + ESTIMATE_BYTES) * machines.length <=
+        share * (left() + (isLease ? floor : 0));
       for (let n = 0; n < writes && isPromised(); n++) {
         const creates = n === 0 && !isLarge;
         const key = creates ? `${prefix}new-${this.#quietBytes.created}` : `${prefix}quiet`;

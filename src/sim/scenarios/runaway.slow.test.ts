@@ -165,19 +165,30 @@ scenario("two culprits are both stopped", async (client) => {
   await client.expect(true, below(PODS));
 });
 
-scenario("a store with a single prefix creates no key, and has 2 % of its quota for updates", async (client) => {
-  await client.fill(below("jobs/"));
-  await client.expect(false, below("jobs/new"));
-  const share = ((await client.fill(() => "jobs/0", "small")) * 55) / QUOTA_BYTES;
-  assert.ok(share > 0.017 && share <= 0.022, `${share}`);
-}, {}, 1);
+scenario(
+  "a store with a single prefix creates no key, and has 2 % of its quota for updates",
+  async (client) => {
+    await client.fill(below("jobs/"));
+    await client.expect(false, below("jobs/new"));
+    const share = ((await client.fill(() => "jobs/0", "small")) * 55) / QUOTA_BYTES;
+    assert.ok(share > 0.017 && share <= 0.022, `${share}`);
+  },
+  {},
+  1,
+);
 
-scenario("a flood of lease grants leaves a part of the reserve for pods", async (client) => {
-  await client.fill(below(REPORTS));
-  const grant = encodeLeaseGrantRequest({ id: 0n, ttl: 3600 });
-  for (let n = 0; await client.call("Lease/LeaseGrant", grant); n++) assert.ok(n < 5000, "it is never refused");
-  await client.expect(true, below(PODS), OBJECT);
-}, {}, 1);
+scenario(
+  "a flood of lease grants leaves a part of the reserve for pods",
+  async (client) => {
+    await client.fill(below(REPORTS));
+    const grant = encodeLeaseGrantRequest({ id: 0n, ttl: 3600 });
+    for (let n = 0; await client.call("Lease/LeaseGrant", grant); n++)
+      assert.ok(n < 5000, "it is never refused");
+    await client.expect(true, below(PODS), OBJECT);
+  },
+  {},
+  1,
+);
 
 scenario("a flood of prefixes beside a culprit leaves a part of the reserve for updates", async (client) => {
   await client.fill(below(REPORTS));

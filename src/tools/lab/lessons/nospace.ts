@@ -26,7 +26,9 @@ export const nospace: Lesson = {
   inject: async (lab) => {
     // Small values leave the loop its share of the reserve, and the other prefixes theirs.
     const history = { prefix: "/lab/history/", keys: 4, values: 1000, valueBytes: 50_000 };
-    const refusal = await lab.with((client) => fill(client, history)).then(() => "no write was rejected", String);
+    const refusal = await lab
+      .with((client) => fill(client, history))
+      .then(() => "no write was rejected", String);
     if (!refusal.includes(errors.noSpace.message)) throw new Error(`the quota was not reached: ${refusal}`);
     // The ordinary client creates keys below another prefix.
     if (lab.state.etcd === "") await lab.moreWrites();
