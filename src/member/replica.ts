@@ -9,7 +9,6 @@ import { type EtcdError, errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
 import { isSafeWhileBehind, mustCheckBeforeProposing } from "../core/apply/older-versions.ts";
-import { databaseBytes } from "../core/apply/quota.ts";
 import { refusalOf } from "../core/apply/refusal.ts";
 import type { Membership } from "../core/cluster/membership.ts";
 import type { Lessor } from "../core/lease/lessor.ts";
@@ -67,8 +66,6 @@ const APPLY_GAP_MAX = 5000;
  * stays below APPLY_GAP_MAX.
  */
 const BACKLOG_MAX = 3000;
-/** At a full quota, a write waits while more than this share of the quota is under way: 430 kB by default. */
-const PENDING_QUOTA_SHARE = 1 / 5000;
 /** The writes of locks and elections have a higher limit, so that a flood of other writes does not hold them up. */
 export const LOCK_BACKLOG_MAX = 4500;
 
@@ -300,17 +297,9 @@ export class Replica {
   }
 }
 
-/** Whether another proposal would be rejected, would wait behind thousands of others, or might overshoot the quota. */
-export function isBacklogged(replica: Replica, backlogMax = BACKLOG_MAX): boolean {
-  const { engine, proposals, conditions, options } = replica;
+/** Whether another proposal would be rejected, or would have to wait behind thousands of others. */
+export function isBacklogged({ engine, proposals, conditions }: Replica, backlogMax = BACKLOG_MAX): boolean {
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
-  if (proposals.backlog >= backlogMax || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX)
-    return true;
-  // No member knows what the others have under way, so each takes only its part of the space below the quota.
-  return (
-    proposals.bytes > PENDING_QUOTA_SHARE * options.quotaBytes &&
-    proposals.backlog > 0 &&
-    proposals.bytes * replica.membership.voters.length > options.quotaBytes - databaseBytes(replica)
-  );
+  return proposals.backlog >= backlogMax || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

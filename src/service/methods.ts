@@ -1,5 +1,6 @@
 // All methods of the client port, by their full path.
 import { HeldMemory } from "../base/held-memory.ts";
+import { mayOvershoot } from "../core/apply/quota.ts";
 import type { Health } from "../member/health/health.ts";
 import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
@@ -76,6 +77,7 @@ export function methodTable(
       return (memory.limits.requestBytesMax * 3) / 8;
     },
     admitsWrites: () => !isBacklogged(replica),
+    holdsNextWrite: () => mayOvershoot(replica),
     onLimit: memory.onLimit,
   };
   const queue = new FairQueue(sharing);

@@ -43,11 +43,12 @@ function admitsFor({ replica, alarms }: QuotaParts, caller: Caller, cost: number
   const forbidden = "compare" in write ? mayRunTxn(context, caller, write) : mayPut(context, caller, write);
   if (forbidden !== undefined) return alarms.admitsBelowQuota(cost);
   const { store } = replica;
+  const hides = (key: Uint8Array): boolean => access.mayRead(caller, key, EMPTY) !== undefined;
   // A put of a key that the caller may write but not read counts as a put of a new key.
   return alarms.admits(cost, write, {
     currentRevision: store.currentRevision,
-    find: (key, revision) =>
-      access.mayRead(caller, key, EMPTY) === undefined ? store.find(key, revision) : NO_SLOT,
+    hides,
+    find: (key, revision) => (hides(key) ? NO_SLOT : store.find(key, revision)),
     valueLengthOf: (slot) => store.valueLengthOf(slot),
   });
 }

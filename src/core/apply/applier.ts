@@ -268,7 +268,8 @@ export class Applier {
     const { context } = this;
     const { quotaBytes } = context;
     if (!exceedsQuota(context, cost, quotaBytes) || announcesCompaction(write)) return undefined;
-    if (exceedsQuota(context, cost, (1 + RESERVE_SHARES.bytes) * quotaBytes)) return errors.noSpace;
+    const ceiling = (1 + RESERVE_SHARES.bytes) * quotaBytes;
+    if (!context.alarms.stopsGrowth && exceedsQuota(context, cost, ceiling)) return errors.noSpace;
     // The error must not reveal a key that the caller may only write, so such a key counts as new.
     const grows = (put: PutRequest): boolean =>
       context.access.mayRead(this.#caller, put.key, EMPTY) !== undefined || !isUpdate(context.store, put);

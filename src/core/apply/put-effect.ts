@@ -11,10 +11,15 @@ import { allTxns } from "./txn-tree.ts";
 
 export type Write = PutRequest | TxnRequest;
 export type Effect = "create" | "update" | "cleanUp";
-export type StoredValues = Pick<Store, "currentRevision" | "find" | "valueLengthOf">;
+/** A key that it `hides` is not found, and may have a value of any length. */
+export type StoredValues = Pick<Store, "currentRevision" | "find" | "valueLengthOf"> & {
+  readonly hides?: (key: Uint8Array) => boolean;
+};
 
 /** An update may grow the value by this many bytes, because Kubernetes adds a timestamp to an object before deleting it. */
 const UPDATE_GROWTH_MAX = 4096;
+/** The default limit of a request. */
+const HIDDEN_VALUE_BYTES = 1.5 * 2 ** 20;
 /** kube-apiserver updates this key before each compaction. Before the first compaction it has to create the key. */
 const COMPACTION_KEY = utf8ToBytes("compact_rev_key");
 /** The fields from runtime.Unknown to ObjectMeta.deletionTimestamp. */
@@ -46,7 +51,8 @@ export function announcesCompaction(write: Write | undefined): boolean {
 export function repeatedBytes(store: StoredValues, puts: readonly PutRequest[]): number {
   return puts.reduce((sum, { key, ignoreValue }) => {
     const known = ignoreValue ? store.find(key, store.currentRevision) : NO_SLOT;
-    return known === NO_SLOT ? sum : sum + store.valueLengthOf(known);
+    if (known !== NO_SLOT) return sum + store.valueLengthOf(known);
+    return ignoreValue && store.hides?.(key) ? sum + HIDDEN_VALUE_BYTES : sum;
   }, 0);
 }
 

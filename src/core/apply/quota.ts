@@ -21,7 +21,14 @@ const LEASE_OVERHEAD_BYTES = 64;
 
 /** The reserve above the storage quota and the memory quota, as a share of each (decision 105). */
 export const RESERVE_SHARES = { bytes: 0.15, memoryBytes: 0.1 } as const;
+/** This share of the quota may be under way even at a full quota: 430 kB by default. */
+const PENDING_SHARE = 1 / 5000;
 
+type Proposer = {
+  readonly proposals: { readonly bytes: number; readonly backlog: number };
+  readonly options: { readonly quotaBytes: number };
+  readonly membership: { readonly voters: readonly unknown[] };
+};
 type Database = {
   readonly store: Pick<Store, "liveBytes" | "rows" | "keptTombstones">;
   readonly lessor: { readonly size: number };
@@ -40,6 +47,19 @@ export function databaseBytes({ store, lessor }: Database): number {
 /** Whether a request exceeds the quota. Requests without cost never do. */
 export function exceedsQuota(database: Database, cost: number, quotaBytes: number): boolean {
   return cost > 0 && databaseBytes(database) + cost >= quotaBytes;
+}
+
+/**
+ * Whether a member's next write should wait for those that it has under way. No member knows what the others have under
+ * way, so each takes only a third of its part of the space below the quota.
+ */
+export function mayOvershoot(member: Database & Proposer): boolean {
+  const { proposals, options } = member;
+  return (
+    proposals.bytes > PENDING_SHARE * options.quotaBytes &&
+    proposals.backlog > 0 &&
+    3 * proposals.bytes * member.membership.voters.length > options.quotaBytes - databaseBytes(member)
+  );
 }
 
 export function costOfPut(keyBytes: number, valueBytes: number): number {

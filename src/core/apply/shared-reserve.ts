@@ -2,65 +2,66 @@
 // by at most a multiple of what is still free (Choudhury and Hahne, 1998; decision 105). It is asked before a write is
 // proposed, and never when it is applied.
 import { isLeasePrefix } from "../../base/key-prefix.ts";
-import type { Lessor } from "../lease/lessor.ts";
 import type { PrefixSize } from "../mvcc/prefix-sizes.ts";
-import type { Store } from "../mvcc/store.ts";
+import type { ApplyContext } from "./context.ts";
 import { HEAP_WEIGHT } from "./memory-quota.ts";
 import type { Effect } from "./put-effect.ts";
 import { LEASE_BYTES, RESERVE_SHARES } from "./quota.ts";
 
-/** A prefix is large if it has this share of the database. */
+/** A prefix is large if it has this share of the quota. */
 const LARGE_SHARE = 0.3;
+const NEARLY_FULL = 0.8;
 /** The part of the reserve that only leases may take. */
 const LEASES_SHARE = 1 / 3;
 /** The multiples of the free reserve. With 1, a prefix gets half of what the others have left, and with 2 two thirds. */
 const ALPHA = { small: { create: 1, update: 1, cleanUp: 2 }, large: { create: 0, update: 0.25, cleanUp: 2 } };
-
 /** etcd's own leases count as a prefix. No key has it, because it lacks the last slash. */
 export const GRANTS = "grants";
 const isOfLeases = (prefix: string): boolean => prefix === GRANTS || isLeasePrefix(prefix);
 
-export type Measure = keyof typeof RESERVE_SHARES;
-/** One of a member's two quotas, in bytes. */
-export type Fill = { readonly quota: number; readonly used: number };
 export type Claim = { readonly prefix: string; readonly effect: Effect };
-type Parts = {
-  readonly store: Pick<Store, "prefixes" | "compactedRevision">;
-  readonly lessor: Pick<Lessor, "size" | "heapBytes">;
-};
+type Data = Pick<ApplyContext, "store" | "lessor">;
+/** One of a member's two quotas, in bytes. */
+type Fill = () => { readonly used: number; readonly quota: number };
 
 /** The reserve of one quota, for the duration of one alarm. */
 export class SharedReserve {
-  readonly #parts: Parts;
-  readonly #measure: Measure;
-  /** The lowest size of each prefix since the quota was reached. */
-  readonly #lowest = new Map<string, number>();
-  #newestRows: Iterator<PrefixSize> | undefined;
+  /** False if this quota has never been near its end, and so cannot be the reason for the alarm. */
+  wasNearlyFull = false;
+  readonly measure: keyof typeof RESERVE_SHARES;
+  readonly #data: Data;
+  readonly #fill: Fill;
+  /** The lowest size of each prefix since the quota was crossed. */
+  #lowest = new Map<string, number>();
+  #wasBelow = false;
+  #newestRows: Iterator<PrefixSize, undefined> | undefined;
   /** The bytes above the quota that no prefix has been charged with yet. */
   #unexplained = Number.POSITIVE_INFINITY;
   #leasesGrowth = 0;
   /** The first keys of all new prefixes count as one prefix, or each of a flood of them would get a share. */
   #founded = 0;
 
-  constructor(parts: Parts, measure: Measure) {
-    this.#parts = parts;
-    this.#measure = measure;
+  constructor(data: Data, measure: keyof typeof RESERVE_SHARES, fill: Fill) {
+    [this.#data, this.measure, this.#fill] = [data, measure, fill];
   }
 
   /**
-   * Finds out who has taken what is above the quota already, so that a restart gives nobody a second share: those are the
-   * newest rows, unless they were compacted. Reads up to `rowsMax` of them, and returns true when it is done.
+   * Charges what is above the quota already to the newest rows, so that all members agree and a restart gives nobody a
+   * second share. Reads up to `rowsMax` rows, and returns true when it is done.
    */
-  open({ used, quota }: Fill, rowsMax: number): boolean {
-    const { prefixes, compactedRevision } = this.#parts.store;
-    if (this.#newestRows === undefined) {
+  open(rowsMax: number): boolean {
+    const [{ prefixes, compactedRevision }, { used, quota }] = [this.#data.store, this.#fill()];
+    this.wasNearlyFull ||= used >= NEARLY_FULL * quota;
+    if (this.#newestRows === undefined || (this.#wasBelow && used >= quota)) {
       if (!prefixes.catchUp(rowsMax)) return false;
-      for (const prefix of this.#prefixes) this.#lowest.set(prefix, this.#sizeOf(prefix));
-      [this.#newestRows, this.#unexplained] = [prefixes.newestRows(compactedRevision), used - quota];
+      this.#lowest = new Map(this.#prefixes.map((prefix) => [prefix, this.#sizeOf(prefix)]));
+      this.#newestRows = prefixes.newestRows(compactedRevision);
+      [this.#unexplained, this.#leasesGrowth] = [used - quota, 0];
     }
+    this.#wasBelow = used < quota;
     for (let left = rowsMax; left > 0 && this.#unexplained > 0; left--) {
-      const row: PrefixSize | undefined = this.#newestRows.next().value;
-      const bytes = Math.min(row?.[this.#measure] ?? this.#unexplained, this.#unexplained);
+      const row = this.#newestRows.next().value;
+      const bytes = Math.min(row?.[this.measure] ?? this.#unexplained, this.#unexplained);
       if (row && this.#lowest.has(row.prefix))
         this.#lowest.set(row.prefix, this.#lowest.get(row.prefix)! - bytes);
       this.#unexplained -= bytes;
@@ -76,15 +77,19 @@ export class SharedReserve {
   }
 
   /** `bytes` is what the request and the writes that are under way may add. */
-  admits(claims: readonly Claim[], bytes: number, { used, quota }: Fill): boolean {
-    const reserve = RESERVE_SHARES[this.#measure] * quota;
-    const freeForLeases = quota + reserve - used - bytes;
+  admits(claims: readonly Claim[], bytes: number): boolean {
+    const { used, quota } = this.#fill();
+    const reserve = RESERVE_SHARES[this.measure] * quota;
+    // Deletions cannot be refused, so they must not take the others' space. Memory has no such slack.
+    const deleted = this.measure === "bytes" ? this.#data.store.prefixes.tombstoneBytes : 0;
+    const freeForLeases = quota + reserve - Math.min(used, Math.max(quota, used - deleted)) - bytes;
     const free = freeForLeases - Math.max(0, LEASES_SHARE * reserve - this.#leasesGrowth);
     const fits = ({ prefix, effect }: Claim): boolean => {
+      if (effect !== "create" && used + bytes < quota) return true;
       // Keys in no directory cannot be told apart.
       if (effect === "create" && (!this.#isKnown || prefix === "")) return false;
       const isLease = isOfLeases(prefix);
-      const alphas = this.#sizeOf(prefix) < LARGE_SHARE * used ? ALPHA.small : ALPHA.large;
+      const alphas = this.#sizeOf(prefix) < LARGE_SHARE * quota ? ALPHA.small : ALPHA.large;
       const alpha = alphas[isLease && effect !== "create" ? "cleanUp" : effect];
       // Until the store is counted, any prefix but those of leases may have caused all the growth.
       const growth = this.#isKnown ? this.#growthOf(prefix) : Math.max(0, isLease ? 0 : used - quota);
@@ -98,11 +103,11 @@ export class SharedReserve {
 
   /** A snapshot replaces the store, which is then counted again. */
   get #isKnown(): boolean {
-    return this.#unexplained <= 0 && this.#parts.store.prefixes.isKnown;
+    return this.#unexplained <= 0 && this.#data.store.prefixes.isKnown;
   }
 
   get #prefixes(): string[] {
-    return [GRANTS, ...Array.from(this.#parts.store.prefixes.all(), ({ prefix }) => prefix)];
+    return [GRANTS, ...Array.from(this.#data.store.prefixes.all(), ({ prefix }) => prefix)];
   }
 
   #growthOf(prefix: string): number {
@@ -110,8 +115,8 @@ export class SharedReserve {
   }
 
   #sizeOf(prefix: string): number {
-    const { store, lessor } = this.#parts;
-    if (prefix !== GRANTS) return store.prefixes.of(prefix)?.[this.#measure] ?? 0;
-    return this.#measure === "bytes" ? LEASE_BYTES * lessor.size : HEAP_WEIGHT * lessor.heapBytes;
+    const { store, lessor } = this.#data;
+    if (prefix !== GRANTS) return store.prefixes.of(prefix)?.[this.measure] ?? 0;
+    return this.measure === "bytes" ? LEASE_BYTES * lessor.size : HEAP_WEIGHT * lessor.heapBytes;
   }
 }

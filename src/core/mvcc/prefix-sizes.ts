@@ -69,6 +69,11 @@ export class PrefixSizes {
     return this.#count.hasCaughtUp;
   }
 
+  /** What deletions add to the database size until they are compacted. */
+  get tombstoneBytes(): number {
+    return this.#count.tombstoneBytes;
+  }
+
   /** Counts up to `rowsMax` new rows. Returns true if none is left. */
   catchUp(rowsMax: number): boolean {
     return this.#count.advance(rowsMax);
@@ -168,6 +173,7 @@ class Count {
   readonly entries = new Map<string, Entry>();
   readonly chosen: readonly Entry[];
   hasCaughtUp = false;
+  tombstoneBytes = 0;
   readonly #rows: RowTable;
   readonly #arena: KeyArena;
   /** Finds most entries without making a string of their prefix. */
@@ -226,6 +232,7 @@ class Count {
     else keyStart.set(this.#arena.bytesOf(id).subarray(0, PREFIX_BYTES_MAX));
     const bytes = revisions * rowBytes(rows, slot, keyLength);
     this.#bytes += bytes;
+    if (rows.isTombstone(slot)) this.tombstoneBytes += bytes + revisions * ROW_BYTES;
     for (let i = 0; i < this.chosen.length; i++)
       if (startsWith(keyStart, this.chosen[i]!.prefix, keyLength))
         addTo(this.chosen[i]!, bytes, revisions, keys, keyLength);

@@ -20,7 +20,6 @@ function setup(version = "3.7.0") {
     membership: { version, localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
     store,
     lessor: { size: 0 },
-    proposals: { bytes: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });
   const raiser = new AlarmRaiser(

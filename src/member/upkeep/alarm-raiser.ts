@@ -121,16 +121,15 @@ export class AlarmRaiser {
 
   /** etcd's rule, which has no reserve. It depends only on the alarms and on the size of the whole database. */
   admitsBelowQuota(cost: number): boolean {
-    const { options, applyContext, proposals } = this.#replica;
+    const { options, applyContext } = this.#replica;
     if (this.#isClusterFull) this.raise(AlarmType.NoSpace);
-    else if (exceedsQuota(this.#replica, cost + proposals.bytes, options.quotaBytes))
-      this.refused(cost, proposals.bytes);
+    else if (exceedsQuota(this.#replica, cost, options.quotaBytes)) this.refused(cost);
     else if (this.#memoryUsed >= 1) this.#memoryExceeded();
     else return !this.#isUnderWay && !applyContext.alarms.stopsGrowth;
     return false;
   }
 
-  /** The tombstones of a large deletion can use up the reserve, and only a compaction frees them. */
+  /** The tombstones of a large deletion can use up the reserve of memory, and only a compaction frees them. */
   #admitsAnnouncement(): boolean {
     const { compactedRevision } = this.#replica.store;
     if (this.#announcements.compactedRevision !== compactedRevision)
@@ -161,9 +160,9 @@ export class AlarmRaiser {
 
   /**
    * Called when a request of this cost exceeds the quota. `cost` is 0 if the request was applied anyway, because
-   * another member had admitted it. `pendingBytes` are the proposals before it.
+   * another member had admitted it.
    */
-  refused(cost: number, pendingBytes = 0): void {
+  refused(cost: number): void {
     if (this.#pending || this.#isRaised(AlarmType.NoSpace)) return;
     const { logger, options } = this.#replica;
     const { quotaBytes } = options;
@@ -175,7 +174,7 @@ export class AlarmRaiser {
     });
     // The alarm stays until space is freed, because the same request would otherwise be rejected again.
     const fitsAt = Math.max(QUOTA_CLEAR_SHARE * quotaBytes - cost, QUOTA_CLEAR_SHARE_MIN * quotaBytes);
-    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(this.#replica) + pendingBytes - 1);
+    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(this.#replica) - 1);
     this.#raising = true;
     this.#propose(STOP_GROWTH_ACTION, AlarmType.NoSpace);
   }

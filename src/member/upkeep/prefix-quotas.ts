@@ -12,13 +12,7 @@ import {
   type Write,
 } from "../../core/apply/put-effect.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
-import {
-  type Claim,
-  type Fill,
-  GRANTS,
-  type Measure,
-  SharedReserve,
-} from "../../core/apply/shared-reserve.ts";
+import { type Claim, GRANTS, SharedReserve } from "../../core/apply/shared-reserve.ts";
 import { type PrefixSizes, ROW_BYTES } from "../../core/mvcc/prefix-sizes.ts";
 import type { PutRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { PrefixQuota } from "../options.ts";
@@ -26,13 +20,10 @@ import type { Replica } from "../replica.ts";
 
 /** Counting this many rows takes less than a millisecond. */
 const SLICE_ROWS = 2048;
-/** A member with less than this share of its own quotas cannot judge the alarm of another, and creates no key. */
-const NEARLY_FULL = 0.8;
 /** The memory of a revision and a new key, without the key's bytes. */
 const KEY_MEMORY_BYTES = 256;
 /** The share by which updates may exceed an operator's quota. */
 const EXCESS_SHARES = { update: 0.01, cleanUp: 0.05, lease: 0.1 };
-const MEASURES: readonly Measure[] = ["bytes", "memoryBytes"];
 const START_POLLS = 20;
 const LOG_MILLIS = 60_000;
 
@@ -50,7 +41,7 @@ export class PrefixQuotas {
   readonly #accounts: readonly Account[];
   #polls = 0;
   #isCounting = false;
-  readonly #reserves = new Map<Measure, SharedReserve>();
+  #reserves: SharedReserve[] = [];
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -76,16 +67,15 @@ export class PrefixQuotas {
     const isStarting =
       this.#polls++ < START_POLLS && !this.#sizes.isKnown && this.#parts.store.rows > SLICE_ROWS;
     if (isStarting && !isFull && this.#accounts.length === 0) return;
-    if (!isFull) this.#reserves.clear();
-    else for (const measure of MEASURES) this.#reserveOf(measure).poll();
+    this.#reserves = isFull ? this.#openReserves() : [];
+    for (const reserve of this.#reserves) reserve.poll();
     if (!this.#isCounting) this.#count();
   }
 
   #count(): void {
-    const isOpen = ([measure, reserve]: [Measure, SharedReserve]): boolean =>
-      reserve.open(this.#fillOf(measure), SLICE_ROWS);
-    this.#isCounting =
-      !this.#parts.stopped && !(this.#sizes.slice(SLICE_ROWS) && [...this.#reserves].every(isOpen));
+    const isDone = (): boolean =>
+      this.#sizes.slice(SLICE_ROWS) && this.#reserves.every((one) => one.open(SLICE_ROWS));
+    this.#isCounting = !this.#parts.stopped && !isDone();
     if (this.#isCounting) this.#parts.log.timeBudget.schedule("prefixes", () => this.#count());
   }
 
@@ -152,33 +142,26 @@ export class PrefixQuotas {
       memoryBytes: KEY_MEMORY_BYTES * (proposals.size + claims.length) + keyBytes,
     };
     this.#sizes.catchUp(SLICE_ROWS);
-    // Below a quota, only new keys are limited, because they must not fill the member that has raised the alarm.
-    const creates = claims.some(({ effect }) => effect === "create");
-    const limiting = MEASURES.filter((measure) => {
-      const { used, quota } = this.#fillOf(measure);
-      return used + added[measure] >= (creates ? NEARLY_FULL : 1) * quota;
-    });
+    const reserves = this.#openReserves();
+    // A member far below its own quotas cannot judge the alarm of another.
+    if (claims.some(({ effect }) => effect === "create") && !reserves.some((one) => one.wasNearlyFull))
+      return false;
     // A member sees only its own proposals, so it assumes that each of the others admits as much.
-    const fits = (measure: Measure): boolean =>
-      this.#reserveOf(measure).admits(
-        claims,
-        added[measure] * membership.voters.length,
-        this.#fillOf(measure),
-      );
-    return limiting.length === 0 ? !creates : limiting.every(fits);
+    return reserves.every((one) => one.admits(claims, added[one.measure] * membership.voters.length));
   }
 
-  #reserveOf(measure: Measure): SharedReserve {
-    const reserve = this.#reserves.get(measure) ?? new SharedReserve(this.#parts, measure);
-    this.#reserves.set(measure, reserve);
-    reserve.open(this.#fillOf(measure), SLICE_ROWS);
-    return reserve;
-  }
-
-  #fillOf(measure: Measure): Fill {
-    const { quotaBytes, memory } = this.#parts.options;
-    if (measure === "bytes") return { used: databaseBytes(this.#parts), quota: quotaBytes };
-    const quota = memory === undefined ? Number.POSITIVE_INFINITY : memoryQuotaBytes(memory.limitBytes);
-    return { used: memoryUseOf(this.#parts).indexBytes, quota };
+  #openReserves(): SharedReserve[] {
+    const [parts, { quotaBytes, memory }] = [this.#parts, this.#parts.options];
+    if (this.#reserves.length === 0) {
+      const storage = () => ({ used: databaseBytes(parts), quota: quotaBytes });
+      const index = () => ({
+        used: memoryUseOf(parts).indexBytes,
+        quota: memoryQuotaBytes(memory!.limitBytes),
+      });
+      this.#reserves.push(new SharedReserve(parts, "bytes", storage));
+      if (memory !== undefined) this.#reserves.push(new SharedReserve(parts, "memoryBytes", index));
+    }
+    for (const reserve of this.#reserves) reserve.open(SLICE_ROWS);
+    return this.#reserves;
   }
 }

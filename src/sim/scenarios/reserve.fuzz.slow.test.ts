@@ -139,7 +139,7 @@ class Incident {
     for (const prefix of this.#quiet) {
       const [value, writes] = prefix === eager ? ["x".repeat(1000), 1000] : [SMALL, 3];
       const isLease = LEASES.includes(prefix);
-      const isLarge = replica.store.prefixes.of(prefix)!.bytes >= 0.3 * databaseBytes(replica);
+      const isLarge = replica.store.prefixes.of(prefix)!.bytes >= 0.3 * QUOTA_BYTES;
       // A small prefix gets half of what is left, and a large one a fifth.
       const share = isLarge && !isLease ? 1 / 5 : 1 / 2;
       const isPromised = (): boolean =>
@@ -159,8 +159,9 @@ class Incident {
     const cluster = this.#cluster;
     for (const machine of this.#random.once(2) ? cluster.machines : [this.#anyMember]) machine.kill();
     await cluster.start();
-    await cluster.hashes();
+    // The members apply their last entries only when the new leader has committed one.
     await cluster.pass(500);
+    assert.equal(new Set(await cluster.hashes()).size, 1);
     if (this.#hasCompacted)
       this.#extraShares += this.#runaways.filter(({ kind }) => /creat|grow/.test(kind)).length;
   }
@@ -173,8 +174,14 @@ class Incident {
       physical: true,
     });
     assert.equal(await this.#cluster.errorOf(leader, "KV/Compact", request), undefined);
-    await this.#cluster.pass(1000);
     this.#quietBytes.history = 0;
+    // The alarm ends only a moment after the compaction.
+    const isFreed = this.#cluster.machines.every(
+      ({ member }) => databaseBytes(member.replica) < 0.9 * QUOTA_BYTES,
+    );
+    if (isFreed)
+      assert.ok(await this.#put(`bystander/${leader.member.replica.store.currentRevision}`, SMALL));
+    await this.#cluster.pass(1000);
     this.#hasCompacted = true;
   }
 

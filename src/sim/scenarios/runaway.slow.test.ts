@@ -145,18 +145,47 @@ scenario("a history stops early in the reserve, and its objects can still be cle
   for (const value of TERMINATING) assert.ok(await client.put(`${REPORTS}8`, value));
 });
 
-scenario("tiny objects whose deletion uses up the reserve do not prevent the compaction", async (client) => {
-  for (let n = 0; await client.txn(Array.from({ length: 50 }, (_, at) => `${EVENTS}${n}.${at}`)); n++);
-  await client.expect(true, below(PODS));
-  await client.remove(EVENTS);
-  await client.expect(true, below(EVENTS));
-});
+scenario(
+  "the deletion of tiny objects stops neither the other prefixes nor the compaction",
+  async (client) => {
+    for (let n = 0; await client.txn(Array.from({ length: 50 }, (_, at) => `${EVENTS}${n}.${at}`)); n++);
+    const all = encodeDeleteRangeRequest(deleteRequest(EVENTS, `${EVENTS}\x7f`));
+    assert.ok(await client.call("KV/DeleteRange", all));
+    await client.cluster.pass(200);
+    await client.expect(true, below(PODS));
+    await client.expect(true, () => NODE_LEASE);
+    await client.compact();
+    await client.expect(true, below(EVENTS));
+  },
+);
 
 scenario("new keys in the reserve do not lower the size of the largest update", async (client) => {
   const large = OBJECT.repeat(2);
   await client.fill(below(REPORTS), large);
   for (const prefix of [EVENTS, PODS]) await client.fill(below(prefix));
   assert.ok(await client.put(`${REPORTS}0`, TERMINATING[0] + large));
+});
+
+scenario("concurrent transactions that write nothing raise no alarm", async (client, cluster) => {
+  const success = [op.put(putRequest(`${PODS}a`, OBJECT.repeat(20)))];
+  const compare = {
+    key: Buffer.from("a"),
+    rangeEnd: new Uint8Array(0),
+    target: 0,
+    result: 1,
+    targetUnion: undefined,
+  };
+  const txn = encodeTxnRequest({ compare: [compare], success, failure: [] });
+  const calls = Array.from(
+    { length: 60 },
+    () => cluster.machines[0]!.call("/etcdserverpb.KV/Txn", txn, () => {})!,
+  );
+  await cluster.until("all responses", () => calls.every(({ done }) => done));
+  assert.deepEqual(
+    calls.flatMap(({ error }) => error ?? []),
+    [],
+  );
+  assert.equal(client.alarms, 0);
 });
 
 scenario("two culprits are both stopped", async (client) => {

@@ -6,19 +6,21 @@ import type { Lesson } from "../lesson.ts";
 export const nospace: Lesson = {
   name: "nospace",
   title: "The database has reached its quota",
-  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work. On etcd every create and update fails; Cairn stops the prefix that keeps writing, and the others go on while its reserve lasts.",
+  see: "`etcdserver: mvcc: database space exceeded`. Reads and deletes work. On etcd every create and update fails; Cairn rejects the prefix that has filled it, and the others go on while its reserve lasts.",
   diagnose: [
     "cairn doctor   # on Cairn, names the prefix that has grown",
     "etcdctl alarm list",
+    "etcdctl put /lab/history/new x   # is rejected",
+    "etcdctl put /other/new x   # on Cairn, another prefix goes on",
     "etcdctl endpoint status --cluster -w table   # DB SIZE, QUOTA",
   ],
   fix: [
     "Compact the history: etcdctl compact REVISION (endpoint status -w json shows the newest)",
     "On etcd, release the space, one member at a time: etcdctl defrag --endpoints=…",
     "On etcd, allow writes again: etcdctl alarm disarm",
-    "Then stop the client that fills the prefix, or the alarm will return.",
+    "In production, also stop the client that fills the prefix, or the alarm will return. Here it has given up.",
   ],
-  verify: "etcdctl alarm list   # prints nothing; etcdctl put x y works",
+  verify: "etcdctl alarm list   # prints nothing; etcdctl put /lab/history/new x works",
   takeaway:
     "etcd keeps the alarm until it is disarmed, while Cairn clears it when there is space again. Monitor the sizes by prefix, and limit a known culprit with --prefix-quota-bytes.",
   expected: ["db.nospace"],
