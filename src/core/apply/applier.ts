@@ -35,7 +35,7 @@ import type { ApplyContext, CurrentEntry } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
-import { announcesCompaction, isUpdate, putsOf } from "./put-effect.ts";
+import { announcesCompaction, effectOf, putsOf } from "./put-effect.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, RESERVE_SHARES } from "./quota.ts";
 import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
@@ -272,7 +272,8 @@ export class Applier {
     if (!context.alarms.stopsGrowth && exceedsQuota(context, cost, ceiling)) return errors.noSpace;
     // The error must not reveal a key that the caller may only write, so such a key counts as new.
     const grows = (put: PutRequest): boolean =>
-      context.access.mayRead(this.#caller, put.key, EMPTY) !== undefined || !isUpdate(context.store, put);
+      context.access.mayRead(this.#caller, put.key, EMPTY) !== undefined ||
+      effectOf(context.store, put) === "create";
     const growing = write === undefined ? [] : putsOf(write).filter(grows);
     this.hasOutgrownQuota ||= growing.length > 0;
     // Whether a prefix may use the reserve was decided before the write was proposed.

@@ -56,22 +56,16 @@ export function repeatedBytes(store: StoredValues, puts: readonly PutRequest[]):
   }, 0);
 }
 
-/** False for a new key, and for a value that grows much. */
-export function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
-  const known = store.find(key, store.currentRevision);
-  if (known === NO_SLOT) return equalBytes(key, COMPACTION_KEY) && value.length <= UPDATE_GROWTH_MAX;
-  return ignoreValue || value.length <= store.valueLengthOf(known) + UPDATE_GROWTH_MAX;
-}
-
 /**
- * An update cleans up if it may be a step towards the deletion of its object. One that shrinks may have removed a
- * finalizer. Of an encrypted or compressed object, any change of the length may be such a step.
+ * A value that grows much counts as a new key. An update cleans up if it may be a step towards a deletion: one that shrinks
+ * may have removed a finalizer, and so may any change of the length of an encrypted or compressed object.
  */
-export function effectOf(store: StoredValues, put: PutRequest): Effect {
-  if (!isUpdate(store, put)) return "create";
-  const { key, value, ignoreValue } = put;
+export function effectOf(store: StoredValues, { key, value, ignoreValue }: PutRequest): Effect {
   const known = store.find(key, store.currentRevision);
-  const growth = known === NO_SLOT || ignoreValue ? 0 : value.length - store.valueLengthOf(known);
+  if (known === NO_SLOT)
+    return equalBytes(key, COMPACTION_KEY) && value.length <= UPDATE_GROWTH_MAX ? "update" : "create";
+  const growth = ignoreValue ? 0 : value.length - store.valueLengthOf(known);
+  if (growth > UPDATE_GROWTH_MAX) return "create";
   const isOpaque = startsWith(value, "k8s:enc:") || startsWith(value, "\0k8s");
   return growth < 0 || (growth > 0 && (isOpaque || isTerminating(value))) ? "cleanUp" : "update";
 }
