@@ -27,7 +27,7 @@ function setup(version = "3.7.0") {
     () => "none",
     {
       admits: () => true,
-      admitsToReserve: (write) => write === undefined,
+      admitsToReserve: (_, cost) => cost < 100,
       poll() {},
     },
     { alarmFields: () => ({}), report: () => ({ seconds: 0, prefixes: [] }), poll() {} },
