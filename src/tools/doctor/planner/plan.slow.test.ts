@@ -89,7 +89,10 @@ function apply(world: Box[], action: Action): boolean {
   assert.ok(!("loss" in action && action.loss?.isChosen), "a loss is accepted for the operator");
   // The commands refuse as the table of decision 301 says.
   assert.ok(!box.isCutOff, "a command for a machine that cannot be reached");
-  const gone = ("gone" in action && action.gone) || [];
+  const gone = [
+    ...(("gone" in action && action.gone) || []),
+    ...(("cutOff" in action && action.cutOff) || []),
+  ];
   const reached = world.filter(({ isCutOff }) => !isCutOff);
   const voters = (action.do === "join" ? named(action.via) : box).disk?.voters ?? [];
   const isAccounted = world.every(
@@ -220,14 +223,17 @@ test("a member that was not seen is given up only when it is known to be gone", 
   );
 });
 
-test("while a machine is cut off, no member is started until that machine is named as gone", () => {
-  const world = worldOf(["well", "stopped", "?stopped"], true);
-  const copies = sight(world, undefined);
-  assert.deepEqual(plan({ copies }), [{ do: "look", names: ["m2"] }]);
-  const actions = plan({ copies: copies.with(2, { name: "m2", state: "gone", condition: "unreadable" }) });
-  assert.deepEqual(actions, [{ do: "start", on: "m1", gone: ["m2"] }]);
-  follow(world, actions);
-  assert.ok(writes(world, world[0]!));
+test("if the machines that respond hold a quorum, it is back before anybody visits one that is cut off", () => {
+  for (const states of [...multisets(3), ...multisets(5)]) {
+    const near = states.filter((state) => !state.startsWith("?"));
+    if (near.length * 2 < states.length || !near.every((state) => /^(well|stopped|behind)$/.test(state)))
+      continue;
+    for (const at of near.map((state) => states.indexOf(state))) {
+      const world = worldOf(states, true);
+      follow(world, plan({ copies: sight(world, world[at]) }));
+      assert.ok(writes(world, world[at]!), `${states}, seen from m${at}`);
+    }
+  }
 });
 
 /** Members a and b serve at this revision under their old ids. Member c is stopped at revision 32. */

@@ -53,8 +53,13 @@ type FromBackup = { readonly backup?: Backup; readonly loss?: Loss | undefined }
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
   | { readonly do: "stop"; readonly on: string }
-  /** The commands refuse to run while a voter is cut off, unless it is named in `gone` (decision 301). */
-  | { readonly do: "start"; readonly on: string; readonly gone: readonly string[] }
+  /** The commands refuse to run while a voter is cut off, unless it is named in --gone (decision 301). */
+  | {
+      readonly do: "start";
+      readonly on: string;
+      readonly gone: readonly string[];
+      readonly cutOff?: readonly string[];
+    }
   | { readonly do: "remove"; readonly on: string; readonly member: string }
   /** `via` is a member that serves. */
   | {
@@ -217,16 +222,15 @@ function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefi
 }
 
 /** For intact copies that form a quorum: their members are started, and the other members get the data from them. */
-function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situation): Action[] {
+function repair(parts: Parts, situation: Situation): Action[] {
+  const { whole, foreign, bad, unseen, voters } = parts;
   const { copies, keep } = situation;
   const voting = whole.filter(({ name }) => voters.includes(name));
   const via =
     voting.find((one) => isServing(one) && one.name === keep) ?? voting.find(isServing) ?? voting[0]!;
   if (keep === undefined && !bad.every((one) => yields(one, whole[0]!))) return [choose(copies)];
   const look = lookAt(unseen.filter(({ name }) => voters.includes(name)));
-  // If a cluster is serving, it has a quorum, so members can be started without first examining a voter that is cut
-  // off.
-  if (look.length > 0 && !whole.some(isServing)) return [...stop(foreign), ...look];
+  if (look.length > 0 && !whole.some(isServing)) return aroundCutOff(parts, situation);
   const restart = [...stop(foreign), ...start([...whole, ...unseen], situation)];
   if (look.length > 0) return [...restart, ...look];
   if (bad.length === 0) return [...restart, ...collect(unseen)];
@@ -240,14 +244,27 @@ function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situa
   ];
 }
 
-function regainQuorum({ whole, own, foreign, bad, unseen, voters }: Parts, situation: Situation): Action[] {
+/**
+ * Starts the members whose machines respond, if they are a quorum, before anybody visits those that are cut off. Beside
+ * a second history, a machine that is cut off may serve that one, so the visit comes first.
+ */
+function aroundCutOff({ whole, foreign, unseen, voters }: Parts, situation: Situation): Action[] {
+  const cutOff = unseen.filter(({ reach }) => reach === "cut-off");
+  const near = [...whole, ...unseen].filter((one) => !cutOff.includes(one));
+  const starts = foreign.length === 0 && isQuorum(near, voters) ? start(near, situation) : [];
+  if (starts.length > 0)
+    return [...starts.map((one) => ({ ...one, cutOff: names(cutOff) })), ...lookAt(cutOff)];
+  return [...stop(foreign), ...lookAt(cutOff), ...(isQuorum(whole, voters) ? [] : askFor(unseen))];
+}
+
+function regainQuorum(parts: Parts, situation: Situation): Action[] {
+  const { whole, own, foreign, bad, unseen, voters } = parts;
   const { backup, copies, keep } = situation;
   // A member that was not seen may have the newest data, or be serving behind a broken network.
   if (unseen.length > 0) {
     if (own.length === 0 || !isQuorum([...whole, ...unseen], voters)) return askFor(unseen);
-    const look = lookAt(unseen);
-    const restart = look.length > 0 ? look : start([...whole, ...unseen], situation);
-    return [...stop(foreign), ...restart, ...askFor(unseen)];
+    if (lookAt(unseen).length > 0) return aroundCutOff(parts, situation);
+    return [...stop(foreign), ...start([...whole, ...unseen], situation), ...askFor(unseen)];
   }
   // A salvage may have lost even the id of its cluster.
   const usable = (own.length > 0 ? own : bestFirst(inState("damaged", copies))).filter(

@@ -67,6 +67,10 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   });
   switch (action.do) {
     case "start":
+      if (action.cutOff !== undefined) {
+        const text = `start ${on}, whose machine responds: a quorum does not need ${action.cutOff.join(", ")}. Skip this only if a cluster was restored or forced there.`;
+        return startStep(observation, on, text, [...action.gone, ...action.cutOff]);
+      }
       return known.state === "unseen"
         ? startStep(observation, on, `start ${on}, if its machine is up: that loses nothing.`, action.gone)
         : startStep(observation, on, undefined, action.gone);
@@ -151,7 +155,7 @@ function question(action: Exclude<Action, { on: string }>, { observation, machin
     on,
   });
   const texts = {
-    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed} first: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
+    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
     collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${fileOf(name)}`)}`}\`.`,
     "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
     "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
