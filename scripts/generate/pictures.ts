@@ -1,5 +1,5 @@
 // `npm run pictures [-- doctor | dashboard]`: writes docs/doctor.svg and docs/dashboard.webp from runs of real clusters.
-// It may cut output and mark the cut, but must never edit it. It needs the lab's isolated nodes, util-linux's `script`,
+// It must never edit their output. It needs the lab's isolated nodes, util-linux's `script`,
 // Go and Chromium, and an idle machine, because the pictures show latencies.
 
 import { writeFileSync } from "node:fs";
@@ -56,14 +56,8 @@ async function doctor(): Promise<void> {
       diskSlow.expected.some((id) => heading.endsWith(` on ${SLOW.member}  ${id}`)),
       `the doctor does not name the slow disk first:\n${text}`,
     );
-    const shown = report.slice(0, report.findIndex((line) => line.includes("Then check:")) + 1);
-    const dim = (words: string): string => `\u001b[2m${words}\u001b[0m`;
-    const lines = [
-      `${dim(`${SLOW.member}#`)} \u001b[1m${command}\u001b[0m`,
-      ...shown,
-      dim(`  [${report.length - shown.length} more lines are not shown]`),
-    ];
-    check(shown.length > 0 && lines.length <= TERMINAL.rows, `the first finding does not fit:\n${text}`);
+    const lines = [`\u001b[2m${SLOW.member}#\u001b[0m \u001b[1m${command}\u001b[0m`, ...report];
+    check(lines.length <= TERMINAL.rows, `the report does not fit:\n${text}`);
     const title = `Three members. Every fsync of member ${SLOW.member} is delayed by ${SLOW.millis} ms.`;
     writeFileSync(join(projectRoot, "docs/doctor.svg"), terminalSvg({ ...TERMINAL, title, lines }));
   } finally {

@@ -33,9 +33,15 @@ test("the runbook is up to date: npm run generate:docs writes it", () => {
   assert.equal(status, 0, stderr);
 });
 
-test("no report of an incident contradicts itself, however the user's request ends", () => {
+test("no report of an incident contradicts itself or exceeds 40 lines, however the user's request ends", () => {
   assert.deepEqual(reports.broken, []);
-  assert.ok(reports.count > 2000, `${reports.count} reports`);
+  assert.ok(reports.lengths.length > 2000, `${reports.lengths.length} reports`);
+});
+
+test("the median report has at most 20 lines", (t) => {
+  const median = reports.lengths[reports.lengths.length >> 1]!;
+  t.diagnostic(`median ${median}, longest ${reports.lengths.at(-1)}`);
+  assert.ok(median <= 20);
 });
 
 test("every finding fires in a test", () => {

@@ -67,6 +67,8 @@ export type Evidence = {
 export type Step = {
   /** An imperative sentence. */
   readonly text: string;
+  /** Lines that are listed below the text, such as the copies among which the operator chooses. */
+  readonly items?: readonly string[];
   /** Ready to paste, with names and paths filled in. Absent if the step is manual. */
   readonly command?: Shell;
   /** Name of the member on whose machine the command must run. Absent if it runs anywhere. */

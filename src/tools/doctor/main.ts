@@ -93,7 +93,7 @@ const DOCTOR: CommandSpec = {
     ...TARGET_FLAGS,
     outputFlag(FORMATS),
     bool("strict", "let advisories decide the verdict and the exit code too"),
-    bool("all", "show the steps of every finding, the notes and the undecided checks"),
+    bool("all", "show every finding with all its evidence and steps, and the undecided checks"),
     strings("from", "diagnose saved logs, metrics, collected files or folders; - is standard input"),
     strings("gone", "permanently lost members; the recovery plan leaves them out"),
     string("keep", "member whose data to keep; the recovery plan discards copies that differ"),

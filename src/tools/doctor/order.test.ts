@@ -1,14 +1,16 @@
-// Goal: of two faults the lower one comes first, both are on the first screen, and only a linked one is called the cause.
+// Goal: of two faults the lower one comes first, both are in the default report, and only a linked one is called the cause.
 // Method: add faults of every stage to a healthy control-plane node, in all pairs.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import fc from "fast-check";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
 import { logView } from "./logs/log-view.ts";
 import type { NodeView, Observation } from "./observation.ts";
 import { ORDER } from "./order.ts";
 import { terminalReport } from "./report/terminal.ts";
-import { ATTEMPTS } from "./testing/attempts.ts";
+import { ATTEMPTS, checkReport } from "./testing/attempts.ts";
 import {
   healthy,
   IDS,
@@ -23,7 +25,6 @@ import {
 
 const FINDINGS = allFindings();
 const WELL = withNode(withKubernetes(healthy()));
-const SCREEN_LINES = 24;
 const GIB = 1024 ** 3;
 
 type Fault = (observation: Observation) => Observation;
@@ -113,20 +114,31 @@ const printed = (observation: Observation): string =>
     target: observation.target,
   });
 
-test("of any two faults, both are on the first screen, the lower one first", () => {
+test("of any two faults, both are in the default report, the lower one first", () => {
   const faults = LEVELS.flatMap((level, at) => Object.entries(level).map(([id, add]) => ({ id, add, at })));
   const pairs = faults.flatMap((low, at) => faults.slice(at + 1).map((high) => [low, high] as const));
   assert.ok(pairs.length >= 100);
   const wrong = pairs.flatMap(([low, high]) => {
     const observation = high.add(low.add(WELL));
     const ids = diagnose(observation, FINDINGS).problems.map(({ finding }) => finding.id);
-    const screen = printed(observation).split("\n").slice(0, SCREEN_LINES).join("\n");
+    const screen = printed(observation);
     const isInOrder = low.at === high.at || ids.indexOf(low.id) < ids.indexOf(high.id);
-    return isInOrder && screen.includes(low.id) && screen.includes(high.id)
-      ? []
-      : `${low.id} + ${high.id}: ${ids}`;
+    // A learner and a member that is down leave no quorum, and that finding names the member.
+    const isShown = (id: string): boolean =>
+      screen.includes(id) || (id === "member.down" && screen.includes("quorum.lost"));
+    return isInOrder && isShown(low.id) && isShown(high.id) ? [] : `${low.id} + ${high.id}: ${ids}`;
   });
   assert.deepEqual(wrong, []);
+});
+
+test("any mix of faults gives a report that keeps the rules", () => {
+  const mixes = fc.subarray(LEVELS.flatMap((level) => Object.values(level)));
+  const isKept = (mix: ((one: Observation) => Observation)[]): void => {
+    const observation = mix.reduce((one, add) => add(one), WELL);
+    const { text, broken } = checkReport(diagnose(observation, FINDINGS), observation);
+    assert.deepEqual(broken, [], text);
+  };
+  fc.assert(fc.property(mixes, isKept), { numRuns: fuzzRuns({ short: 20, long: 1000 }) });
 });
 
 test("the table lists only findings that exist", () => {

@@ -5,13 +5,23 @@ import type { Diagnosis } from "../diagnose.ts";
 import { releaseOf } from "../judge.ts";
 import type { Observation } from "../observation.ts";
 import type { Problem } from "../order.ts";
+import { selectFindings } from "./selection.ts";
 
 export const REPORT_FORMAT = 2;
 
 export function jsonReport(
-  { verdict, status, changes, standsOut, symptoms, problems, advisories, gaps, ...checks }: Diagnosis,
+  diagnosis: Diagnosis,
   { takenAt, target, attempt, extendedFor, members, survey = [] }: Observation,
 ): string {
+  const { verdict, status, changes, standsOut, symptoms, problems, advisories, gaps, ...checks } = diagnosis;
+  const { first, listed } = selectFindings(diagnosis);
+  const plain = (one: Problem): unknown => {
+    const { finding, occurrence, stage, isCause, delay } = one;
+    const { id, title, cause } = finding;
+    const isShown = one === first || listed.includes(one);
+    const share = delay && Math.round(100 * delay.share) / 100;
+    return { id, title, cause, stage, isCause, isShown, against: [], ...occurrence, share };
+  };
   const report = {
     format: REPORT_FORMAT,
     takenAt,
@@ -37,9 +47,4 @@ export function jsonReport(
     healthyChecks: checks.healthy,
   };
   return `${JSON.stringify(report, undefined, 2)}\n`;
-}
-
-function plain({ finding: { id, title, cause }, occurrence, stage, isCause, delay }: Problem): unknown {
-  const share = delay && Math.round(100 * delay.share) / 100;
-  return { id, title, cause, stage, isCause, against: [], ...occurrence, share };
 }

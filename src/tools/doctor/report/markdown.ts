@@ -1,4 +1,4 @@
-// The diagnosis as Markdown, for tickets: the same content as on the terminal, with commands in code blocks.
+// The diagnosis as Markdown, for tickets: the same content as with --all, with commands in code blocks.
 
 import type { Diagnosis } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";

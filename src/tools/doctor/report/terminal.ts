@@ -1,12 +1,15 @@
-// The diagnosis for a terminal, on one screen: the verdict, the faults in the order of repair, and the evidence and the
-// commands of the first. Only uses colours if the caller enables them.
+// The diagnosis for a terminal: the verdict, the evidence and the steps of the first fault, and one line for each
+// further one. A report that is too long gives up context first and its last steps last. It must never show a part of
+// a step, or a step without those before it. Only uses colours if the caller enables them.
+import { countOf } from "../../../base/count-of.ts";
 import { replaceWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import type { Severity } from "../finding.ts";
-import type { Target } from "../observation.ts";
+import type { Gap, Target } from "../observation.ts";
 import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
+import { isFault, selectFindings } from "./selection.ts";
 import { escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
@@ -32,145 +35,180 @@ const STYLES = {
   command: "32",
 } as const;
 type Paint = (style: keyof typeof STYLES, text: string) => string;
-const PAST_MAX = 3;
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
-
-/** Longer errors are shown in full when their finding is the first, and with --all. */
-const LATER_CHARACTERS_MAX = 280;
+/** Context is added only up to the usual length. The maximum holds from 80 columns on, if the first step fits. */
+const REPORT_LINES = { usual: 20, max: 40 } as const;
 /** A stack trace is removed, because it would push the error message off the screen. The JSON output keeps it. */
 const STACK_TRACE = /,"stacktrace":"[^"]*"?/g;
 
+/** The number of steps, and of rows of evidence, and the lines that a text other than a step may take. */
+type Room = { readonly steps: number; readonly rows: number; readonly lines: number };
+const UNLIMITED: Room = { steps: Infinity, rows: Infinity, lines: Infinity };
+type Page = Look & { readonly diagnosis: Diagnosis; readonly paint: Paint };
+
 export function terminalReport(found: Diagnosis, look: Look): string {
-  const diagnosis = escaped(found);
-  const { verdict, status, problems, advisories, gaps, undecided, healthy, names, releases } = diagnosis;
   const paint: Paint = (style, text) => (look.colours ? `\u001b[${STYLES[style]}m${text}\u001b[0m` : text);
-  const wrap = (text: string): string => wrapText(text, look.width, "  ");
-  const section = (title: string, lines: readonly string[]): string[] =>
-    lines.length === 0 ? [] : [[paint("bold", title), ...lines].join("\n")];
-  const isFault = ({ occurrence }: Problem): boolean => occurrence.severity !== "info";
-  const faults = problems.filter(isFault);
-  const notes = look.all ? [] : problems.filter((one) => !isFault(one));
-  const detailed = look.all ? [...problems, ...advisories] : faults.slice(0, 1);
-  const summaryOf = ({ occurrence }: Problem): string => wrap(sentence(occurrence.summary, names));
-  const differences = notes.filter(({ finding }) => finding.id === "config.differs").map(summaryOf);
-  const ended =
-    faults.length > 0 ? [] : notes.filter(({ occurrence }) => occurrence.isPast).slice(0, PAST_MAX);
-  const unseen = (look.all ? gaps : onePerReason(gaps)).map(({ what, why, advice }) =>
-    wrap(`${what}: ${why}. ${sentence(advice)}`),
-  );
-  const advised = look.all ? [] : advisories.filter(isFault);
-  const later = laterFaults(look.all ? [] : faults, look, names);
-  const standsOut = [...diagnosis.standsOut, ...later.brief].map((text) => wrap(sentence(text, names)));
-  const parts = [
-    paint(status, wrapText(verdict, look.width)),
-    ...section("Then, in this order, if the doctor still finds them", later.lines),
-    ...section("Symptoms", symptomLines(diagnosis, look)),
-    ...detailed.map((one) => problemLines(one, look, paint, diagnosis).join("\n")),
-    ...section("What stands out", standsOut),
-    ...section(
-      "Differences and changes",
-      status === "healthy" ? [] : [...differences, ...diagnosis.changes.map((text) => wrap(sentence(text)))],
-    ),
-    // During an incident the releases are left out: if they differ, a finding above says so.
-    ...(releases !== undefined && (look.all || status === "healthy") ? [wrapText(releases, look.width)] : []),
-    ...section("Over now", ended.map(summaryOf)),
-    ...(diagnosis.waited === undefined ? [] : [wrapText(diagnosis.waited, look.width)]),
-    ...section("Could not look at", unseen),
-    // During an incident the advisories are left out, because they would push the faults off the screen.
-    ...section(
-      "Advisories",
-      faults.length > 0
-        ? []
-        : advised.map(({ finding, occurrence }) => wrap(`${finding.id}: ${occurrence.summary}.`)),
-    ),
-    paint(
-      "dim",
-      look.all
-        ? [
-            `${healthy} checks are fine, and ${undecided.length} could not be decided`,
-            ...undecided.map(({ id, missing }) => `  ${id}: ${missing.join("; ")}`),
-          ].join("\n")
-        : "--all shows the steps of every finding, the notes, the advisories and the checks that lacked data.",
-    ),
-  ];
-  return `${parts.join("\n\n")}\n`;
+  const page = { ...look, diagnosis: escaped(found), paint };
+  return `${look.all ? fullReport(page) : briefReport(page)}\n`;
 }
 
-/** The commands of later faults depend on the state after the first repair, so only --all shows them now. */
-function laterFaults(
-  [first, ...later]: readonly Problem[],
-  { width }: Look,
-  names: readonly string[],
-): { lines: string[]; brief: string[] } {
-  const short = (text: string): string =>
-    text.length > LATER_CHARACTERS_MAX
-      ? `${text.slice(0, text.lastIndexOf(" ", LATER_CHARACTERS_MAX))} …`
-      : text;
-  const isBrief = (one: Problem, at: number): boolean =>
-    one.isSign ||
-    (one.stage === "risk" && first?.stage !== "risk") ||
-    [first, ...later.slice(0, at)].some((other) =>
-      // member.down adds nothing to a finding that says why this member is down.
-      other?.finding === one.finding
-        ? one.finding.id !== "config.differs"
-        : one.finding.id === "member.down" && other?.occurrence.subject === one.occurrence.subject,
-    );
-  const lines = later
-    .filter((one, at) => !isBrief(one, at))
-    .map(({ finding, occurrence, isCause }) => {
-      const [step] = occurrence.fix;
-      const repair = step === undefined ? "" : ` ${[warningOf(step), sentence(step.text, names)].join(" ")}`;
-      const link =
-        isCause && !first?.isCause && !finding.id.startsWith("request.")
-          ? " It is linked to the request that fails or is slow."
-          : "";
-      const text = `${MARKS[occurrence.severity]} ${sentence(short(occurrence.summary), names)}${link}${repair} (${finding.id})`;
-      return wrapText(text, width, "    ").slice(2);
-    });
-  const brief = new Set(later.filter(isBrief).map(({ occurrence }) => short(occurrence.summary)));
-  return { lines, brief: [...brief] };
-}
-
-/** A failure is listed only if no fault was found, because the findings say the same and more. */
-function symptomLines({ symptoms, problems, names, verdict }: Diagnosis, { width, all }: Look): string[] {
-  const drawn = charts({ symptoms, problems });
-  const felt = drawn.find((_, at) => symptoms[at] === problems[0]?.delay?.symptom);
-  const charted = felt ? [felt] : drawn.filter(({ bars }) => bars.length > 0).slice(0, 1);
-  const shown = all || verdict.includes("No check explains it") ? drawn : charted;
-  const labelColumns = Math.max(...shown.flatMap(({ bars }) => bars.map(({ label }) => label.length)));
-  return shown.flatMap(({ summary, bars }) => [
-    wrapText(sentence(summary, names), width, "  "),
-    ...barLines(bars, labelColumns).map((line) => `    ${line}`),
+function fullReport(page: Page): string {
+  const { diagnosis, paint, width } = page;
+  const { verdict, status, problems, advisories, gaps, undecided, healthy, releases, waited } = diagnosis;
+  return paragraphs([
+    paint(status, wrapText(verdict, width)),
+    symptomLines(page, charts(diagnosis)),
+    ...[...problems, ...advisories].map((one) => problemLines(page, one, verdict, UNLIMITED)),
+    section(page, "What stands out", [...diagnosis.standsOut, ...diagnosis.changes]),
+    ...[releases, waited].map((text) => text && wrapText(text, width)),
+    gapLines(page, gaps),
+    paint("dim", `${healthy} checks are fine, and ${undecided.length} could not be decided`) +
+      undecided.map(({ id, missing }) => paint("dim", `\n  ${id}: ${missing.join("; ")}`)).join(""),
   ]);
 }
 
-function problemLines(
-  { finding, occurrence }: Problem,
-  { width, here, target }: Look,
-  paint: Paint,
-  { names, verdict }: Diagnosis,
-): string[] {
-  const { severity, summary, evidence, against = [], fix, verify } = occurrence;
+function briefReport(page: Page): string {
+  const { diagnosis, paint, width } = page;
+  const { verdict, status, problems, advisories, symptoms, standsOut, changes, releases, waited } = diagnosis;
+  const { first, listed, isOpen } = selectFindings(diagnosis);
+  const further = listed.map((one) => listedLines(page, one, first ? 1 : 3));
+  const hidden = [...problems, ...(first ? [] : advisories)].filter(
+    (one) => isFault(one) && one !== first && !listed.includes(one),
+  ).length;
+  const gaps = onePerReason(diagnosis.gaps);
+  const unseen = gaps.length === 0 ? [] : [`Could not look at: ${gaps.map(({ what }) => what).join(", ")}.`];
+  const layout = (room: Room, context: readonly string[], mayRepeat = true): string => {
+    const now = verdict.lastIndexOf(" Now: ");
+    const said = mayRepeat || now < 0 ? verdict : verdict.slice(0, now);
+    const more = hidden === 0 ? "" : `${countOf(hidden, "more finding")}, `;
+    return paragraphs([
+      paint(status, clipped(said, width, "", 3 * room.lines)),
+      first && problemLines(page, first, verdict, room),
+      further.length > 0 &&
+        [paint("bold", first ? "Also found" : "Advisories and notes"), ...further].join("\n"),
+      ...context,
+      [
+        ...(context.includes(explained) ? [] : unseen.map((text) => clipped(text, width, "", 1))),
+        paint("dim", `--all shows ${more}all evidence and steps, and the notes.`),
+      ].join("\n"),
+    ]);
+  };
+  const fits = (text: string, lines: number = REPORT_LINES.max): boolean => text.split("\n").length <= lines;
+  const explained = gapLines(
+    page,
+    first && !isOpen ? diagnosis.gaps.filter((one) => one.isSkipped) : gaps,
+    4,
+  );
+
+  const roomy = { steps: Infinity, rows: 8, lines: 5 };
+  if (!fits(layout(roomy, []))) {
+    const count = first?.occurrence.fix.length ?? 0;
+    const tighter = [
+      ...[4, 3, 2, 1].map((rows) => ({ steps: count, rows, lines: 3 })),
+      ...Array.from({ length: count }, (_, cut) => ({ steps: count - cut, rows: 2, lines: 2 })),
+    ];
+    // Step 1 repeats the end of the verdict, so that goes before any step does.
+    const texts = tighter.flatMap((room) => [layout(room, [], room.lines > 2), layout(room, [], false)]);
+    return texts.find((text) => fits(text)) ?? texts.at(-1)!;
+  }
+
+  const drawn = charts(diagnosis);
+  const felt = drawn.filter((_, at) => symptoms[at] === first?.delay?.symptom);
+  const chart = (isOpen ? drawn : felt).slice(0, 3).map((one) => ({ ...one, bars: one.bars.slice(0, 4) }));
+  const ifOpen = isOpen ? REPORT_LINES.max : REPORT_LINES.usual;
+  const context: string[] = [];
+  for (const [text, lines] of [
+    [explained, REPORT_LINES.max],
+    [waited && wrapText(waited, width), REPORT_LINES.max],
+    [symptomLines(page, chart), ifOpen],
+    [section(page, "What stands out", [...standsOut, ...(status === "healthy" ? [] : changes)], 2), ifOpen],
+    // During an incident the releases are left out: if they differ, a finding says so.
+    [status === "healthy" && releases && wrapText(releases, width), REPORT_LINES.max],
+  ] as const)
+    if (text && fits(layout(roomy, [...context, text]), lines)) context.push(text);
+  return layout(roomy, context);
+}
+
+function paragraphs(texts: readonly (string | false | undefined)[]): string {
+  return texts.filter(Boolean).join("\n\n");
+}
+
+/** Wraps the text, and marks the cut if it needs more lines. */
+function clipped(text: string, width: number, indent: string, linesMax: number): string {
+  const lines = wrapText(text, width, indent).split("\n");
+  if (lines.length <= linesMax) return lines.join("\n");
+  const kept = wrapText(text, width - 2, indent)
+    .split("\n", linesMax)
+    .join("\n");
+  // The first words of a quoted command would be a different command.
+  return `${kept.split("`").length % 2 === 0 ? kept.slice(0, kept.lastIndexOf("`")).trimEnd() : kept} …`;
+}
+
+function section(
+  { paint, width, diagnosis }: Page,
+  title: string,
+  texts: readonly string[],
+  lines = Infinity,
+): string {
+  const entries = texts.map((text) => clipped(sentence(text, diagnosis.names), width, "  ", lines));
+  return entries.length === 0 ? "" : [paint("bold", title), ...entries].join("\n");
+}
+
+function gapLines({ paint, width }: Page, gaps: readonly Gap[], countMax = Infinity): string {
+  const texts = gaps
+    .slice(0, countMax)
+    .map(({ what, why, advice }) => `${what}: ${why}. ${sentence(advice)}`);
+  if (gaps.length > countMax) texts.push(`… and ${gaps.length - countMax} more.`);
+  const entries = texts.map((text) => wrapText(text, width, "  "));
+  return entries.length === 0 ? "" : [paint("bold", "Could not look at"), ...entries].join("\n");
+}
+
+/** No advice, because it depends on the state after the first repair. A summary that is too long yields to the title. */
+function listedLines({ width, diagnosis: { names } }: Page, problem: Problem, linesMax: number): string {
+  const { finding, occurrence } = problem;
+  const past = occurrence.isPast && !isFault(problem) ? "Over now: " : "";
+  const entry = (text: string, room: number): string =>
+    `  ${MARKS[linesMax === 1 ? occurrence.severity : "info"]} ${clipped(past + text, width - finding.id.length - 3, "    ", room).trimStart()} (${finding.id})`;
+  const summary = entry(sentence(occurrence.summary, names), Infinity);
+  return summary.split("\n").length <= linesMax ? summary : entry(headingOf(problem, names), 1);
+}
+
+function symptomLines({ width, paint, diagnosis }: Page, shown: ReturnType<typeof charts>): string {
+  const labelColumns = Math.max(...shown.flatMap(({ bars }) => bars.map(({ label }) => label.length)));
+  const lines = shown.flatMap(({ summary, bars }) => [
+    wrapText(sentence(summary, diagnosis.names), width, "  "),
+    ...barLines(bars, labelColumns).map((line) => `    ${line}`),
+  ]);
+  return lines.length === 0 ? "" : [paint("bold", "Symptoms"), ...lines].join("\n");
+}
+
+function problemLines(page: Page, problem: Problem, verdict: string, room: Room): string {
+  const { width, here, target, paint } = page;
+  const { names } = page.diagnosis;
+  const { severity, summary, evidence, against = [], fix, verify } = problem.occurrence;
   const lines = [
-    `${paint(severity, `${MARKS[severity]} ${headingOf({ finding, occurrence }, names)}`)}  ${paint("dim", finding.id)}`,
+    `${paint(severity, `${MARKS[severity]} ${headingOf(problem, names)}`)}  ${paint("dim", problem.finding.id)}`,
   ];
   // The summary is omitted if the verdict already contains it.
   if (!verdict.toLowerCase().includes(summary.toLowerCase()))
-    lines.push(wrapText(sentence(summary, names), width, "  "));
-  for (const { what, value, threshold, span } of evidence) {
+    lines.push(clipped(sentence(summary, names), width, "  ", 2 * room.lines));
+  for (const { what, value, threshold, span } of evidence.slice(0, room.rows)) {
     const limit = threshold === undefined ? "" : `, expected ${threshold}`;
-    lines.push(wrapText(`${what}: ${value.replace(STACK_TRACE, "")}${limit} (${span})`, width, "    "));
+    const text = `${what}: ${value.replace(STACK_TRACE, "")}${limit} (${span})`;
+    lines.push(clipped(text, width, "    ", room.lines));
   }
+  const steps = fix.slice(0, room.steps);
+  const isWhole = steps.length === fix.length;
   // The caveats are shown only before a step that cannot be undone.
-  if (against.length > 0 && fix.some(({ destructive }) => destructive))
+  if (against.length > 0 && steps.some(({ destructive }) => destructive))
     lines.push(wrapText(`Against it: ${against.join("; ")}.`, width, "  "));
   const { definition, shorten } = etcdctlFunction(target, [
-    ...fix.flatMap(({ command }) => command ?? []),
-    verify,
+    ...steps.flatMap(({ command }) => command ?? []),
+    ...(isWhole ? [verify] : []),
   ]);
   if (definition !== undefined)
     lines.push("  Define this in the shell first:", paint("command", `       ${definition}`));
-  fix.forEach((step, at) => {
+  steps.forEach((step, at) => {
     const { text, command, on = step.onControlPlane ? "a control-plane node" : undefined } = step;
     const place =
       on === undefined || text.includes(`on ${on}`)
@@ -178,11 +216,15 @@ function problemLines(
         : ` (on ${on === here ? "this machine" : machineOf(on)})`;
     const caution = warningOf(step) ? `${warningOf(step)} ` : "";
     lines.push(wrapText(`${at + 1}. ${caution}${sentence(text, names)}${place}`, width, "  "));
+    for (const item of step.items ?? []) lines.push(`     - ${item}`);
     // Commands are never wrapped, so that they can be pasted.
     if (command !== undefined)
       lines.push(paint(caution ? "destructive" : "command", `       ${shorten(command)}`));
   });
-  return [...lines, `  Then check: ${paint("command", shorten(verify))}`];
+  // A later run would plan for the state that these steps leave, and may not continue this procedure.
+  const rest = `This is not the whole repair. Before you begin, run the doctor with --all for the ${countOf(fix.length - steps.length, "remaining step")}.`;
+  lines.push(isWhole ? `  Then check: ${paint("command", shorten(verify))}` : wrapText(rest, width, "  "));
+  return lines.join("\n");
 }
 
 /**

@@ -104,7 +104,7 @@ test("what is broken comes before slowness, and is not called its cause", () => 
   const observation = withMetrics(SLOW_DISK, "c", { process_open_fds: 65_000 });
   assert.equal(first(observation), "fd.limit c");
   const text = terminalReport(judged(observation), { width: 200, colours: false, all: false });
-  assert.match(text, /^c has .*Then, in this order.*\n {2}✖ The disk of a .*\(disk\.fsync-slow\)/s);
+  assert.match(text, /^c has .*Also found\n {2}✖ The disk of a .*\(disk\.fsync-slow\)/s);
 });
 
 test("a slow disk of a follower that no quorum needs does not explain the slow writes of another", () => {

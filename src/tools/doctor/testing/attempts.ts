@@ -1,11 +1,12 @@
 // Ways in which the user's request can end, and a check of the reports that they give together with other incidents.
 import type { Attempt } from "../attempt.ts";
-import { diagnose } from "../diagnose.ts";
+import { type Diagnosis, diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
 import type { Observation } from "../observation.ts";
 import { jsonReport } from "../report/json.ts";
+import { terminalReport } from "../report/terminal.ts";
 import type { Examples } from "./examples.ts";
-import { brokenRules } from "./report-rules.ts";
+import { brokenLayout, brokenRules } from "./report-rules.ts";
 
 const given = { source: "given", program: "kubectl", command: "kubectl get pods" } as const;
 const usual = { source: "default", program: "kubectl", command: "kubectl get nodes" } as const;
@@ -32,11 +33,26 @@ export const ATTEMPTS = {
   },
 } as const satisfies Record<string, Attempt>;
 
+/** The default report at 80 columns, and the rules that it or its JSON breaks. */
+export function checkReport(
+  diagnosis: Diagnosis,
+  observation: Observation,
+): { text: string; broken: string[] } {
+  const report = JSON.parse(jsonReport(diagnosis, observation));
+  const text = terminalReport(diagnosis, {
+    width: 80,
+    colours: false,
+    all: false,
+    target: observation.target,
+  });
+  return { text, broken: [...brokenRules(report), ...brokenLayout(report, text)] };
+}
+
 /** Diagnoses each incident as it is, and with each of the attempts. */
 export function checkReports(incidents: readonly Observation[]): Examples["reports"] {
   const all = allFindings();
   const broken = new Set<string>();
-  let count = 0;
+  const lengths: number[] = [];
   for (const incident of incidents) {
     // Most findings report nothing, and running them for each attempt would take most of the time.
     const findings = all.filter(
@@ -54,10 +70,10 @@ export function checkReports(incidents: readonly Observation[]): Examples["repor
     for (const [name, attempt] of Object.entries({ unchanged: incident.attempt, ...ATTEMPTS })) {
       const observation = { ...incident, ...(attempt && { attempt }) };
       const diagnosis = diagnose(observation, findings);
-      for (const rule of brokenRules(JSON.parse(jsonReport(diagnosis, observation))))
-        broken.add(`${rule}: ${name}, ${diagnosis.problems[0]?.finding.id}`);
-      count++;
+      const checked = checkReport(diagnosis, observation);
+      for (const rule of checked.broken) broken.add(`${rule}: ${name}, ${diagnosis.problems[0]?.finding.id}`);
+      lengths.push(checked.text.trimEnd().split("\n").length);
     }
   }
-  return { count, broken: [...broken] };
+  return { lengths: lengths.sort((a, b) => a - b), broken: [...broken] };
 }

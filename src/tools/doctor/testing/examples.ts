@@ -17,8 +17,8 @@ export type Examples = {
   /** The series in the tests' observations, with their labels. */
   readonly memberSeries: readonly string[];
   readonly apiSeries: readonly string[];
-  /** How many reports of these incidents were checked, and the rules that they break. */
-  readonly reports: { readonly count: number; readonly broken: readonly string[] };
+  /** The lines of each report of these incidents, the shortest first, and the rules that they break. */
+  readonly reports: { readonly lengths: readonly number[]; readonly broken: readonly string[] };
   /** What the doctor prints if the strings of these incidents are hostile. */
   readonly hostile?: {
     readonly count: number;

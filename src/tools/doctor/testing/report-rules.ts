@@ -1,5 +1,5 @@
-// The rules that keep a report from contradicting itself. They read only the documented JSON, and must never import the
-// code that they check.
+// The rules that keep a report short, and from contradicting itself. They read only the documented JSON and the printed
+// text, and must never import the code that they check.
 
 export type Report = {
   readonly verdict: string;
@@ -13,6 +13,8 @@ export type Report = {
     readonly millis?: number;
   };
   readonly findings: readonly {
+    readonly id?: string;
+    readonly isShown?: boolean;
     readonly severity: string;
     readonly summary: string;
     readonly isCause: boolean;
@@ -20,6 +22,8 @@ export type Report = {
     readonly isPast?: boolean;
     readonly evidence?: readonly unknown[];
     readonly fix: readonly {
+      readonly text?: string;
+      readonly items?: readonly string[];
       readonly command?: string;
       readonly caution?: string;
       readonly destructive?: boolean;
@@ -86,4 +90,32 @@ export const RULES = {
 
 export function brokenRules(report: Report): string[] {
   return Object.entries(RULES).flatMap(([name, isKept]) => (isKept(report) ? [] : name));
+}
+
+/** The rules that the default report `text` breaks, at 80 columns or more. */
+export function brokenLayout({ findings }: Report, text: string): string[] {
+  const plain = (words = ""): string => words.toLowerCase().replace(/\s+/g, " ").trim();
+  const [entry = ""] = /^[✖▲] .*?\n\n/ms.exec(text) ?? [];
+  const steps = entry.split(/^ {2}\d+\. /m).slice(1);
+  const { fix = [] } = findings.find(({ severity }) => severity !== "info") ?? {};
+  const isNamed = (id = ""): boolean => text.includes(`  ${id}\n`) || text.includes(` (${id})\n`);
+  const rules = {
+    "a report has at most 40 lines": text.trimEnd().split("\n").length <= 40,
+    "the first step is shown": steps.length > 0 || fix.length === 0,
+    "steps are shown in order, with their whole text, list, warning and command": steps.every((shown, at) => {
+      const { text: words, items = [], command, destructive, caution } = fix[at]!;
+      // The flags of etcdctl may have moved into a shell function.
+      const parts = command?.split(/etcdctl(?: --(?:endpoints|cacert|cert|key|user|insecure)\S*)*/) ?? [];
+      return (
+        plain(shown).includes(plain(words)) &&
+        [...parts, ...items].every((part) => shown.includes(part)) &&
+        /^(CAUTION|DANGER)/.test(shown) === Boolean(destructive || caution)
+      );
+    }),
+    "a repair that is cut says so": steps.length < fix.length === entry.includes("not the whole repair"),
+    "JSON says which findings are shown": findings.every(
+      ({ id }) => isNamed(id) === findings.some((one) => one.id === id && one.isShown),
+    ),
+  };
+  return Object.entries(rules).flatMap(([name, isKept]) => (isKept ? [] : name));
 }

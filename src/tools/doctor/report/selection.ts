@@ -1,0 +1,60 @@
+// Chooses the findings of the default report. The choice does not depend on the terminal, so JSON can state it.
+import type { Diagnosis } from "../diagnose.ts";
+import { SEVERITIES } from "../finding.ts";
+import type { Problem } from "../order.ts";
+
+/** With the first finding, a list of this length leaves room for a repair of several steps. */
+const LISTED_MAX = { afterFirst: 5, alone: 8 } as const;
+/** Findings that say nothing new beside one of these others. */
+const IMPLIED_BY: Readonly<Record<string, readonly string[]>> = {
+  "member.down": ["quorum.lost"],
+  "quorum.no-spare": ["member.down"],
+  "db.quota": ["db.nospace"],
+  "db.quota-default": ["db.nospace"],
+  "db.full-soon": ["db.nospace"],
+};
+
+export type Selection = {
+  /** The fault that is shown with its evidence and its steps. */
+  readonly first: Problem | undefined;
+  /** The findings that are only named, in the order of the report. */
+  readonly listed: readonly Problem[];
+  /** Something is wrong, and no finding says why. Whatever else the doctor saw is then the reader's best clue. */
+  readonly isOpen: boolean;
+};
+
+export function selectFindings({ problems, advisories, verdict, status }: Diagnosis): Selection {
+  const [first, ...later] = problems.filter(isFault);
+  const isOpen =
+    status === "unknown" ||
+    verdict.includes("No check explains it") ||
+    (first !== undefined && (first.isSign || first.stage === "request"));
+  const notes = problems.filter((one) => !isFault(one));
+  const named = [
+    ...later.filter((one, at) => ![first!, ...later.slice(0, at)].some((cause) => followsFrom(one, cause))),
+    ...(first ? [] : advisories.filter(isFault)),
+    ...notes.filter(
+      ({ finding, occurrence }) =>
+        (isOpen && finding.id === "config.differs") || (!first && occurrence.isPast),
+    ),
+  ];
+  // One fault on many members must not push a different fault off the list.
+  const isRepeat = (one: Problem): number =>
+    Number([first, ...named].find((other) => other?.finding.id === one.finding.id) !== one);
+  const kept = named
+    .toSorted((a, b) => isRepeat(a) - isRepeat(b))
+    .slice(0, first ? LISTED_MAX.afterFirst : LISTED_MAX.alone);
+  return { first, listed: named.filter((one) => kept.includes(one)), isOpen };
+}
+
+export function isFault({ occurrence }: Problem): boolean {
+  return occurrence.severity !== "info";
+}
+
+/** A sign follows only from a fault that is at least as severe: a leftover learner does not explain an outage. */
+function followsFrom(effect: Problem, cause: Problem): boolean {
+  const rank = ({ occurrence }: Problem): number => SEVERITIES.indexOf(occurrence.severity);
+  if (IMPLIED_BY[effect.finding.id]?.includes(cause.finding.id)) return true;
+  if (effect.finding.id === "member.down") return cause.occurrence.subject === effect.occurrence.subject;
+  return effect.isSign && !cause.isSign && rank(cause) <= rank(effect);
+}
