@@ -121,6 +121,7 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
   const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
   if (log?.commonError === undefined || occurrence.severity === "info") return problem;
   const { text, count } = log.commonError;
+  if (occurrence.evidence.some(({ value }) => value.includes(text))) return problem;
   const quote = evidence(`most repeated error of ${memberName}`, text, undefined, `${count} times`);
   return { ...problem, occurrence: { ...occurrence, evidence: [...occurrence.evidence, quote] } };
 }

@@ -2,13 +2,14 @@
 // the process.
 import type { Diagnosis } from "./diagnose.ts";
 import type { Problem } from "./order.ts";
+import { isFault } from "./report/selection.ts";
 import { escaped, headingOf, sentence } from "./report/text.ts";
 
 type Known = ReadonlyMap<string, Problem>;
 
 /** Problems by id, member and severity, which identify them in the next diagnosis. */
 function keyed(problems: readonly Problem[]): Known {
-  const faults = problems.filter(({ occurrence }) => occurrence.severity !== "info");
+  const faults = problems.filter(isFault);
   return new Map(
     faults.map((one) => [
       `${one.finding.id} ${one.occurrence.subject ?? ""} ${one.occurrence.severity}`,

@@ -19,6 +19,8 @@ export type Selection = {
   readonly first: Problem | undefined;
   /** The findings that are only named, in the order of the report. */
   readonly listed: readonly Problem[];
+  /** The number of faults that are left to --all. */
+  readonly omitted: number;
   /** Something is wrong, and no finding says why. Whatever else the doctor saw is then the reader's best clue. */
   readonly isOpen: boolean;
 };
@@ -44,7 +46,8 @@ export function selectFindings({ problems, advisories, verdict, status }: Diagno
   const kept = named
     .toSorted((a, b) => isRepeat(a) - isRepeat(b))
     .slice(0, first ? LISTED_MAX.afterFirst : LISTED_MAX.alone);
-  return { first, listed: named.filter((one) => kept.includes(one)), isOpen };
+  const omitted = (first ? later : advisories).filter((one) => isFault(one) && !kept.includes(one)).length;
+  return { first, listed: named.filter((one) => kept.includes(one)), omitted, isOpen };
 }
 
 export function isFault({ occurrence }: Problem): boolean {

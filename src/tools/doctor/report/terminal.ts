@@ -9,7 +9,7 @@ import type { Gap, Target } from "../observation.ts";
 import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { isFault, selectFindings } from "./selection.ts";
+import { isFault, type Selection, selectFindings } from "./selection.ts";
 import { escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
@@ -35,6 +35,7 @@ const STYLES = {
   command: "32",
 } as const;
 type Paint = (style: keyof typeof STYLES, text: string) => string;
+const UNSEEN = "Could not look at";
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
 /** Context is added only up to the usual length. The maximum holds from 80 columns on, if the first step fits. */
 const REPORT_LINES = { usual: 20, max: 40 } as const;
@@ -58,7 +59,7 @@ function fullReport(page: Page): string {
   return paragraphs([
     paint(status, wrapText(verdict, width)),
     symptomLines(page, charts(diagnosis)),
-    ...[...problems, ...advisories].map((one) => problemLines(page, one, verdict, UNLIMITED)),
+    ...[...problems, ...advisories].map((one) => problemLines(page, one, UNLIMITED)),
     section(page, "What stands out", [...diagnosis.standsOut, ...diagnosis.changes]),
     ...[releases, waited].map((text) => text && wrapText(text, width)),
     gapLines(page, gaps),
@@ -68,65 +69,70 @@ function fullReport(page: Page): string {
 }
 
 function briefReport(page: Page): string {
-  const { diagnosis, paint, width } = page;
-  const { verdict, status, problems, advisories, symptoms, standsOut, changes, releases, waited } = diagnosis;
-  const { first, listed, isOpen } = selectFindings(diagnosis);
-  const further = listed.map((one) => listedLines(page, one, first ? 1 : 3));
-  const hidden = [...problems, ...(first ? [] : advisories)].filter(
-    (one) => isFault(one) && one !== first && !listed.includes(one),
-  ).length;
-  const gaps = onePerReason(diagnosis.gaps);
-  const unseen = gaps.length === 0 ? [] : [`Could not look at: ${gaps.map(({ what }) => what).join(", ")}.`];
-  const layout = (room: Room, context: readonly string[], mayRepeat = true): string => {
-    const now = verdict.lastIndexOf(" Now: ");
-    const said = mayRepeat || now < 0 ? verdict : verdict.slice(0, now);
-    const more = hidden === 0 ? "" : `${countOf(hidden, "more finding")}, `;
-    return paragraphs([
-      paint(status, clipped(said, width, "", 3 * room.lines)),
-      first && problemLines(page, first, verdict, room),
-      further.length > 0 &&
-        [paint("bold", first ? "Also found" : "Advisories and notes"), ...further].join("\n"),
-      ...context,
-      [
-        ...(context.includes(explained) ? [] : unseen.map((text) => clipped(text, width, "", 1))),
-        paint("dim", `--all shows ${more}all evidence and steps, and the notes.`),
-      ].join("\n"),
-    ]);
-  };
-  const fits = (text: string, lines: number = REPORT_LINES.max): boolean => text.split("\n").length <= lines;
-  const explained = gapLines(
-    page,
-    first && !isOpen ? diagnosis.gaps.filter((one) => one.isSkipped) : gaps,
-    4,
-  );
-
-  const roomy = { steps: Infinity, rows: 8, lines: 5 };
-  if (!fits(layout(roomy, []))) {
-    const count = first?.occurrence.fix.length ?? 0;
-    const tighter = [
-      ...[4, 3, 2, 1].map((rows) => ({ steps: count, rows, lines: 3 })),
-      ...Array.from({ length: count }, (_, cut) => ({ steps: count - cut, rows: 2, lines: 2 })),
-    ];
-    // Step 1 repeats the end of the verdict, so that goes before any step does.
-    const texts = tighter.flatMap((room) => [layout(room, [], room.lines > 2), layout(room, [], false)]);
-    return texts.find((text) => fits(text)) ?? texts.at(-1)!;
-  }
-
-  const drawn = charts(diagnosis);
-  const felt = drawn.filter((_, at) => symptoms[at] === first?.delay?.symptom);
-  const chart = (isOpen ? drawn : felt).slice(0, 3).map((one) => ({ ...one, bars: one.bars.slice(0, 4) }));
-  const ifOpen = isOpen ? REPORT_LINES.max : REPORT_LINES.usual;
+  const selection = selectFindings(page.diagnosis);
+  const fits = (text: string, lines: number): boolean => text.split("\n").length <= lines;
+  const steps = selection.first?.occurrence.fix.length ?? 0;
+  const rooms: Room[] = [
+    ...[8, 4, 3, 2].map((rows) => ({ steps, rows, lines: rows > 4 ? 5 : 3 })),
+    ...Array.from({ length: steps }, (_, cut) => ({ steps: steps - cut, rows: 1, lines: 2 })),
+  ];
+  const room = rooms.find((one) => fits(layout(page, selection, one, []), REPORT_LINES.max)) ?? rooms.at(-1)!;
   const context: string[] = [];
-  for (const [text, lines] of [
-    [explained, REPORT_LINES.max],
-    [waited && wrapText(waited, width), REPORT_LINES.max],
-    [symptomLines(page, chart), ifOpen],
-    [section(page, "What stands out", [...standsOut, ...(status === "healthy" ? [] : changes)], 2), ifOpen],
+  for (const [text, lines] of contextOf(page, selection))
+    if (text && fits(layout(page, selection, room, [...context, text]), lines)) context.push(text);
+  return layout(page, selection, room, context);
+}
+
+/** The paragraphs that a report can do without, the most useful first, and the length up to which each is added. */
+function contextOf(page: Page, { first, isOpen }: Selection): [text: string | undefined, lines: number][] {
+  const { diagnosis, width } = page;
+  const { status, symptoms, standsOut, changes, releases, waited, gaps } = diagnosis;
+  const { usual, max } = REPORT_LINES;
+  const drawn = charts(diagnosis)
+    .filter((_, at) => isOpen || symptoms[at] === first?.delay?.symptom)
+    .map((one) => ({ ...one, bars: one.bars.slice(0, 4) }));
+  const isWell = status === "healthy";
+  // Advice on how to give the doctor access is the next action only if no fault gives a better one.
+  const needsAccess = first === undefined || isOpen || gaps.some(({ isSkipped }) => isSkipped);
+  return [
+    [gapLines(page, needsAccess ? onePerReason(gaps) : [], 4), max],
+    [waited && wrapText(waited, width), max],
+    [symptomLines(page, drawn.slice(0, 3)), isOpen ? max : usual],
+    [section(page, "What stands out", [...standsOut, ...(isWell ? [] : changes)], 2), isOpen ? max : usual],
     // During an incident the releases are left out: if they differ, a finding says so.
-    [status === "healthy" && releases && wrapText(releases, width), REPORT_LINES.max],
-  ] as const)
-    if (text && fits(layout(roomy, [...context, text]), lines)) context.push(text);
-  return layout(roomy, context);
+    [isWell ? releases && wrapText(releases, width) : undefined, max],
+  ];
+}
+
+function layout(
+  page: Page,
+  { first, listed, omitted }: Selection,
+  room: Room,
+  context: readonly string[],
+): string {
+  const { diagnosis, paint, width } = page;
+  const { verdict, status, gaps } = diagnosis;
+  // Step 1 follows in full, so the verdict quotes only its first sentence, and none if the room is short.
+  const now = ` Now: ${first?.occurrence.fix[0]?.text.replace(/\.$/, "")}.`;
+  const said = verdict.replace(now, () => (room.rows > 2 ? now.replace(/\. [A-Z].*/, ".") : ""));
+  const further = listed.map((one) => listedLines(page, one, first === undefined));
+  const areGapsNamed = gaps.length === 0 || context.some((text) => text.startsWith(paint("bold", UNSEEN)));
+  const unseen = `${UNSEEN}: ${onePerReason(gaps)
+    .map(({ what }) => what)
+    .join(", ")}.`;
+  const more = omitted === 0 ? "" : `${countOf(omitted, "more finding")}, `;
+  return paragraphs([
+    paint(status, clipped(said, width, "", 3 * room.lines)),
+    first && problemLines(page, first, room),
+    titled(page, first ? "Also found" : "Advisories and notes", further),
+    ...context,
+    (areGapsNamed ? "" : `${clipped(unseen, width, "", 1)}\n`) +
+      paint("dim", `--all shows ${more}all evidence and steps, and the notes.`),
+  ]);
+}
+
+function titled({ paint }: Page, title: string, lines: readonly string[]): string {
+  return lines.length === 0 ? "" : [paint("bold", title), ...lines].join("\n");
 }
 
 function paragraphs(texts: readonly (string | false | undefined)[]): string {
@@ -144,47 +150,43 @@ function clipped(text: string, width: number, indent: string, linesMax: number):
   return `${kept.split("`").length % 2 === 0 ? kept.slice(0, kept.lastIndexOf("`")).trimEnd() : kept} …`;
 }
 
-function section(
-  { paint, width, diagnosis }: Page,
-  title: string,
-  texts: readonly string[],
-  lines = Infinity,
-): string {
-  const entries = texts.map((text) => clipped(sentence(text, diagnosis.names), width, "  ", lines));
-  return entries.length === 0 ? "" : [paint("bold", title), ...entries].join("\n");
+function section(page: Page, title: string, texts: readonly string[], lines = Infinity): string {
+  const entries = texts.map((text) => clipped(sentence(text, page.diagnosis.names), page.width, "  ", lines));
+  return titled(page, title, entries);
 }
 
-function gapLines({ paint, width }: Page, gaps: readonly Gap[], countMax = Infinity): string {
-  const texts = gaps
-    .slice(0, countMax)
-    .map(({ what, why, advice }) => `${what}: ${why}. ${sentence(advice)}`);
-  if (gaps.length > countMax) texts.push(`… and ${gaps.length - countMax} more.`);
-  const entries = texts.map((text) => wrapText(text, width, "  "));
-  return entries.length === 0 ? "" : [paint("bold", "Could not look at"), ...entries].join("\n");
+function gapLines(page: Page, gaps: readonly Gap[], countMax = Infinity): string {
+  const texts = gaps.map(({ what, why, advice }) => `${what}: ${why}. ${sentence(advice)}`);
+  if (gaps.length > countMax) texts.splice(countMax, Infinity, `… and ${gaps.length - countMax} more.`);
+  const entries = texts.map((text) => wrapText(text, page.width, "  "));
+  return titled(page, UNSEEN, entries);
 }
 
-/** No advice, because it depends on the state after the first repair. A summary that is too long yields to the title. */
-function listedLines({ width, diagnosis: { names } }: Page, problem: Problem, linesMax: number): string {
+/**
+ * No advice, because it depends on the state after the first repair. A summary that is too long yields to the title.
+ * In a report without a fault, it may take three lines.
+ */
+function listedLines({ width, diagnosis: { names } }: Page, problem: Problem, isAlone: boolean): string {
   const { finding, occurrence } = problem;
   const past = occurrence.isPast && !isFault(problem) ? "Over now: " : "";
-  const entry = (text: string, room: number): string =>
-    `  ${MARKS[linesMax === 1 ? occurrence.severity : "info"]} ${clipped(past + text, width - finding.id.length - 3, "    ", room).trimStart()} (${finding.id})`;
+  const entry = (text: string, lines: number): string =>
+    `  ${MARKS[isAlone ? "info" : occurrence.severity]} ${clipped(past + text, width - finding.id.length - 3, "    ", lines).trimStart()} (${finding.id})`;
   const summary = entry(sentence(occurrence.summary, names), Infinity);
-  return summary.split("\n").length <= linesMax ? summary : entry(headingOf(problem, names), 1);
+  return summary.split("\n").length <= (isAlone ? 3 : 1) ? summary : entry(headingOf(problem, names), 1);
 }
 
-function symptomLines({ width, paint, diagnosis }: Page, shown: ReturnType<typeof charts>): string {
+function symptomLines(page: Page, shown: ReturnType<typeof charts>): string {
   const labelColumns = Math.max(...shown.flatMap(({ bars }) => bars.map(({ label }) => label.length)));
   const lines = shown.flatMap(({ summary, bars }) => [
-    wrapText(sentence(summary, diagnosis.names), width, "  "),
+    wrapText(sentence(summary, page.diagnosis.names), page.width, "  "),
     ...barLines(bars, labelColumns).map((line) => `    ${line}`),
   ]);
-  return lines.length === 0 ? "" : [paint("bold", "Symptoms"), ...lines].join("\n");
+  return titled(page, "Symptoms", lines);
 }
 
-function problemLines(page: Page, problem: Problem, verdict: string, room: Room): string {
+function problemLines(page: Page, problem: Problem, room: Room): string {
   const { width, here, target, paint } = page;
-  const { names } = page.diagnosis;
+  const { names, verdict } = page.diagnosis;
   const { severity, summary, evidence, against = [], fix, verify } = problem.occurrence;
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${headingOf(problem, names)}`)}  ${paint("dim", problem.finding.id)}`,
