@@ -7,7 +7,16 @@ import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
 import type { Observation } from "./observation.ts";
 import { terminalReport } from "./report/terminal.ts";
-import { healthy, IDS, withMember, withMetrics, withNode, withStatus, withTimes } from "./testing/observe.ts";
+import {
+  healthy,
+  IDS,
+  withDown,
+  withMember,
+  withMetrics,
+  withNode,
+  withStatus,
+  withTimes,
+} from "./testing/observe.ts";
 
 const WELL = healthy();
 const LIST = WELL.members[0]!.memberList!;
@@ -146,4 +155,18 @@ test('a report does not use "default" as the name of a machine', () => {
   const text = terminalReport(diagnose(removed, allFindings()), { width: 1000, colours: false, all: false });
   assert.match(text, /The member named default was removed/);
   assert.doesNotMatch(text, /\bon default\b/);
+});
+
+test("after a lost quorum, the first step starts the member whose machine responds", () => {
+  const down = withStatus(withDown(withDown(WELL, "b"), "c"), "a", { leader: "0" });
+  const survey = LIST.map((one, at) => ({
+    ...one,
+    state: (["waiting", "stopped", "unreachable"] as const)[at]!,
+  }));
+  const observation = { ...withMember(down, "c", { error: "connect EHOSTUNREACH 10.0.0.3:2379" }), survey };
+  const { verdict, problems } = diagnose(observation, allFindings());
+  const [start, visit] = problems[0]!.occurrence.fix;
+  assert.match(verdict, /Now: start b, whose machine responds/);
+  assert.deepEqual([start!.on, start!.command], ["b", "cairn member start --gone=c --apply"]);
+  assert.match(visit!.text, /^look at the machine of c/);
 });
