@@ -4,11 +4,24 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
-import type { Observation } from "./observation.ts";
+import { REASONS } from "./logs/exit-reasons.ts";
+import { logView } from "./logs/log-view.ts";
+import { SIGNATURES } from "./logs/signatures.ts";
+import type { Observation, ReasonId } from "./observation.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
 import { sentence } from "./report/text.ts";
-import { healthy, TAKEN_AT, withDown, withKubernetes, withMember, withMetrics } from "./testing/observe.ts";
+import {
+  healthy,
+  TAKEN_AT,
+  withDown,
+  withKubernetes,
+  withLog,
+  withMember,
+  withMetrics,
+  withNode,
+  withStatus,
+} from "./testing/observe.ts";
 
 const FINDINGS = allFindings();
 const WELL = healthy();
@@ -25,6 +38,58 @@ test("a cluster is reported as healthy only if its members were seen", () => {
   assert.match(judged(withKubernetes({ ...WELL, members: [] })).verdict, /were not seen/);
   assert.match(printed(UNSEEN), /^Nothing could be checked/);
   assert.doesNotMatch(printed(UNSEEN), /are fine/);
+});
+
+test("no log line and no state of its machine makes a member that serves count as down", () => {
+  const here = withNode(WELL, { isRunning: true });
+  const faults = (Object.keys(REASONS) as ReasonId[]).map((reason) => [{ reason, text: "it" }]);
+  for (const observation of [
+    ...Object.keys(SIGNATURES).map((id) => withLog(here, { [id]: 9 })),
+    ...faults.map((all) => withNode(here, { obstacles: all, log: { ...here.node!.log!, endings: all } })),
+  ])
+    for (const { finding, occurrence } of judged(observation).problems)
+      assert.doesNotMatch(
+        `${finding.title}: ${occurrence.summary}`,
+        /(not|cannot) (start|answer|serve|open)/,
+      );
+});
+
+test("an error about a file counts against the data directory only if the file belongs to it", () => {
+  const errors = [
+    "permission denied",
+    "read-only file system",
+    "no space left on device",
+    "input/output error",
+  ];
+  for (const error of errors)
+    for (const path of ["/var/lib/etcd/member/snap/db", "/var/lib/etcd", "/var/lib/etcd-pki/a.key"]) {
+      const line = JSON.stringify({
+        level: "fatal",
+        ts: TAKEN_AT,
+        msg: "failed",
+        error: `open ${path}: ${error}`,
+      });
+      const log = logView([line], Date.parse(TAKEN_AT), false);
+      const ids = judged(withNode(withDown(WELL, "a"), { log })).problems.map(({ finding }) => finding.id);
+      assert.equal(
+        ids.some((id) => id.startsWith("disk.")),
+        !path.endsWith(".key"),
+        line,
+      );
+      assert.ok(!path.endsWith(".key") || ids[0] === "member.cannot-start", line);
+    }
+});
+
+test("a full database is reported once, without unrelated evidence", () => {
+  const full = withStatus(healthy("cairn"), "all", { dbSize: 103e7, dbSizeQuota: 1e9 });
+  const commonError = { text: "lost TCP streaming connection", caller: "", count: 3, last: TAKEN_AT };
+  const alarmed = withMember(full, "all", { alarms: [{ memberId: WELL.members[0]!.id, alarm: "NOSPACE" }] });
+  const keys = { prefixes: [{ prefix: "/a/", keys: 1, writes: 1, bytes: 1e9 }] };
+  const diagnosis = judged(
+    withNode({ ...alarmed, keys }, { log: { ...withNode(WELL).node!.log!, commonError } }),
+  );
+  assert.equal(diagnosis.problems[0]!.finding.id, "db.nospace");
+  assert.doesNotMatch(JSON.stringify(diagnosis), /nearly full|rejects writes|lost TCP|PREFIX|\b1 keys/);
 });
 
 test("an advisory is listed once, and affects the status only with --strict", () => {

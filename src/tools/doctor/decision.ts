@@ -6,7 +6,7 @@ import { nameOf } from "./facts/cluster-facts.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { sqlDatastore } from "./facts/route-facts.ts";
 import type { Observation } from "./observation.ts";
-import type { Problem } from "./order.ts";
+import { isMeasurement, type Problem } from "./order.ts";
 import { portionLabel } from "./report/bars.ts";
 import { sentence, warningOf } from "./report/text.ts";
 import type { Scene } from "./symptoms/effects.ts";
@@ -42,10 +42,16 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
   if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
   const { finding, occurrence, isCause, isSign, delay } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
+  const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
+  // Advice about a measurement that does not explain the symptom would send the reader the wrong way.
+  if (symptom !== undefined && isMeasurement(first!) && !faults.some((one) => one.isCause || one.delay))
+    return {
+      status,
+      verdict: `${say((asked ?? symptom).summary)} ${unexplained(symptom)} Also seen: ${summary}.`,
+    };
   // A step that needs a warning is not quoted in the verdict, where it would be read without the warning.
   const now = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
-  const next = isSign && /^(load|read)\./.test(finding.id) ? ` The doctor cannot tell why.${now}` : now;
-  const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
+  const next = isSign && isMeasurement(first!) ? ` The doctor cannot tell why.${now}` : now;
   const felt = finding.id.startsWith("request.")
     ? undefined
     : (asked ?? (isCause ? delay?.symptom : undefined));
@@ -84,7 +90,7 @@ function withAttempt({ status, verdict }: Conclusion, attempt: Attempt): Conclus
 function unexplained({ portions }: Symptom): string {
   const [largest] = portions.toSorted((a, b) => b.seconds - a.seconds);
   const where = largest === undefined ? "" : ` The largest part of the time: ${portionLabel(largest)}.`;
-  return `No check explains it.${where}`;
+  return `No check explains it, so the cause is unknown.${where}`;
 }
 
 /** If no member responds and nothing else is known, the address or the credentials may be wrong. */

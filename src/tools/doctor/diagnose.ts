@@ -119,7 +119,9 @@ function changesIn(observation: Observation): string[] {
 function withCommonError(observation: Observation, problem: Problem): Problem {
   const { occurrence } = problem;
   const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
-  if (log?.commonError === undefined || occurrence.severity === "info") return problem;
+  // The error is evidence only for a fault of the member's process or connections, and not for one of its data or speed.
+  const isRelated = /^(member|quorum|net|tls)\./.test(problem.finding.id);
+  if (log?.commonError === undefined || occurrence.severity === "info" || !isRelated) return problem;
   const { text, count } = log.commonError;
   if (occurrence.evidence.some(({ value }) => value.includes(text))) return problem;
   const quote = evidence(`most repeated error of ${memberName}`, text, undefined, `${count} times`);

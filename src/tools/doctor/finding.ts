@@ -44,8 +44,10 @@ export type Occurrence = {
    * now.
    */
   readonly isPast?: boolean;
-  /** The fault slows requests down, but not enough to explain a timeout. */
-  readonly isOnlyDelay?: boolean;
+  /** The time of one slow operation, if the finding measures that. It limits the delays that the fault can explain. */
+  readonly measuredSeconds?: number;
+  /** Replaces the title of the finding, if that is not true of this occurrence. */
+  readonly title?: string | undefined;
   /** One sentence with the measured value: "the volume of /var/lib/etcd has 3 % left". */
   readonly summary: string;
   readonly evidence: readonly Evidence[];

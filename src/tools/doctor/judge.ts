@@ -1,5 +1,6 @@
 // The building blocks that the checks of many findings share: a judgement of each member that responds, a search in a
 // member's log, and a severity by thresholds.
+import { posix } from "node:path";
 import { releaseIn } from "../host/cluster/versions.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
 import { gauge } from "./facts/metrics-view.ts";
@@ -11,8 +12,9 @@ import {
   type Severity,
   type Verdict,
 } from "./finding.ts";
-import { logEvidence } from "./logs/lines.ts";
-import type { MemberView, Observation } from "./observation.ts";
+import { logEvidence, messageOf } from "./logs/lines.ts";
+import { SIGNATURES } from "./logs/signatures.ts";
+import type { MemberView, NodeView, Observation } from "./observation.ts";
 
 /** An occurrence, undefined for a healthy member, or a text that names what is missing: "no metrics of b". */
 export type Judgement = Occurrence | undefined | string;
@@ -66,8 +68,20 @@ export const NO_LOG = "no member's log: run the doctor on a member's machine";
 /** Undefined if there is no log. A count of 0 means that the log does not contain the text. */
 export function logHit({ node }: Observation, pattern: string): LogHit | undefined {
   if (node?.log === undefined) return undefined;
-  const count = node.log.counts[pattern] ?? 0;
+  const count = isAboutOtherFile(node, pattern) ? 0 : (node.log.counts[pattern] ?? 0);
   return { name: node.memberName, count, evidence: logEvidence(node.log, pattern, node.memberName) };
+}
+
+/** True if the error names paths, such as that of a TLS key or a log file, and none belongs to the member's data. */
+function isAboutOtherFile({ log, dataDirectory, flags }: NodeView, pattern: string): boolean {
+  const message = SIGNATURES[pattern]?.isAboutFile ? messageOf(log?.samples[pattern] ?? "") : "";
+  const paths = message.match(/(?<=[\s'"])\/[^\s'":,]+/g) ?? [];
+  const directories = [dataDirectory, flags["data-dir"], flags["wal-dir"]].flatMap((one) => one || []);
+  const isWithin = (path: string, directory: string): boolean =>
+    posix.join(path, "/").startsWith(posix.join(directory, "/"));
+  const isData = (path: string): boolean =>
+    /\/member(\/|$)/.test(path) || directories.some((one) => isWithin(path, one) || isWithin(one, path));
+  return paths.length > 0 && !paths.some(isData) && !/data directory|\bWAL\b/.test(message);
 }
 
 /** The lines with this signature, if the log on this machine is that member's and has any. */

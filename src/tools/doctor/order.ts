@@ -7,7 +7,14 @@ import type { Hop } from "./errors/row.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
 import { type Finding, type Occurrence, SEVERITIES } from "./finding.ts";
 import { API_SERVER } from "./symptoms/api-symptoms.ts";
-import { type Delay, delayBy, isEtcdDown, makesTimeOut, type Scene } from "./symptoms/effects.ts";
+import {
+  type Delay,
+  delayBy,
+  fitsComplaint,
+  isEtcdDown,
+  makesTimeOut,
+  type Scene,
+} from "./symptoms/effects.ts";
 import type { Part } from "./symptoms/symptom.ts";
 
 export const STAGES = [
@@ -172,12 +179,21 @@ const PARTS: Readonly<Record<string, readonly Part[]>> = {
   "api.slow": ["apiserver"], "api.storage-slow": ["etcd"],
 };
 
+/** The findings that warn of a fault. They are no longer true once it has happened. */
+const FORECASTS: Readonly<Record<string, string>> = {
+  "db.nospace": "db.quota db.full-soon",
+  "eks.db-read-only": "eks.db-size",
+  "quorum.lost": "quorum.no-spare",
+};
+
 /** A measurement that explains at least this share of a delay is a fault, even if it is below the limits of its finding. */
 const SHARE_OF_A_FAULT = 0.5;
 
 /** The problems in the order of the report: faults, then notes. Findings that the table does not list are risks. */
 export function inOrder(found: readonly Found[], scene: Scene): Problem[] {
-  const graded = withSeverities(found, scene);
+  const isOvertaken = ({ finding }: Found): boolean =>
+    found.some((one) => !one.occurrence.isPast && lists(FORECASTS[one.finding.id] ?? "", finding.id));
+  const graded = withSeverities(found, scene).filter((one) => !isOvertaken(one));
   const placed = graded.map((one) => place(one, graded, scene));
   // The user's error needs no entry of its own if a measurement says where it comes from.
   const isAnswered = placed.some(({ problem }) => problem.isCause);
@@ -236,8 +252,8 @@ function place(found: Found, others: readonly Found[], scene: Scene): { problem:
   const isCause =
     !isNote &&
     (scene.complaint === undefined
-      ? delay !== undefined
-      : (row?.link?.(found, scene) ?? false) || (delay?.isOnUsersPath ?? false));
+      ? delay !== undefined || row?.when === timesOut
+      : fitsComplaint(occurrence, scene) && Boolean(row?.link?.(found, scene) || delay?.isOnUsersPath));
   const isBroken = STAGES.indexOf(stage) < STAGES.indexOf("request");
   const isByDelay = stage === "slowness";
   const position = row === undefined ? ORDER.length : ORDER.indexOf(row);
@@ -258,7 +274,14 @@ function place(found: Found, others: readonly Found[], scene: Scene): { problem:
   // The user's own command shows best whether its cause is gone.
   const own = isCause && scene.complaint?.attempt.command;
   const verify = own ? recordedWords(own) : occurrence.verify;
-  return { problem: { finding, occurrence: { ...occurrence, verify }, stage, isCause, isSign, delay }, key };
+  const { title = finding.title } = occurrence;
+  const texts = { finding: { ...finding, title }, occurrence: { ...occurrence, verify } };
+  return { problem: { ...texts, stage, isCause, isSign, delay }, key };
+}
+
+/** True for a slow resource, and for a sign of one. It may exist beside a symptom without causing it. */
+export function isMeasurement({ finding: { id }, stage, isSign }: Problem): boolean {
+  return stage === "slowness" && (lists(RESOURCES, id) || (isSign && /^(load|read)\./.test(id)));
 }
 
 function lists(ids: string, id: string): boolean {

@@ -1,5 +1,6 @@
 // What fills the database, and which client wrote it: from the sample of the keys or, without one, from the API
 // server's estimates. A client is blamed only for a prefix that is known to have grown, never for the largest one.
+import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import { type GrownRow, standingOut } from "../../../wire/load.ts";
 import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
@@ -65,7 +66,7 @@ function prefixContent(
     ...(largest === undefined ? [] : [`with large objects (${largest.key} has ${bytesText(largest.bytes)})`]),
     ...(client === undefined ? [] : [`written by ${client}`]),
   ];
-  const counts = `${keys} keys, ${writes} writes`;
+  const counts = `${countOf(keys, "key")}, ${countOf(writes, "write")}`;
   return {
     name,
     bytes,
@@ -134,7 +135,7 @@ export function reduceStep(observation: Observation, prefix?: string): Step {
     return { text: "find what fills the database with `cairn doctor --count-keys --all` (db.who)." };
   const isPrefix = prefix !== undefined || grown.length > 0 || observation.keys !== undefined;
   const isKubernetes = !isPrefix || name.startsWith("/registry/");
-  const deletion = isKubernetes ? "kubectl delete" : etcdctl(observation, sh`del --prefix PREFIX`);
+  const deletion = isKubernetes ? "kubectl delete" : "etcdctl del";
   const sentences = [
     grown.length > 0
       ? `stop the client that writes ${grown.map((row) => row.key ?? row.prefix).join(" and ")}, and delete there what nobody needs, with \`${deletion}\`.`

@@ -100,12 +100,12 @@ function describe({ kind, from, to, url, certificate, failure }: PathView): [rea
           ]
         : [
             `the network or a firewall drops packets to port ${port}`,
-            `open port ${port} of ${host} in the firewalls on the path`,
+            `check the route to ${host}, and whether a firewall on the path blocks port ${port}`,
           ];
     case "port":
       return [
         `port ${port} of ${host} refuses connections`,
-        `if ${url} is the right address, add it to ${listen} of ${to} and restart that member; if it is already there, remove the firewall rule that rejects it`,
+        `if ${url} is the right address, add it to ${listen} of ${to} and restart that member; if it is already there, check whether a firewall rejects it`,
       ];
     default:
       if (failure?.isSilent === true)

@@ -39,7 +39,7 @@ export function slowTimes(
     seconds: value.value,
     what: count >= MANY ? "p99" : "p90",
     median: quantile(metrics, name, 0.5, labels, COUNT_MIN)!.value,
-    mean: isNow ? meanOf(metrics, name, labels) : undefined,
+    mean: meanOf(metrics, name, labels),
     fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
     count,
     isNow: isNow || metrics!.isSaved === true,

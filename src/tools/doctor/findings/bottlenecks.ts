@@ -10,10 +10,17 @@ import { writeRate } from "../facts/load-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { increase, rate } from "../facts/metrics-view.ts";
 import { slowSeverity, slowTimes } from "../facts/slow-times.ts";
-import { type Evidence, type Finding, type Severity, type Step, worstFirst } from "../finding.ts";
+import {
+  type Evidence,
+  type Finding,
+  type Occurrence,
+  type Severity,
+  type Step,
+  worstFirst,
+} from "../finding.ts";
 import { eachMember, grade, type Judgement, judged } from "../judge.ts";
 import type { LoadShare, MemberView, NodeView, Observation } from "../observation.ts";
-import { clientWrites, cpuWaitSeconds } from "../symptoms/member-time.ts";
+import { clientWrites, cpuWaitSeconds, isStarved } from "../symptoms/member-time.ts";
 import { FSYNC_LIMITS } from "./disk/fsync-slow.ts";
 
 const MEGABYTE = 1_000_000;
@@ -48,7 +55,10 @@ const cpuStarved: Finding = {
       const local = node?.memberName === name ? localShortages(node, isMissingHeartbeats(member)) : [];
       const late =
         member !== undefined && measured.includes(member) ? lateResponses(observation, member) : [];
-      return starved(name, [...local, ...late], node?.memberName === name);
+      const found = starved(name, [...local, ...late], node?.memberName === name);
+      // A share of CPU time is not a duration, so only the member's response time shows how much the shortage matters.
+      const isMild = found?.severity !== "critical" && member?.requests && !isStarved(observation, member);
+      return found && isMild ? { ...found, measuredSeconds: 2 * cpuWaitSeconds(observation, member) } : found;
     });
     const isKnown = measured.length > 0 || (node?.cgroup ?? node?.pressure ?? node?.cpuSteal) !== undefined;
     return isKnown ? occurrences : [...occurrences, "no timed requests, and no CPU statistics"];
@@ -70,7 +80,7 @@ type Shortage = {
   readonly fix?: string;
 };
 
-function starved(name: string, all: readonly Shortage[], isLocal: boolean): Judgement {
+function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occurrence | undefined {
   const shortages = worstFirst(all);
   const [worst] = shortages;
   if (worst === undefined) return undefined;

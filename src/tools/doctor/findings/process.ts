@@ -26,6 +26,9 @@ const JUST_KILLED_SECONDS = 30;
 /** The files that k3s also keeps in its datastore. The paths come from a log, so no other path is trusted. */
 const K3S_STORED_FILE =
   /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
+/** Errors that name a flag, a file that cannot be used, or a place in a configuration file. */
+const ABOUT_SETTING =
+  /(?<![\w-])--[a-z][a-z\d]*-?|\bflag\b|\b(yaml|toml)\b|config(uration)? file|parsing|unknown (keyword|directive)|\.(conf|cfg|crt|key|pem)\b|\b(open|stat|read) \/\S+: |PEM|valid RSA|must be specified/i;
 
 export const processFindings: readonly Finding[] = [
   {
@@ -195,6 +198,11 @@ function causeSteps(observation: Observation, process: ProcessView, fault: Proce
   if (/ErrImage|ImagePull|InvalidImage/.test(quote))
     return [{ text: `correct the image in ${settings}. If it is right, repair the access to its registry.` }];
   const places = name === "kubelet" ? `${settings} or kubeadm-flags.env beside it` : settings;
+  if (!ABOUT_SETTING.test(quote))
+    return [
+      ...known,
+      { text: "read its log: the doctor does not know this error.", command: logCommand(process) },
+    ];
   const setting = /--[a-z][a-z\d-]+/.exec(quote)?.[0] ?? "the setting that this error is about";
   return [...known, { text: `correct ${setting} in ${places}, or the file that it names.` }];
 }

@@ -125,12 +125,12 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     kind: "symptom",
   },
   space: {
-    says: "its disk is full",
-    remedy: "free space on its volume, outside the data directory.",
+    says: "a disk that it writes to is full",
+    remedy: "free space on that volume, outside the data directory.",
     signature: "disk-full",
   },
   device: {
-    says: "its disk is read-only or broken",
+    says: "a disk that it uses is read-only or broken",
     remedy: "read dmesg, and repair the volume.",
     texts: SIGNATURES["disk-error"]!.texts!,
     signature: "disk-read-only",
@@ -154,7 +154,7 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   },
   permission: {
     says: "it lacks a permission",
-    remedy: "give the member's user access to that path; check SELinux too.",
+    remedy: "give the member's user access to what the error names; check SELinux too.",
     texts: /permission denied|operation not permitted|EACCES|EPERM/i,
   },
   locked: {

@@ -1,4 +1,5 @@
 // Reads single log lines. Nothing here uses JSON.parse, because pasted lines are often cut off.
+import { countOf } from "../../../base/count-of.ts";
 import { evidence } from "../evidence.ts";
 import type { Evidence } from "../finding.ts";
 import type { LogView } from "../observation.ts";
@@ -43,7 +44,12 @@ export function quoteOf(line: string): string {
 
 export function logEvidence({ counts, samples, lines }: LogView, id: string, name: string): Evidence {
   const last = samples[id] === undefined ? "" : `, last: ${quoteOf(samples[id])}`;
-  return evidence(`log of ${name}`, `${counts[id] ?? 0} times${last}`, undefined, `last ${lines} lines`);
+  return evidence(
+    `log of ${name}`,
+    `${countOf(counts[id] ?? 0, "time")}${last}`,
+    undefined,
+    `last ${lines} lines`,
+  );
 }
 
 /** Removes the names of keys and objects for privacy, and fields that only take space. */

@@ -23,6 +23,13 @@ test("errors that are normal during a start, and errors from before a successful
   assert.deepEqual(logView([fixed, start], NOW, false)?.counts, { "disk-full": 1 });
 });
 
+test("an error that is logged at the level info is not reported", () => {
+  const errorAt = (level: string) =>
+    logView([`{"level":"${level}","ts":"2026-12-20T11:59:00Z","msg":"a","error":"b"}`], NOW, true)
+      .unknownError?.text;
+  assert.deepEqual(["info", "warn"].map(errorAt), [undefined, "a: b"]);
+});
+
 test("a cluster ID mismatch that a running member no longer logs is over", () => {
   const counts = (time: string) => logView([at(time, "request cluster ID mismatch")], NOW, true)?.counts;
   assert.deepEqual(counts("11:59:55"), { "cluster-id-mismatch": 1 });

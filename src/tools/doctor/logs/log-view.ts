@@ -30,7 +30,10 @@ const isRoutine = (line: string): boolean => (REJECTED.test(line) ? HARMLESS : /
 const REJECTIONS_MIN = 4;
 const ERROR =
   /"level": ?"(error|fatal|panic)"|^[EF]\d{4} |level=(error|fatal)|^(ERRO|FATA)\[|^[Ee]rror\b|^Unable to /;
-const isError = ({ text, own }: Line): boolean => ERROR.test(own) || /"error": ?"[^"]/.test(text);
+/** A program that logs an error at the level info has handled it. */
+const HANDLED = /"level": ?"(info|debug)"|\t(info|debug)\t/;
+const isError = ({ text, own }: Line): boolean =>
+  ERROR.test(own) || (/"error": ?"[^"]/.test(text) && !HANDLED.test(text));
 const WARNING = /"level": ?"warn|^W\d{4} |level=warn|^WARN\[/;
 /** etcd prints some warnings about its settings once or twice at every start. */
 const WARNINGS_MIN = 3;

@@ -11,6 +11,8 @@ export type Signature = {
   readonly isKubernetes?: boolean;
   /** Normal while members start and find each other. */
   readonly isStartNoise?: boolean;
+  /** An error of the file system. It says nothing about the member's data if it names only other files. */
+  readonly isAboutFile?: boolean;
   /** How a saved log is reported. Absent if only the findings' own checks use the signature. */
   readonly report?: Report;
 };
@@ -168,6 +170,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
   },
   "disk-full": {
     texts: /no space left|disk quota exceeded|ENOSPC|database or disk is full/,
+    isAboutFile: true,
     report: critical(
       "disk.full",
       "that the disk is full",
@@ -176,14 +179,22 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
   },
   "disk-read-only": {
     texts: /read-only file system|EROFS/,
+    isAboutFile: true,
     report: critical("disk.read-only", "that the disk is read-only", DEVICE),
   },
   "disk-error": {
     texts: /input\/output error|\bEIO\b/,
+    isAboutFile: true,
     report: critical("disk.read-only", "that the disk fails reads or writes", DEVICE),
   },
-  "database-locked": { texts: /locked by another|already locked|resource temporarily unavailable/ },
-  "directory-denied": { texts: /(open|mkdir|access|scandir) [^"]{0,1000}permission denied|EACCES/ },
+  "database-locked": {
+    texts: /locked by another|already locked|resource temporarily unavailable/,
+    isAboutFile: true,
+  },
+  "directory-denied": {
+    texts: /(open|mkdir|access|scandir) [^"]{0,1000}permission denied|EACCES/,
+    isAboutFile: true,
+  },
 
   // Database
   "space-exceeded": {

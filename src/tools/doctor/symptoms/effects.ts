@@ -26,13 +26,28 @@ export type Delay = {
 
 /** A finding with a smaller share is not linked to the delay. */
 const SHARE_MIN = 0.2;
+/** A request waits for a slow operation several times, and for the requests before it, but at most this often. */
+const WAITS_MAX = 10;
+/** No request counts as timed out before this. */
+const TIMEOUT_SECONDS = 3;
+
+/** False if the fault's own measurement is too small for a request that takes `seconds`. */
+function isLargeEnough({ measuredSeconds = Infinity }: Occurrence, seconds: number): boolean {
+  return WAITS_MAX * measuredSeconds >= seconds;
+}
+
+/** False if the user's request has taken much longer than the fault can explain. */
+export function fitsComplaint(occurrence: Occurrence, { complaint }: Scene): boolean {
+  return isLargeEnough(occurrence, (complaint?.attempt.millis ?? 0) / 1000);
+}
 
 /** Returns the longest delay in `parts`, or undefined if they take only a small share of every slow request. */
 export function delayBy(
   parts: readonly Part[] | undefined = [],
-  { subject, isPast, isForecast }: Occurrence,
+  occurrence: Occurrence,
   { observation, symptoms, complaint }: Scene,
 ): Delay | undefined {
+  const { subject, isPast, isForecast } = occurrence;
   if (isPast || isForecast) return undefined;
   // A client's load spreads to all members.
   const isOwn = (one: Portion): boolean =>
@@ -45,7 +60,9 @@ export function delayBy(
       const seconds = totalSeconds(withQueues(symptom.portions).filter(isOwn));
       return { symptom, seconds, share: seconds / totalSeconds(symptom.portions) };
     })
-    .filter(({ share }) => share >= SHARE_MIN)
+    .filter(
+      ({ share, symptom }) => share >= SHARE_MIN && isLargeEnough(occurrence, totalSeconds(symptom.portions)),
+    )
     .sort((a, b) => b.seconds - a.seconds);
   const { outcome = "fails", error = "", program } = complaint?.attempt ?? {};
   // The URL in any error of kubectl may have a parameter "timeout=".
@@ -62,7 +79,7 @@ export function delayBy(
 function withQueues(portions: readonly Portion[]): readonly Portion[] {
   const waiting = totalSeconds(portions, "waiting");
   const inEtcd = totalSeconds(portions.filter(({ part }) => ETCD_PARTS.includes(part)));
-  if (inEtcd - waiting < waiting / 10) return portions;
+  if (inEtcd - waiting < waiting / WAITS_MAX) return portions;
   const scale = inEtcd / (inEtcd - waiting || 1);
   return portions
     .filter(({ part }) => part !== "waiting")
@@ -72,17 +89,22 @@ function withQueues(portions: readonly Portion[]): readonly Portion[] {
 /** A member that does not respond may be switched off, so only a finding about that same member can explain its timeout. */
 export function makesTimeOut(
   parts: readonly Part[] | undefined = [],
-  { subject, severity, isOnlyDelay }: Occurrence,
+  occurrence: Occurrence,
   { observation, symptoms }: Scene,
 ): boolean {
-  if (severity === "info" || isOnlyDelay) return false;
+  const { subject, severity } = occurrence;
+  if (severity === "info" || !isLargeEnough(occurrence, TIMEOUT_SECONDS)) return false;
+  const { up, quorum, leader } = cluster(observation);
+  // The other members do not wait for a follower that the quorum can do without.
+  const isSpare =
+    leader !== undefined && up.length > quorum && areOtherMembers(observation, subject, nameOf(leader));
   const responds = (name = ""): boolean =>
     observation.members.some((one) => one.reachable && nameOf(one) === name);
   return symptoms.some(
     (symptom) =>
       symptom.kind === "failed" &&
       parts.some((part) => ETCD_PARTS.includes(part) && symptom.aspects.includes(part)) &&
-      (symptom.subject === subject || responds(symptom.subject)),
+      (symptom.subject === subject || (!isSpare && responds(symptom.subject))),
   );
 }
 

@@ -61,9 +61,7 @@ function failure(observation: Observation, member: MemberView): Symptom | undefi
   }
   if (alarms[0] !== undefined) {
     const { alarm } = alarms[0];
-    return failed(member, `${name} rejects writes: alarm ${alarm}`, [
-      alarm === "NOSPACE" ? "space" : "split",
-    ]);
+    return failed(member, `${name} reports the alarm ${alarm}`, [alarm === "NOSPACE" ? "space" : "split"]);
   }
   const waiting = metrics && Math.min(gaugeBefore(metrics, PENDING) ?? 0, gauge(metrics, PENDING) ?? 0);
   if (waiting && metrics.seconds > 1 && increase(metrics, "etcd_server_proposals_applied_total") === 0)

@@ -136,7 +136,7 @@ function workPart(observation: Observation, member: MemberView): "apply" | "cpu"
   return isStarved(observation, member) ? "cpu" : "apply";
 }
 
-function isStarved(observation: Observation, member: MemberView): boolean {
+export function isStarved(observation: Observation, member: MemberView): boolean {
   const { cpu } = nodesOf(observation).find(({ memberName }) => memberName === nameOf(member)) ?? {};
   const isQueued = cpu !== undefined && cpu.waiting > Math.max(STARVED.threads, STARVED.ratio * cpu.running);
   return isQueued || cpuWaitSeconds(observation, member) > STARVED.seconds;

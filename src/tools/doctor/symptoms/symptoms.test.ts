@@ -10,6 +10,7 @@ import { SENT, WRITTEN } from "../findings/bottlenecks.ts";
 import type { MemberView, Observation, Timed } from "../observation.ts";
 import { jsonReport } from "../report/json.ts";
 import { terminalReport } from "../report/terminal.ts";
+import { ATTEMPTS } from "../testing/attempts.ts";
 import {
   healthy,
   type Which,
@@ -20,11 +21,15 @@ import {
   withStatus,
   withTimes,
 } from "../testing/observe.ts";
+import { brokenRules } from "../testing/report-rules.ts";
 import { changesText } from "../watch.ts";
 import { totalSeconds } from "./symptom.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
+const COMMIT = "etcd_disk_backend_commit_duration_seconds";
+const DISK_FINDINGS = allFindings().filter(({ id }) => /^(disk\.(fsync|commit)|request)/.test(id));
 const PUTS = 'etcd_server_request_duration_seconds_%{success="true",type="Put"}';
+const LOGINS = { 'grpc_server_handled_total{grpc_code="OK",grpc_method="Authenticate"}': [0, 60] } as const;
 const took = (millis: number): Timed => ({ millis: Array(20).fill(millis) });
 const SILENT: Timed = { millis: [3000, 3000], failed: 2, failure: { kind: "silent", text: "no response" } };
 
@@ -57,9 +62,9 @@ const first = (observation: Observation): string => {
 const WELL = withRequests(healthy(), "all");
 const SLOW_DISK = withWrites(withTimes(WELL, "a", FSYNC, 0.3), "a", 0.6);
 
-test("fast requests are not a symptom, even with one outlier", () => {
+test("fast requests are not a symptom, even with one outlier or a few logins", () => {
   const outlier = withRequests(WELL, "a", { linearizable: { millis: [2, 2, 2, 2, 2900] } });
-  for (const observation of [WELL, outlier])
+  for (const observation of [WELL, outlier, withMetrics(WELL, "b", LOGINS)])
     assert.deepEqual([judged(observation).status, judged(observation).symptoms], ["healthy", []]);
 });
 
@@ -107,35 +112,65 @@ test("what is broken comes before slowness, and is not called its cause", () => 
   assert.match(text, /^c has .*Also found\n {2}✖ The disk of a .*\(disk\.fsync-slow\)/s);
 });
 
-test("a slow disk of a follower that no quorum needs does not explain the slow writes of another", () => {
-  const observation = withWrites(starved(withTimes(WELL, "c", FSYNC, 0.15), "a", 200), "a", 0.5);
-  assert.equal(first(observation), "cpu.starved a");
+const SLUGGISH = { ping: took(200), serializable: took(1500), linearizable: SILENT };
+const STALLED = withMember(withDown(WELL, "c"), "c", {
+  error: "10.0.0.3:2379 accepted the connection, but the handshake stalled for 6000 ms",
+  network: { connects: 30, lost: 0, roundTripMillis: 0.3 },
+});
+const FROM_C = `etcd_network_peer_received_bytes_total{From="${WELL.members[2]!.id}"}`;
+const timingOut = (from: Observation): Observation => withRequests(from, "a", { linearizable: SILENT });
+const HIDDEN = withMember({ ...WELL, members: WELL.members.slice(0, 1) }, "a", {
+  memberList: undefined,
+  status: undefined,
 });
 
-test("a starved member is found from another machine, and its slow fsyncs are not blamed on the disk", () => {
-  assert.equal(first(withTimes(starved(WELL, "c", 150), "c", FSYNC, 0.12)), "cpu.starved c");
+// biome-ignore format: a table
+const FIRST: readonly (readonly [finding: string, when: string, Observation])[] = [
+  ["cpu.starved a", "no quorum needs the follower with the slow disk", withWrites(starved(withTimes(WELL, "c", FSYNC, 0.15), "a", 200), "a", 0.5)],
+  ["cpu.starved c", "a starved member has slow fsyncs", withTimes(starved(WELL, "c", 150), "c", FSYNC, 0.12)],
+  ["cpu.starved c", "a starved member has slow commits", withRequests(withTimes(WELL, "c", COMMIT, 2), "c", SLUGGISH)],
+  ["cpu.starved c", "a handshake stalls, and the peers still receive messages", withMetrics(STALLED, "all", { [FROM_C]: [0, 900] })],
+  ["member.down c", "a handshake stalls, and the peers receive nothing", withMetrics(STALLED, "all", { [FROM_C]: 900 })],
+  ["data.hash-differs b", "a starved member times out too", withRequests(withMember(WELL, "b", { hash: { ...WELL.members[1]!.hash!, hash: 1 } }), "c", SLUGGISH)],
+  ["quorum.lost", "the last member has a slow disk", timingOut(withDown(withDown(withTimes(WELL, "a", FSYNC, 0.12), "b"), "c"))],
+  ["quorum.lost", "authentication hides the member list", withMetrics(timingOut(HIDDEN), "a", { etcd_server_has_leader: 0 })],
+  ["auth.tokens b", "a starved member has a few logins per second", withMetrics(starved(WELL, "b", 200), "b", LOGINS)],
+];
+
+for (const [finding, when, observation] of FIRST)
+  test(`${finding} is first if ${when}`, () => assert.equal(first(observation), finding));
+
+test("a slow disk is the cause only if it is slow enough, and if the request waits for it", () => {
+  for (const [metric, on] of ([FSYNC, COMMIT] as const).flatMap(
+    (one) =>
+      [
+        [one, "a"],
+        [one, "c"],
+      ] as const,
+  ))
+    for (const seconds of [0.02, 0.051, 0.12, 0.9])
+      for (const reads of [took(400), took(2900), SILENT])
+        for (const millis of [0, 12_000]) {
+          const attempt = { ...ATTEMPTS.etcdctl, outcome: "timeout", error: "", millis } as const;
+          const slow = withRequests(withTimes(WELL, on, metric, seconds), "a", {
+            serializable: reads,
+            linearizable: reads,
+          });
+          const observation = millis > 0 ? { ...slow, attempt } : slow;
+          const diagnosis = diagnose(observation, DISK_FINDINGS);
+          const { verdict, problems } = diagnosis;
+          // A percentile can be twice the real time.
+          const isPlausible = on === "a" && 20_000 * seconds >= Math.max(millis, reads.millis[0]!);
+          assert.ok(isPlausible || !problems.some(({ isCause }) => isCause), verdict);
+          assert.deepEqual(brokenRules(JSON.parse(jsonReport(diagnosis, observation))), [], verdict);
+        }
 });
 
-test("the slow commits of a starved member are not blamed on its database", () => {
-  const commits = withTimes(WELL, "c", "etcd_disk_backend_commit_duration_seconds", 2);
-  const requests = { ping: took(200), serializable: took(1500), linearizable: SILENT };
-  assert.equal(first(withRequests(commits, "c", requests)), "cpu.starved c");
-});
-
-test("a lack of CPU is ranked below what is broken, even if requests time out", () => {
-  const requests = { ping: took(200), serializable: took(1500), linearizable: SILENT };
-  const differing = withMember(WELL, "b", { hash: { ...WELL.members[1]!.hash!, hash: 1 } });
-  assert.equal(first(withRequests(differing, "c", requests)), "data.hash-differs b");
-});
-
-test("a member whose handshake stalls is starved if its peers still receive its messages, and otherwise down", () => {
-  const network = { connects: 30, lost: 0, roundTripMillis: 0.3 };
-  const error = "10.0.0.3:2379 accepted the connection, but the handshake stalled for 6000 ms";
-  const stalled = withMember(withDown(WELL, "c"), "c", { error, network });
-  const series = `etcd_network_peer_received_bytes_total{From="${WELL.members[2]!.id}"}`;
-  assert.equal(first(withMetrics(stalled, "all", { [series]: [0, 900] })), "cpu.starved c");
-  assert.equal(first(withMetrics(stalled, "all", { [series]: 900 })), "member.down c");
-});
+test("a measurement that is too small for a timeout gets no remedy in the verdict", () =>
+  assert.match(
+    judged(timingOut(withTimes(WELL, "a", COMMIT, 0.12))).verdict,
+    /^Linearizable reads from a time out.* cause is unknown\. Also seen: a takes \d+ ms to commit [^.]+\.$/,
+  ));
 
 test("a disk that is nearly full does not explain why a member is down", () => {
   const { filesystem } = withNode(WELL).node!;
@@ -155,22 +190,6 @@ test("a measurement below its limits is a fault if it explains a symptom", () =>
   const disk = withTimes(WELL, "a", FSYNC, 0.03);
   assert.equal(judged(disk).status, "healthy");
   assert.equal(judged(withWrites(disk, "a", 0.22)).problems[0]!.occurrence.severity, "warning");
-});
-
-test("a slow disk does not explain a lost quorum", () => {
-  const alone = withDown(withDown(withTimes(WELL, "a", FSYNC, 0.12), "b"), "c");
-  assert.equal(first(withRequests(alone, "a", { linearizable: SILENT })), "quorum.lost");
-});
-
-test("a lost quorum is named even if authentication hides the member list", () => {
-  const hidden = withMember({ ...WELL, members: WELL.members.slice(0, 1) }, "a", {
-    memberList: undefined,
-    status: undefined,
-  });
-  const leaderless = withMetrics(withRequests(hidden, "a", { linearizable: SILENT }), "a", {
-    etcd_server_has_leader: 0,
-  });
-  assert.equal(first(leaderless), "quorum.lost");
 });
 
 test("--watch does not call a fault gone when nothing can be observed any more", () => {
@@ -197,12 +216,6 @@ test("a flood ranks above the CPU and the disks that it keeps busy, and names it
     /400 times .*90 % under \/registry\/leases\/, 80 % by 10\.0\.0\.7/,
   );
   assert.ok(problems.some(({ finding }) => finding.id === "cpu.starved"));
-});
-
-test("a few logins per second are the cause if the member is short of CPU", () => {
-  const series = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Authenticate"}';
-  assert.equal(judged(withMetrics(WELL, "b", { [series]: [0, 60] })).status, "healthy");
-  assert.equal(first(withMetrics(starved(WELL, "b", 200), "b", { [series]: [0, 60] })), "auth.tokens b");
 });
 
 test("large reads are named by the prefix in the member's log", () => {

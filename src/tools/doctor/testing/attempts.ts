@@ -18,7 +18,7 @@ const FORBIDDEN =
 export const ATTEMPTS = {
   dryRun: { ...given, command: "kubectl create namespace a", outcome: "works", isDryRun: true },
   slow: { ...given, outcome: "works", millis: 11_000 },
-  timeout: { ...given, outcome: "timeout" },
+  timeout: { ...given, outcome: "timeout", millis: 12_000 },
   notRun: { ...given, command: "kubectl drain a", outcome: "not run", error: "it may change something" },
   unknown: { source: "pasted", outcome: "fails", error: "the moon is in the way" },
   refused: { ...usual, outcome: "fails", error: REFUSED },

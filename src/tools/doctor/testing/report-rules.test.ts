@@ -17,6 +17,32 @@ const BROKEN: Record<keyof typeof RULES, Report> = {
   "a healthy verdict names the request": { ...WELL, verdict: "All is well." },
   "the verdict names the first finding": { ...FAULTY, verdict: "It is empty." },
   "only a linked finding is called the cause": { ...FAULTY, verdict: "It fails. The cause: it is full." },
+  "a measured cause is at least a tenth of the time that it explains": {
+    ...FAILING,
+    attempt: { ...attempt, outcome: "timeout", millis: 12_000 },
+    verdict: "It times out. The cause: it is full.",
+    findings: [{ ...finding, isCause: true, measuredSeconds: 0.051 }],
+  },
+  "an unknown cause has no remedy": {
+    ...FAULTY,
+    verdict: "It is full, and the cause is unknown. Now: wait.",
+  },
+  "a member that runs is not said to be down": {
+    ...FAULTY,
+    findings: [finding, { ...finding, title: "A member does not start", summary: "a runs, but it is full" }],
+  },
+  "a full database is not nearly full": {
+    ...FAULTY,
+    findings: ["db.nospace", "db.quota"].map((id) => ({ ...finding, id })),
+  },
+  "no step presumes a firewall rule": {
+    ...FAULTY,
+    findings: [{ ...finding, fix: [{ text: "delete any firewall rule." }] }],
+  },
+  "no text has a placeholder for a prefix, or a plural of one": {
+    ...FAULTY,
+    verdict: "It is full of 1 keys.",
+  },
   "nothing is called not the cause": { ...FAULTY, verdict: "It is full, but that is not the cause." },
   "no time is 0 ms": { ...FAULTY, verdict: "It is full. A read takes 0 ms." },
   "a dry run proves no health": { ...WELL, attempt: { ...attempt, isDryRun: true } },

@@ -12,9 +12,16 @@ export type Report = {
     readonly isDryRun?: boolean;
     readonly millis?: number;
   };
+  readonly symptoms?: readonly {
+    readonly summary: string;
+    readonly portions: readonly { readonly seconds: number }[];
+  }[];
   readonly findings: readonly {
     readonly id?: string;
     readonly isShown?: boolean;
+    readonly id?: string;
+    readonly title?: string;
+    readonly measuredSeconds?: number;
     readonly severity: string;
     readonly summary: string;
     readonly isCause: boolean;
@@ -24,6 +31,7 @@ export type Report = {
     readonly fix: readonly {
       readonly text?: string;
       readonly items?: readonly string[];
+      readonly text?: string;
       readonly command?: string;
       readonly caution?: string;
       readonly destructive?: boolean;
@@ -47,6 +55,12 @@ function soundsHealthy({ status, verdict }: Report): boolean {
   return status === "healthy" || /No problem|shows no fault/.test(verdict);
 }
 
+/** The time of the request that the verdict begins with. */
+function explainedSeconds({ verdict, attempt, symptoms = [] }: Report): number {
+  const symptom = symptoms.find(({ summary }) => verdict.startsWith(summary.slice(1), 1));
+  return symptom?.portions.reduce((sum, { seconds }) => sum + seconds, 0) ?? (attempt?.millis ?? 0) / 1000;
+}
+
 /** Each rule returns true if the report obeys it. */
 export const RULES = {
   "a failing request is a fault": (report) =>
@@ -63,6 +77,22 @@ export const RULES = {
     verdict.includes(findings.find(({ severity }) => severity !== "info")?.summary.slice(1) ?? ""),
   "only a linked finding is called the cause": ({ verdict, findings }) =>
     !verdict.includes("The cause:") || findings[0]?.isCause === true,
+  "a measured cause is at least a tenth of the time that it explains": (report) =>
+    !report.verdict.includes("The cause:") ||
+    10 * (report.findings[0]?.measuredSeconds ?? Infinity) >= explainedSeconds(report),
+  "an unknown cause has no remedy": ({ verdict }) => !/cause is unknown.* Now: /.test(verdict),
+  "a member that runs is not said to be down": ({ findings }) =>
+    findings.every(
+      ({ title = "", summary }) => !/ (runs|responds), but/.test(summary) || !/not start/.test(title),
+    ),
+  "a full database is not nearly full": ({ findings }) =>
+    !["db.nospace", "db.quota"].every((id) => findings.some((one) => one.id === id && !one.isPast)),
+  "no step presumes a firewall rule": ({ findings }) =>
+    findings.every(({ fix }) =>
+      fix.every(({ text = "" }) => !/(delete|remove) [^.,]*firewall rule/i.test(text)),
+    ),
+  "no text has a placeholder for a prefix, or a plural of one": (report) =>
+    !/\bPREFIX\b|(?<![\w.,])1 (keys|writes|times)\b/.test(JSON.stringify(report)),
   "nothing is called not the cause": (report) => !/not the cause/i.test(JSON.stringify(report)),
   "no time is 0 ms": ({ verdict, findings }) => !/(?<![\d.])0 ms/.test(verdict + JSON.stringify(findings)),
   "a dry run proves no health": ({ attempt, status }) =>

@@ -153,7 +153,7 @@ function quotas(members: readonly MemberView[], observation: Observation): Judge
   const isAlarmed = members.some(({ alarms }) => alarms?.some(({ alarm }) => alarm === "NOSPACE"));
   const used = spaceOf(sorted[0]!)?.used ?? 0;
   const isCause = isAlarmed && used > 0.9 * small && used < 0.9 * large;
-  const effect = isCause ? "has stopped all writes" : "will stop all writes first";
+  const effect = isCause ? "has raised the NOSPACE alarm" : "will be full first";
   return {
     severity: isCause ? "critical" : "warning",
     summary: `${nameOf(sorted[0]!)} has a smaller quota than other members, ${bytesText(small)} against ${bytesText(large)}, and ${effect}`,

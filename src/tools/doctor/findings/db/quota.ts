@@ -1,4 +1,5 @@
 // Findings about the database's quota: the NOSPACE alarm, growth that will cause it, and what fills the database.
+import { countOf } from "../../../../base/count-of.ts";
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
 import { showMetric } from "../../advice/member-commands.ts";
@@ -114,7 +115,8 @@ export const quotaFindings: readonly Finding[] = [
       const space = fullest(observation);
       if (space === undefined) return [NO_SIZE];
       const filler = causeText(observation);
-      return [{ ...space, value: space.share, filler, evidence: contentEvidence(observation, 2) }];
+      const title = space.share < 1 ? undefined : "The database has reached its quota";
+      return [{ ...space, value: space.share, title, filler, evidence: contentEvidence(observation, 2) }];
     },
     limits: { info: 0.65, warning: 0.75, critical: 0.85 },
     unit: percentText,
@@ -242,7 +244,7 @@ export const quotaFindings: readonly Finding[] = [
       const span = `since revision ${keys.sinceRevision}`;
       const others = keys.busiest
         .slice(1, 3)
-        .map(({ key, writes }) => evidence(key, `${writes} writes`, undefined, span));
+        .map(({ key, writes }) => evidence(key, countOf(writes, "write"), undefined, span));
       return keys.busiest
         .slice(0, 1)
         .map(({ key, writes }) => ({ key, value: writes, span, evidence: others }));

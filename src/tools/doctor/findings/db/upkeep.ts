@@ -64,6 +64,7 @@ export const upkeepFindings: readonly Finding[] = [
       const span = `${total.count} of them ${total.since === "readings" ? "just now" : "since the member started"}`;
       return {
         value: total.value / 1000,
+        measuredSeconds: total.value / 1000,
         span,
         evidence: [evidence("time of one batch (p90)", secondsText(pause / 1000), "below 100 ms", span)],
         ...(pause > 100 ? { limits: { warning: 0.8 } } : {}),

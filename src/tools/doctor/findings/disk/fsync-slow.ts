@@ -31,6 +31,7 @@ export const diskFsyncSlow: Finding = {
       return {
         severity,
         subject: name,
+        measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
         summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
         evidence: [
           evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),

@@ -45,6 +45,7 @@ export const volumeFindings: readonly Finding[] = [
       if (slow === undefined) return undefined;
       return {
         value: slow.seconds * 1000,
+        measuredSeconds: slow.seconds,
         limits: slowLimits(slow, { info: 25, warning: 80, critical: 250 }),
         detail: `${secondsText(slow.seconds)} (${slow.what})`,
         span: slow.span,
@@ -119,7 +120,8 @@ export const volumeFindings: readonly Finding[] = [
       // btrfs and some network file systems have no fixed number of inodes.
       if (inodes === 0) return [];
       const detail = `${inodesFree} of ${inodes} on ${mountPoint}`;
-      return [{ value: inodesFree / inodes, subject: node.memberName, detail, mountPoint, node }];
+      const title = inodesFree > 0 ? "The disk has few free inodes" : undefined;
+      return [{ value: inodesFree / inodes, title, subject: node.memberName, detail, mountPoint, node }];
     },
     limits: { info: 0.1, warning: 0.05, critical: INODES_CRITICAL },
     unit: percentText,
@@ -258,8 +260,8 @@ function fullElsewhere(name: string): Occurrence {
 }
 
 function fullHere(observation: Observation, node: NodeView): Occurrence | undefined {
-  const { filesystem, log, memberName: name, dataDirectory, memberBytes } = node;
-  const refused = log?.counts["disk-full"] ?? 0;
+  const { filesystem, memberName: name, dataDirectory, memberBytes } = node;
+  const refused = logHit(observation, "disk-full")?.count ?? 0;
   const member = memberHere(observation);
   const isDown = member?.reachable === false;
   const free = filesystem?.bytes ? filesystem.bytesFree / filesystem.bytes : undefined;
@@ -282,6 +284,7 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
   return {
     severity,
     subject: name,
+    title: severity === "critical" ? undefined : "The disk has little free space",
     summary: bySpace
       ? `the volume of ${dataDirectory} has ${percentText(free!)} left`
       : `${name} had no space on its disk for its next file`,

@@ -62,7 +62,7 @@ const slowCommits = memberThreshold({
     // An idle leader appends about five rows between the readings, which is too few for any quantile but the median.
     const median = quantile(metrics, APPENDS, 0.5, {}, 3);
     return median !== undefined && (median.since === "readings" || metrics.isSaved)
-      ? { value: median.value }
+      ? { value: median.value, measuredSeconds: median.value }
       : null;
   },
   limits: { warning: 0.1, critical: 0.5 },

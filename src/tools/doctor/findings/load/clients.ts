@@ -1,4 +1,5 @@
 // Findings about clients that misuse a member: logins, permissions, connections, leases, watches and request sizes.
+import { countOf } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
 import { portOf } from "../../addresses.ts";
 import { showMetric } from "../../advice/member-commands.ts";
@@ -146,13 +147,15 @@ export const clientFindings: readonly Finding[] = [
       if (!member.metrics?.seconds) return undefined;
       const refused = (method: string) =>
         handled(member, { grpc_code: "InvalidArgument", grpc_method: method });
-      return { value: refused("Put") + refused("Txn"), isLogged: false };
+      return {
+        value: refused("Put") + refused("Txn"),
+        isLogged: false,
+        title: "Writes are refused as invalid",
+      };
     },
     limits: { warning: 1 },
-    summary: ({ subject, isLogged }, shown) =>
-      isLogged
-        ? `${subject} refused ${shown} writes because they were too large`
-        : `${subject} refuses writes as invalid, most likely because they are too large`,
+    summary: ({ subject, isLogged, value }) =>
+      `${subject} refused ${countOf(value, "write")} as ${isLogged ? "too large" : "invalid; a common reason is their size"}`,
     fix: () => [
       {
         text: "find the object in the log of the client or of the API server, and split it or store less in it.",

@@ -1,6 +1,7 @@
 // Findings about how a member serves its load: slow and failed requests, and late heartbeats. They are only symptoms,
 // so a finding about the disk, the CPU, the network or a client is usually ranked above them.
 
+import { countOf } from "../../../../base/count-of.ts";
 import { OTHER } from "../../../../base/limits.ts";
 import { sh } from "../../../../base/shell.ts";
 import { stopClientSteps } from "../../advice/client-steps.ts";
@@ -131,7 +132,7 @@ export const serviceFindings: readonly Finding[] = [
     },
     // A single delay is counted once for each follower, so it only has the severity info.
     limits: { info: 1, warning: 3, critical: 20 },
-    summary: ({ subject }, shown) => `${subject} sent ${shown} heartbeats too late`,
+    summary: ({ subject, value }) => `${subject} sent ${countOf(value, "heartbeat")} too late`,
     fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: ({ member }, observation) =>
       sh`${[showMetric(observation, member, HEARTBEATS)]}   # no longer grows`,
@@ -144,7 +145,7 @@ export const serviceFindings: readonly Finding[] = [
     what: "failed writes",
     measure: ({ metrics }) => valued(increase(metrics, "etcd_server_proposals_failed_total")),
     limits: { info: 1, warning: 3, critical: 25 },
-    summary: ({ subject }, shown) => `${shown} writes failed at ${subject}`,
+    summary: ({ subject, value }) => `${countOf(value, "write")} failed at ${subject}`,
     fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: (_, observation) => etcdctl(observation, sh`endpoint health --cluster`),
   }),
@@ -190,8 +191,8 @@ export const serviceFindings: readonly Finding[] = [
       return { value: slow + failed, detail: `${slow} slow, ${failed} failed` };
     },
     limits: { info: 1, warning: 3 },
-    summary: ({ subject }, shown) =>
-      `${shown} reads at ${subject} waited for the leader longer than half a second`,
+    summary: ({ subject, value }) =>
+      `${countOf(value, "read")} at ${subject} waited for the leader longer than half a second`,
     fix: ({ member }, observation) =>
       [...new Set([cluster(observation).leader ?? member, member])].map((one) =>
         examineStep(observation, nameOf(one)),

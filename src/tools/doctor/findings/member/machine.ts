@@ -71,6 +71,7 @@ export const machineFindings: readonly Finding[] = [
       return {
         severity: restarts >= MANY && !hasSettled(observation) ? "critical" : "info",
         subject: name,
+        title: restarts >= MANY ? undefined : "A probe can restart a healthy member",
         summary: `the liveness probe of ${name} uses ${livenessPath}${restarts >= MANY ? `, and it was restarted ${restarts} times` : ""}`,
         evidence: [
           evidence("path of the liveness probe", livenessPath, "/livez"),
@@ -109,6 +110,7 @@ export const machineFindings: readonly Finding[] = [
           severity,
           isPast,
           subject: name,
+          title: oomKills > 0 ? undefined : "The member is near its memory limit",
           summary:
             oomKills > 0
               ? `${name} was killed ${oomKills === 1 ? "once" : `${oomKills} times`} because it ran out of memory`
@@ -142,7 +144,7 @@ export const machineFindings: readonly Finding[] = [
     cause: "A second etcd process uses the same directory, or the directory belongs to another user.",
     check: onNode((observation, { log, memberName: on, dataDirectory: directory, settings }) => {
       if (log === undefined) return NO_LOG;
-      const isLocked = Boolean(log.counts["database-locked"]);
+      const isLocked = logHit(observation, "database-locked")!.count > 0;
       const hit = logHit(observation, isLocked ? "database-locked" : "directory-denied")!;
       // A member that answers has opened its data directory after these log lines.
       if (hit.count === 0 || memberHere(observation)?.reachable) return undefined;
@@ -179,8 +181,8 @@ export const machineFindings: readonly Finding[] = [
     cause: "The kernel found an error on the device or its file system, and stopped writing to it.",
     check: onNode((observation, { filesystem, log, memberName: name, dataDirectory, directory }) => {
       const hits = ["disk-read-only", "disk-error"]
-        .filter((id) => log?.counts[id])
-        .map((id) => logHit(observation, id)!.evidence);
+        .map((id) => logHit(observation, id))
+        .flatMap((hit) => (hit?.count ? hit.evidence : []));
       if (SIGNATURES["disk-error"]!.texts!.test(directory?.problem ?? ""))
         hits.push(evidence("reading the data directory", directory!.problem!));
       if (!filesystem?.readOnly && hits.length === 0) return (filesystem ?? log) ? undefined : NO_LOG;
@@ -190,7 +192,7 @@ export const machineFindings: readonly Finding[] = [
         subject: name,
         summary: filesystem?.readOnly
           ? `the volume of ${dataDirectory} is mounted read-only`
-          : `the disk of ${name} refuses reads or writes`,
+          : `the disk of ${name} has refused reads or writes`,
         evidence: [
           ...(filesystem?.readOnly
             ? [evidence(`mount of ${filesystem.mountPoint}`, "read-only", "writable")]

@@ -171,13 +171,15 @@ export const quorumFindings: readonly Finding[] = [
         const down = downVoters(facts).filter((name) => facts.voters.some((one) => one.name === name));
         return {
           severity: "info",
-          summary: "the cluster refused to add or remove a member, because others are missing",
+          summary: "the cluster refused to add or remove a member, because that could have cost the quorum",
           evidence: [hit.evidence],
           fix: [
             ...down.map((name) =>
               startStep(observation, name, `start ${name}, or remove it first if it is gone for good.`),
             ),
-            { text: "then repeat the change. Do not switch --strict-reconfig-check off." },
+            {
+              text: "repeat the change once all members respond. Do not switch --strict-reconfig-check off.",
+            },
           ],
           verify: etcdctl(observation, HEALTH),
         };
@@ -377,7 +379,7 @@ function memberDown(
       ],
       fix: [
         {
-          text: `add ${clientUrls.join(",")} to --listen-client-urls of ${name}, and restart it. If that flag already covers the address, remove the firewall rule that rejects connections there.`,
+          text: `add ${clientUrls.join(",")} to --listen-client-urls of ${name}, and restart it. If that flag already covers the address, check whether a firewall rejects connections there.`,
           on: name,
         },
         logStep(observation, name),

@@ -10,7 +10,7 @@ import { etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
-import { inLog, type Judgement, judged, memberHere, NO_LOG } from "../../judge.ts";
+import { inLog, type Judgement, judged, logHit, memberHere, NO_LOG } from "../../judge.ts";
 import { reasonOf } from "../../logs/exit-reasons.ts";
 import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
@@ -142,14 +142,21 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
     kind === "journal" ||
     isExplained ||
     isSymptom !== (wanted === "symptom") ||
-    node.log?.counts[signature]
+    logHit(observation, signature)?.count
   )
     return undefined;
   const name = node.memberName;
+  const isStarted = isSymptom || (node.isRunning && fault.reason === "damaged");
+  const state = isUp ? "runs, but" : isStarted ? "does not serve:" : "does not start:";
   return {
     severity: isUp && fault.reason === "manifest-twice" ? "warning" : "critical",
     subject: name,
-    summary: `${name} ${isUp ? "runs, but" : isSymptom || (node.isRunning && fault.reason === "damaged") ? "does not serve:" : "does not start:"} ${says} (${shortened(withoutAdvice(fault.text))})`,
+    title: isUp
+      ? "A member is not safe to restart"
+      : isStarted && !isSymptom
+        ? "A member does not serve"
+        : undefined,
+    summary: `${name} ${state} ${says} (${shortened(withoutAdvice(fault.text))})`,
     evidence: faults.map(({ text, quote }) =>
       quote === undefined
         ? evidence("on the machine", withoutAdvice(text))

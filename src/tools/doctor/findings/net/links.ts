@@ -76,8 +76,7 @@ function judgeLinks(
 /** The firewall rule can be at either end, and is likelier at `to`. */
 function reconnectSteps(observation: Observation, from: MemberView, to: MemberView): Step[] {
   const test = reachStep(observation, from, to);
-  const otherwise =
-    "If it is still blocked, restore the route (`ip route`), or open the peer port in the firewalls between them.";
+  const otherwise = "If it is still blocked, check the route (`ip route`) and the firewalls between them.";
   const path = pathsOf(observation, "peer").find((one) => one.to === nameOf(to));
   return [
     ...(/refused/i.test(path?.failure?.error ?? "") ? [{ text: pathAdvice(path!) }] : []),

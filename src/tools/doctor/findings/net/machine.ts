@@ -25,7 +25,15 @@ export const hostNetworkFindings: readonly Finding[] = [
     cause: "The name server is down, or runs on the cluster that needs this etcd.",
     check: (observation) =>
       inLog(observation, "no-such-host", ({ name, evidence }) => {
-        const { voters, up } = cluster(observation);
+        const { voters, learners, up } = cluster(observation);
+        const { log, flags } = observation.node!;
+        const host = /(?:lookup|ENOTFOUND) ([\w.-]+)/.exec(log!.samples["no-such-host"] ?? "")?.[1] ?? "";
+        // A member that serves also resolves other names, such as that of its backup store.
+        if (
+          answers(observation, name) &&
+          !JSON.stringify([voters, learners, flags["initial-cluster"]]).includes(host)
+        )
+          return undefined;
         const isWhole = voters.length > 0 && up.length === voters.length;
         return {
           severity: isWhole ? "warning" : "critical",
@@ -57,7 +65,9 @@ export const hostNetworkFindings: readonly Finding[] = [
         return {
           severity: isUp ? "warning" : "critical",
           subject: name,
-          summary: `${name} cannot start: another process has its port`,
+          summary: isUp
+            ? `${name} responds, but its log shows a start that failed because the port was taken`
+            : `${name} cannot start: another process has its port`,
           evidence: [evidence],
           fix: [
             {

@@ -251,6 +251,12 @@ const LOGS: readonly FindingCase[] = [
     says: "critical",
   },
   {
+    finding: "net.dns",
+    when: "when the name is not that of a member",
+    observation: withLog(WELL, { "no-such-host": 1 }, { "no-such-host": "lookup s3.example: no such host" }),
+    says: "fine",
+  },
+  {
     finding: "net.port",
     when: "when a cannot start",
     observation: withLog(withDown(WELL, "a"), { "address-in-use": 1 }),

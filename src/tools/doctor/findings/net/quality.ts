@@ -123,7 +123,7 @@ function packetLoss(observation: Observation, suspect: Suspect): Occurrence {
         on: name,
       },
       {
-        text: `repair the link of ${name}: remove a \`tc\` or firewall rule that drops packets, enlarge a full conntrack table, or replace the cable or switch port. Do not restart any member.`,
+        text: `repair the link of ${name}: look for a \`tc\` or firewall rule that drops packets, a full conntrack table, or a bad cable or switch port. Do not restart any member.`,
       },
       ...leaderAway(observation, name),
     ],
@@ -266,7 +266,8 @@ function longRoundTrips(observation: Observation): Judgement | Judgement[] {
     const command = roundTripCommand(peerUrlOf(observation, to) ?? to.endpoint);
     return {
       severity: severityOf(link),
-      isOnlyDelay: meanSeconds < ROUND_TRIP_SECONDS.critical,
+      // A request goes to the leader, and from there to a quorum.
+      measuredSeconds: 2 * meanSeconds,
       ...(subject === undefined ? {} : { subject }),
       summary: `a network round trip takes ${secondsText(meanSeconds)} between ${where}`,
       evidence: [
