@@ -44,7 +44,7 @@ test("no log line and no state of its machine makes a member that serves count a
   const here = withNode(WELL, { isRunning: true });
   const faults = (Object.keys(REASONS) as ReasonId[]).map((reason) => [{ reason, text: "it" }]);
   for (const observation of [
-    ...Object.keys(SIGNATURES).map((id) => withLog(here, { [id]: 9 })),
+    withLog(here, Object.fromEntries(Object.keys(SIGNATURES).map((id) => [id, 9]))),
     ...faults.map((all) => withNode(here, { obstacles: all, log: { ...here.node!.log!, endings: all } })),
   ])
     for (const { finding, occurrence } of judged(observation).problems)

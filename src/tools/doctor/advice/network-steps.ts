@@ -31,7 +31,7 @@ const NFT_DELETIONS = sh`awk '$1 == "table" {t = $2 " " $3} $1 == "chain" {c = $
  */
 export function firewallStep(traffic: string, on?: string): Step {
   return {
-    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}. This lists the rules that drop packets, each as the command that deletes it.`,
+    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}, and if so, delete it. This prints the nft or iptables command for each rule that drops packets.`,
     command: sh`nft -a list ruleset | ${[NFT_DELETIONS]}; iptables -S 2>/dev/null | sed -nE '/DROP|REJECT/{s/^-A/iptables -D/;p}'`,
     look: { at: "firewall rules that drop packets" },
     actsOnLook: true,

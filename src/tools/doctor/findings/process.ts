@@ -26,9 +26,9 @@ const JUST_KILLED_SECONDS = 30;
 /** The files that k3s also keeps in its datastore. The paths come from a log, so no other path is trusted. */
 const K3S_STORED_FILE =
   /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
-/** Errors that name a flag, a file that cannot be used, or a place in a configuration file. */
+/** Errors that name a flag, a file that cannot be used, or a value that is not valid. */
 const ABOUT_SETTING =
-  /(?<![\w-])--[a-z][a-z\d]*-?|\bflag\b|\b(yaml|toml)\b|config(uration)? file|parsing|unknown (keyword|directive)|\.(conf|cfg|crt|key|pem)\b|\b(open|stat|read) \/\S+: |PEM|valid RSA|must be specified/i;
+  /(?<![\w-])--[a-z]|\bflag\b|\b(yaml|toml)\b|config(uration)? file|\.(conf|cfg|crt|key|pem)\b|\b(open|stat|read) \/\S+: |\bPEM\b|valid RSA|must be specified|\b(pars(e|ing)|unmarshal|invalid(?! memory)|not a valid|is unknown|unknown (keyword|directive|field))\b/i;
 
 export const processFindings: readonly Finding[] = [
   {

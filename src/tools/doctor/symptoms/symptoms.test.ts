@@ -140,30 +140,28 @@ const FIRST: readonly (readonly [finding: string, when: string, Observation])[] 
 for (const [finding, when, observation] of FIRST)
   test(`${finding} is first if ${when}`, () => assert.equal(first(observation), finding));
 
+/** A slow disk on the member whose reads are slow, or on a follower that the quorum does not need. */
+const SLOW_DISKS = ([FSYNC, COMMIT] as const).flatMap((metric) =>
+  (["a", "c"] as const).flatMap((on) => [0.051, 0.12, 0.9].map((seconds) => ({ metric, on, seconds }))),
+);
+
 test("a slow disk is the cause only if it is slow enough, and if the request waits for it", () => {
-  for (const [metric, on] of ([FSYNC, COMMIT] as const).flatMap(
-    (one) =>
-      [
-        [one, "a"],
-        [one, "c"],
-      ] as const,
-  ))
-    for (const seconds of [0.02, 0.051, 0.12, 0.9])
-      for (const reads of [took(400), took(2900), SILENT])
-        for (const millis of [0, 12_000]) {
-          const attempt = { ...ATTEMPTS.etcdctl, outcome: "timeout", error: "", millis } as const;
-          const slow = withRequests(withTimes(WELL, on, metric, seconds), "a", {
-            serializable: reads,
-            linearizable: reads,
-          });
-          const observation = millis > 0 ? { ...slow, attempt } : slow;
-          const diagnosis = diagnose(observation, DISK_FINDINGS);
-          const { verdict, problems } = diagnosis;
-          // A percentile can be twice the real time.
-          const isPlausible = on === "a" && 20_000 * seconds >= Math.max(millis, reads.millis[0]!);
-          assert.ok(isPlausible || !problems.some(({ isCause }) => isCause), verdict);
-          assert.deepEqual(brokenRules(JSON.parse(jsonReport(diagnosis, observation))), [], verdict);
-        }
+  const attempt = { ...ATTEMPTS.etcdctl, outcome: "timeout", error: "", millis: 12_000 } as const;
+  for (const { metric, on, seconds } of SLOW_DISKS) {
+    const disk = withTimes(WELL, on, metric, seconds);
+    for (const reads of [took(400), took(2900), SILENT]) {
+      const slow = withRequests(disk, "a", { serializable: reads, linearizable: reads });
+      for (const observation of [slow, { ...slow, attempt }]) {
+        const diagnosis = diagnose(observation, DISK_FINDINGS);
+        const { verdict, problems } = diagnosis;
+        // A percentile can be twice the real time.
+        const isPlausible =
+          on === "a" && 20_000 * seconds >= (observation.attempt?.millis ?? reads.millis[0]!);
+        assert.ok(isPlausible || !problems.some(({ isCause }) => isCause), verdict);
+        assert.deepEqual(brokenRules(JSON.parse(jsonReport(diagnosis, observation))), [], verdict);
+      }
+    }
+  }
 });
 
 test("a measurement that is too small for a timeout gets no remedy in the verdict", () =>

@@ -194,6 +194,7 @@ const stale = "/etc/passwd, /var/lib/rancher/k3s/server/tls/service.key newer th
 const REPAIRS: readonly [when: string, id: string, Observation, RegExp][] = [
   ["an unknown flag", "process.down", exits("unknown flag: --ab"), /^-: correct --ab in \S+yaml.*\n.*restart kubelet$/],
   ["an unknown error", "process.down", exits("unknown service runtime.v1.RuntimeService"), /^-: (?!.*correct).*\n.*restart kubelet$/],
+  ["a wrong value", "process.down", k3s("invalid node-ip: invalid ip format '10.77.0'"), /^-: correct the setting /],
   ["an unknown image", "process.down", exits("ErrImagePull"), /^-: correct the image in /],
   ["a defect", "process.down", withoutApiServer({ "kube-apiserver": { ...stopped, defects: [unmounted] } }), /^-: mount/],
   ["a taken port", "process.down", k3s("listen tcp :6443: bind: address already in use"), /6443\n.*restart k3s$/],
