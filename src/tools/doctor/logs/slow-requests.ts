@@ -1,6 +1,7 @@
 // Derives the cause of slowness from the slow requests that etcd and the API server log, by the step that took longest.
 // A result names resources and clients, but never a whole key.
 
+import { countOf } from "../../../base/count-of.ts";
 import { bytesText, secondsText } from "../evidence.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { secondsOf } from "./lines.ts";
@@ -102,7 +103,12 @@ function etcdRequest(line: string, at: number): Request | undefined {
   const count = Number(/(?:response_count:|"response count": ?)(\d+)/.exec(line)?.[1] ?? 0);
   const isLarge = bytes >= LARGE_BYTES || (count >= LARGE_COUNT && !line.includes("count_only"));
   if (isLarge && stepId !== "slow-agreement")
-    return request("slow-large-reads", prefix, count ? `${count} keys` : "", bytes ? bytesText(bytes) : "");
+    return request(
+      "slow-large-reads",
+      prefix,
+      count ? countOf(count, "key") : "",
+      bytes ? bytesText(bytes) : "",
+    );
   const valueBytes = Number(/(?:value_size|req_size):(\d+)/.exec(line)?.[1] ?? 0);
   if (valueBytes >= LARGE_VALUE_BYTES) return request("slow-large-writes", prefix, bytesText(valueBytes));
   const isWrite = /header:[<{]|apply entries took|KV\/(Txn|Put)|Lease\/LeaseGrant/.test(line);

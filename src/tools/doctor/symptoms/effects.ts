@@ -28,7 +28,7 @@ export type Delay = {
 const SHARE_MIN = 0.2;
 /** A request waits for a slow operation several times, and for the requests before it, but at most this often. */
 const WAITS_MAX = 10;
-/** The usual timeout of the doctor's own requests. */
+/** A fault explains a timeout only if it can delay a request for this long. */
 const TIMEOUT_SECONDS = 3;
 
 /** False if the fault's own measurement is too small for a request that takes `seconds`. */

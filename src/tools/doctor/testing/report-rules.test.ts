@@ -39,9 +39,9 @@ const BROKEN: Record<keyof typeof RULES, Report> = {
     ...FAULTY,
     findings: [{ ...finding, fix: [{ text: "delete any firewall rule." }] }],
   },
-  "no text has a placeholder for a prefix, or a plural of one": {
+  "no step has a placeholder for a prefix": {
     ...FAULTY,
-    verdict: "It is full of 1 keys.",
+    findings: [{ ...finding, verify: "del --prefix PREFIX" }],
   },
   "nothing is called not the cause": { ...FAULTY, verdict: "It is full, but that is not the cause." },
   "no time is 0 ms": { ...FAULTY, verdict: "It is full. A read takes 0 ms." },

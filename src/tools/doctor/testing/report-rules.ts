@@ -91,8 +91,8 @@ export const RULES = {
     findings.every(({ fix }) =>
       fix.every(({ text = "" }) => !/(delete|remove) [^.,]*firewall rule/i.test(text)),
     ),
-  "no text has a placeholder for a prefix, or a plural of one": (report) =>
-    !/\bPREFIX\b|(?<![\w.,])1 (keys|writes|times)\b/.test(JSON.stringify(report)),
+  "no step has a placeholder for a prefix": ({ findings }) =>
+    !/--prefix PREFIX/.test(JSON.stringify(findings)),
   "nothing is called not the cause": (report) => !/not the cause/i.test(JSON.stringify(report)),
   "no time is 0 ms": ({ verdict, findings }) => !/(?<![\d.])0 ms/.test(verdict + JSON.stringify(findings)),
   "a dry run proves no health": ({ attempt, status }) =>

@@ -1,5 +1,6 @@
 // Findings about the etcd that AWS runs for an EKS cluster. Its users cannot compact or defragment it, so only fewer
 // objects or a larger tier give it more space.
+import { countOf } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
 import { eventTtlStep, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
@@ -92,7 +93,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
       const found = {
         summary: `etcd rejected or lost ${count} requests of the API server: ${errors[0]!.text}`,
         evidence: errors.map(({ text, times }) =>
-          evidence(text, `${times} times`, undefined, `over ${minutes} minutes`),
+          evidence(text, countOf(times, "time"), undefined, `over ${minutes} minutes`),
         ),
         verify: sh`cairn doctor --logs`,
       };
