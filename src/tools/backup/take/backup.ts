@@ -165,7 +165,7 @@ export class Backup {
       // A compaction keeps the watch from showing a rollback, but the keys may still show it.
       const comparison = await compareEnd(catalog, this.#source, signal);
       return comparison?.relation === "forked"
-        ? `the cluster was restored or rolled back: ${comparison.lostKeys?.length} keys differ from the backup's`
+        ? "the cluster was restored or rolled back: its keys differ from the backup's"
         : undefined;
     };
     const accident = await accidentBefore(catalog, head, rewound, vanishedPercent);

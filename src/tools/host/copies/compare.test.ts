@@ -153,8 +153,13 @@ test("a copy is contained only if no evidence of a loss is left, and is never wr
       new Model(),
       writeAtRandom,
     );
-    const { relation, isContained, isProven, text } = await compare(givenUp, stays);
+    const { relation, isContained, isProven, text, lostKeys = [] } = await compare(givenUp, stays);
     const about = `seed ${seed}: ${text}`;
+    for (const key of lostKeys)
+      assert.ok(
+        givenUp.states.some(({ keys }) => keys.has(key)),
+        `${about}: it never had ${key}`,
+      );
     const [mine, theirs] = [
       givenUp.last,
       stays.stateFrom(Math.min(givenUp.last.revision, stays.last.revision)),

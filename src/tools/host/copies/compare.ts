@@ -137,9 +137,9 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
   const mineText = `${givenUp.name} (${countOf(mine.keys.size, "key")} at revision ${mine.revision})`;
   if (conflicting.length > 0) {
     // After a fork, a key can be identical by coincidence, so it confirms nothing.
-    const held = [...new Set([...newer, ...conflicting.filter((key) => mine.keys.has(key)), ...missing])];
-    const keys = held.length > 0 ? held : conflicting;
-    const text = `${mineText} and ${stayingText(pair)} have different histories. Giving up the former may lose its changes to ${examples(keys)}.`;
+    const { keys, kept } = ownChanges(pair, [...newer, ...conflicting, ...missing]);
+    const loss = keys.length === 0 ? "" : ` Giving up the former may lose its changes to ${examples(keys)}.`;
+    const text = `${mineText} and ${stayingText(pair)} have different histories.${loss}${kept}`;
     return { ...lost("forked", text), lostKeys: keys };
   }
   const isIdentical = newer.length + updated.length + missing.length === 0;
@@ -152,9 +152,10 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
       origin === undefined
     )
       return contained("equal", `${givenUp.name} and ${stays.name} have the same keys and values.`);
-    const changes = newer.length === 0 ? "" : `, with changes to ${examples(newer)}`;
-    const text = `${mineText} is ahead of ${stayingText(pair)}. Giving it up loses ${revisionsText(shared + 1, mine.revision)}${changes}.`;
-    return { ...lost("ahead", text), lostKeys: newer };
+    const { keys, kept } = ownChanges(pair, newer);
+    const changes = keys.length === 0 ? "" : `, with changes to ${examples(keys)}`;
+    const text = `${mineText} is ahead of ${stayingText(pair)}. Giving it up loses ${revisionsText(shared + 1, mine.revision)}${changes}.${kept}`;
+    return { ...lost("ahead", text), lostKeys: keys };
   }
   if (isIdentical) return containedUpTo(pair, mine.revision);
 
@@ -175,6 +176,18 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
       : examples(unconfirmed);
   const text = `It is not known whether ${stayingText(pair)} contains the history of ${mineText}: that revision is compacted, and ${doubt}. The loss may include ${loss}.`;
   return { ...unknown(text), lostKeys: unconfirmed.length > 0 ? unconfirmed : [...updated, ...missing] };
+}
+
+/** A key that the given-up copy is not known to have had is no loss. The copy may have deleted it, so it is counted. */
+function ownChanges(
+  { givenUp, stays }: Pair,
+  differing: readonly string[],
+): { keys: string[]; kept: string } {
+  const all = new Set(differing);
+  const keys = [...all].filter((key) => givenUp.states!.some((state) => state.keys.has(key)));
+  const others = countOf(all.size - keys.length, "key");
+  const kept = ` ${capitalized(stays.name)} keeps ${others} that ${givenUp.name} has deleted or never had.`;
+  return { keys, kept: all.size > keys.length ? kept : "" };
 }
 
 function compareWithoutKeys(pair: Pair): Comparison {
