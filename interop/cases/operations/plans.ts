@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { Deadline } from "../../../src/tools/doctor/collect/deadline.ts";
 import { directoryView } from "../../../src/tools/doctor/collect/directory.ts";
 import { collectMembers } from "../../../src/tools/doctor/collect/members.ts";
-import { findSnapshots } from "../../../src/tools/doctor/collect/snapshots.ts";
 import {
   type NodeView,
   OBSERVATION_FORMAT,
   type Observation,
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
+import { findSnapshots } from "../../../src/tools/host/copies/inventory.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -108,7 +108,7 @@ async function nodeOf({ name, home, peerUrl, url }: Machine, site: Site): Promis
     settings: { form: "unit", path: "etcd.service" },
     directory: await directoryView(directories, directories),
     certificates: [],
-    snapshots: findSnapshots([home], directories.dataDirectory, home),
+    snapshots: findSnapshots([home], directories, home),
   };
 }
 

@@ -6,9 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import * as guarded from "../../node/guarded/files.ts";
+import { readOnlyFile } from "../../node/snapshot-file.ts";
 import type { ByteSource } from "../../storage/bbolt/reader.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
-import { readOnlyFile, writeAll } from "../datafile/database.ts";
+import { writeAll } from "../datafile/database.ts";
 import { BackupError } from "./errors.ts";
 
 export class ScratchFile {

@@ -9,7 +9,7 @@ import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { lockDatabase } from "../../node/database-lock.ts";
 import { guardedLocks } from "../../node/guarded/disk.ts";
 import * as guarded from "../../node/guarded/files.ts";
-import type { DiskFile } from "../../ports/disk.ts";
+import { readOnlyFile } from "../../node/snapshot-file.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource } from "../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../storage/bbolt/writer.ts";
@@ -32,16 +32,6 @@ export type OpenDatabase = {
 function openError(size: number, error: FormatError): string {
   const text = error.message.replace(/^neither meta page is valid: /, "");
   return size < FILE_BYTES_MIN ? `file size too small ${size}` : text;
-}
-
-/** Implements only the methods that FileSource calls. */
-export function readOnlyFile(path: string, fd: number): DiskFile {
-  const file: Pick<DiskFile, "path" | "readSync" | "sizeSync"> = {
-    path,
-    readSync: (into, position) => fs.readSync(fd, into, 0, into.length, position),
-    sizeSync: () => fs.fstatSync(fd).size,
-  };
-  return file as DiskFile;
 }
 
 /**

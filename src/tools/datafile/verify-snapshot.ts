@@ -1,13 +1,8 @@
 // Verifies the checksum at the end of a snapshot file.
-import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import * as guarded from "../../node/guarded/files.ts";
-
-const SHA256_BYTES = 32;
-/** A database file consists of whole sectors; a further 32 bytes are its checksum. */
-const SECTOR_BYTES = 512;
-const READ_BYTES = 1 << 20;
+import { checksumsOf, hasChecksum, SHA256_BYTES } from "../../node/snapshot-file.ts";
 
 /**
  * Checks that the last 32 bytes are the SHA-256 of everything before them. Passes on advice for the operator, and then fails
@@ -36,24 +31,4 @@ export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (st
   } finally {
     fs.closeSync(fd);
   }
-}
-
-export function hasChecksum(fileBytes: number): boolean {
-  return fileBytes % SECTOR_BYTES === SHA256_BYTES;
-}
-
-/** Returns the stored and the computed checksum, or undefined if the file ends before `size`. */
-export function checksumsOf(fd: number, size: number): { expected: Buffer; actual: Buffer } | undefined {
-  const hash = createHash("sha256");
-  const end = size - SHA256_BYTES;
-  const buffer = new Uint8Array(READ_BYTES);
-  for (let at = 0; at < end; ) {
-    const got = fs.readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at);
-    if (got === 0) return undefined;
-    hash.update(buffer.subarray(0, got));
-    at += got;
-  }
-  const expected = Buffer.alloc(SHA256_BYTES);
-  fs.readSync(fd, expected, 0, SHA256_BYTES, end);
-  return { expected, actual: hash.digest() };
 }

@@ -6,8 +6,9 @@ import type { CgroupUsage } from "../../node/host/cgroup.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Growth } from "../../wire/load.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
+import type { Candidate } from "../host/copies/choice.ts";
+import type { SnapshotFile } from "../host/copies/inventory.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
-import type { SpareCopy } from "../host/data-directory/spare-copies.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
 import type {
@@ -409,18 +410,10 @@ export type NodeView = Usage & {
   readonly log?: LogView;
   /** The log of this machine's kube-apiserver. */
   readonly apiServerLog?: LogView;
-  /** Only searched for if `directory` is not intact. */
-  readonly spareCopies?: readonly SpareCopy[];
+  /** Only searched for if `directory` is not intact, or the member serves a new store. */
+  readonly spareCopies?: readonly Candidate[];
   readonly deletedFile?: string;
-  readonly snapshots?: readonly {
-    readonly path: string;
-    readonly modified: string;
-    readonly bytes: number;
-    readonly sameDevice: boolean;
-    readonly intact?: boolean;
-    /** The revision of the last write in the snapshot. */
-    readonly revision?: number;
-  }[];
+  readonly snapshots?: readonly SnapshotFile[];
   /**
    * The directories searched for snapshots. `isNamed`: the operator named them, so missing snapshots are a
    * fault.

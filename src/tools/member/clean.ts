@@ -3,6 +3,7 @@
 import { dirname } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
 import { rmSync, syncDirectory } from "../../node/guarded/files.ts";
+import { directoriesBeside } from "../host/copies/inventory.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { oldCopiesOf } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
@@ -15,10 +16,15 @@ export async function clean(procedure: Procedure): Promise<void> {
   const { local, print } = procedure;
   if (local.peerUrls.length === 0) throw new Refusal("this node's member was not found: name its --data-dir");
   requireOwnDirectories(local, procedure.invocation.flags);
-  const { superseded, setAside } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
+  const { superseded, setAside, linked } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
   const steps = [...superseded, ...setAside].map(deletion);
-  if (steps.length === 0) print(`${local.dataDirectory} has no old copies of the data.`);
-  else {
+  const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local }).map(({ path }) => path)];
+  for (const path of outside)
+    print(
+      `${path} has data too, and is outside the data directory. If it is an old copy that nothing uses, delete it yourself.`,
+    );
+  if (steps.length + outside.length === 0) print(`${local.dataDirectory} has no old copies of the data.`);
+  if (steps.length > 0) {
     await checkMembers(procedure);
     await requireSoundData(procedure);
   }

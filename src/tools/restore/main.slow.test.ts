@@ -89,6 +89,27 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   assert.ok((await member.facts()).revision! > second.revision, "also without any trace of the last restore");
 });
 
+test("a restore lists the other copies, and passes over another cluster's only with its loss accepted", async (context) => {
+  const { directory } = new Rig(context);
+  const member = memberIn(context, directory);
+  const pathOf = (name: string): string => join(directory, "etcd-backup", `${name}.db`);
+  mkdirSync(join(directory, "etcd-backup"));
+  for (const [name, keys] of Object.entries({ earlier: "abc", present: "x" })) {
+    for (const key of keys) await member.running((client) => client.put(key, name));
+    fs.renameSync(await member.save(), pathOf(name));
+    rmSync(member.place.dataDirectory, { recursive: true });
+  }
+  assert.match(
+    (await member.restore(pathOf("earlier"), "--apply")).text,
+    /present.db: revision 2, another history.*Lost: .*present.db.*needs --accept-loss/s,
+  );
+  fs.chmodSync(pathOf("earlier"), 0o666);
+  assert.match(
+    (await member.restore(pathOf("present"), "--apply")).text,
+    /earlier.db: .*not trusted, every user can change.*Restored to/s,
+  );
+});
+
 test("the dry run on a running member names the stop that --apply needs", async (context) => {
   const member = memberIn(context, new Rig(context).directory);
   const { text } = await member.running(() => member.restore("--from-member"));

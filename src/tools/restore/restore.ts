@@ -10,11 +10,14 @@ import type { Loss } from "../../member/damage/salvage/loss.ts";
 import { NoStateError } from "../../member/damage/salvage/newest-state.ts";
 import { restoredCluster } from "../../member/membership/restored-cluster.ts";
 import { nodeDigest } from "../../node/digest.ts";
+import { isSamePath } from "../../node/host/same-path.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
+import { candidateLines, passedOver } from "../host/copies/choice.ts";
 import type { Comparison } from "../host/copies/compare.ts";
+import { historyOf, historyOfFile, inventoryOf } from "../host/copies/inventory.ts";
 import { type RestoredIdentity, restoredIdentity } from "../host/copies/origin.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
@@ -90,6 +93,7 @@ class Restore {
     const revision =
       snapshot === undefined ? this.#facts.revision : await this.#describeSnapshot(snapshot.file);
     if (snapshot !== undefined) await keepNewestData(procedure, [procedure.again()], revision);
+    const inOtherCopies = await this.#describeOtherCopies();
     // A revision can never be lowered again, so its problems are reported before the member is stopped.
     for (const warning of this.#identity(revision ?? this.#highest, Date.now()).warnings)
       print(`Warning: ${warning}`);
@@ -119,6 +123,7 @@ class Restore {
         this.#givesUpNewerWrites &&
         `These writes are also given up on ${stopped}, with any later ones that only they have.`,
       snapshot?.loss,
+      inOtherCopies,
       this.#facts.uncarried && `This node has ${this.#facts.uncarried}, which a restore does not carry over.`,
     ].filter(Boolean);
     const build: Step = {
@@ -172,6 +177,27 @@ class Restore {
         },
       },
       procedure,
+    );
+  }
+
+  /** Lists the node's other copies. Returns a sentence if the restore passes over one that may have more. */
+  async #describeOtherCopies(): Promise<string | undefined> {
+    const { local, print } = this.#procedure;
+    const found = await inventoryOf(local);
+    const path = found.find((one) => isSamePath(one.path, this.#source.name))?.path ?? this.#source.name;
+    const chosen = {
+      path,
+      ...(this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts)),
+    };
+    if (found.some((one) => one.path !== path || one.distrust !== undefined))
+      for (const line of candidateLines(found, chosen)) print(`Found     ${line}`);
+    // If the member has data, that data shows which history is the cluster's.
+    const hasData = this.#snapshot === undefined || (isUsable(this.#facts) && this.#facts.revision !== 1);
+    const paths = passedOver(found, chosen, hasData).map((one) => one.path);
+    const more = paths.length > 1 ? `, or in ${countOf(paths.length - 1, "older file")}` : "";
+    return (
+      paths[0] &&
+      `Any writes that are only in ${paths[0]}${more}. The restored data is not known to contain them.`
     );
   }
 

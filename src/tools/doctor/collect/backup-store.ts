@@ -10,10 +10,10 @@ import { Catalog } from "../../backup/catalog.ts";
 import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
 import { STORE_FLAGS } from "../../backup/store/flags.ts";
+import { USUAL_PLACES } from "../../host/copies/inventory.ts";
 import { variablesIn } from "../../host/settings/units.ts";
 import type { BackupStoreView, Observation } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
-import { USUAL_PLACES } from "./snapshots.ts";
 
 /** Reads the store of --store, or else the first store in --backup-dir or, if `isHere`, in the usual directories. */
 export async function readBackupStore(

@@ -11,7 +11,7 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
-import { findSpareCopies } from "../../host/data-directory/spare-copies.ts";
+import { findDirectories, findSnapshots } from "../../host/copies/inventory.ts";
 import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
@@ -27,6 +27,7 @@ import type {
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { sum } from "../facts/api-view.ts";
+import { isNewStore } from "../facts/node-facts.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
@@ -38,7 +39,6 @@ import { type LocalMember, localMembers, usesDirectory, viewOf } from "./local-m
 import { logCommand, supervisorOf } from "./local-target.ts";
 import { ownClock } from "./own-delay.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./process-logs.ts";
-import { findSnapshots } from "./snapshots.ts";
 import { containerOf } from "./static-pods.ts";
 import { UsageMeter } from "./usage.ts";
 import { gapOf } from "./why.ts";
@@ -228,7 +228,9 @@ export class Nodes {
     };
     const supervisor = supervisorOf(member);
     const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(directories) : [];
-    const needsData = root === "" && (member.directory?.condition ?? "whole") !== "whole";
+    const isWhole = (member.directory?.condition ?? "whole") === "whole";
+    const needsData = root === "" && (!isWhole || isNewStore(viewOf(flags, members)));
+    const [owned, peerUrls] = [{ ...member, ...directories }, flags["initial-advertise-peer-urls"] ?? ""];
     return known<NodeView>({
       hostname: hostname(),
       memberName: name,
@@ -262,8 +264,8 @@ export class Nodes {
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
       deletedFile: pid === undefined ? undefined : deletedFileOf(pid),
-      spareCopies: needsData ? await findSpareCopies(directory, flags["initial-advertise-peer-urls"]) : [],
-      snapshots: findSnapshots(backupDirectories, directory, root),
+      spareCopies: needsData ? await findDirectories(owned, peerUrls.split(",")) : [],
+      snapshots: findSnapshots(backupDirectories, owned, root),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
     });
   }

@@ -7,7 +7,7 @@ import { projectFile } from "../../../node/testing/project-files.ts";
 import type { DirectoryView, Observation } from "../observation.ts";
 import { callsOf, usageError } from "../testing/command-lines.ts";
 import { healthy, IDS, withDown, withMember, withNode, withStatus } from "../testing/observe.ts";
-import { type Action, type Copy, choose, plan } from "./plan.ts";
+import { type Action, type Backup, type Copy, choose, plan } from "./plan.ts";
 import { recoverySteps } from "./recovery-steps.ts";
 
 type Disk = { cluster: string; revision: number; voters: string[]; isDamaged?: boolean };
@@ -16,6 +16,10 @@ type Box = { name: string; runs: boolean; isHidden: boolean; isCutOff: boolean; 
 const [NEWEST, BEHIND, BACKUP] = [30, 20, 10];
 /** A machine that the doctor has not seen, written "?", can be in any state, also running behind a broken network. */
 const STATES = "well stopped damaged wiped foreign behind ?well ?stopped ?wiped ?behind ?damaged".split(" ");
+
+function backupOn(on: string, revision: number): Backup {
+  return { on, path: "file", modified: "", revision, memberIds: ["1"], isCertain: true };
+}
 
 function multisets(size: number, from = 0): string[][] {
   if (size === 0) return [[]];
@@ -157,7 +161,7 @@ function run(states: readonly string[], at: number, hasBackup: boolean, areCutOf
     disk?.cluster === "ours" && !disk.isDamaged ? [disk.revision] : [],
   );
   const wanted = Math.max(hasBackup ? BACKUP : 0, ...whole);
-  const backup = hasBackup ? { on: `m${at}`, path: "b.db", modified: "", revision: BACKUP } : undefined;
+  const backup = hasBackup ? backupOn(`m${at}`, BACKUP) : undefined;
   follow(world, plan({ copies: sight(world, world[at]), backup }));
   // The operator brings the files of all machines.
   for (const box of world) Object.assign(box, { isHidden: false, isCutOff: false });
@@ -313,14 +317,30 @@ const salvaged = (name: string, revision: number, mayLackKeys = false): Copy => 
   mayLackKeys,
 });
 
-test("a salvage is advised only if it reaches further than the backup", () => {
-  for (const history of ["x", undefined]) {
-    const copies = [{ ...salvaged("a", 9, true), history }];
-    const sources = [8, 9]
-      .flatMap((revision) => plan({ copies, backup: { on: "a", path: "file", modified: "", revision } }))
-      .map((one) => one.do === "restore" && (one.backup?.path ?? "own"));
-    assert.deepEqual(sources, ["own", "file"]);
-  }
+test("a backup is preferred only to a salvage that has less of the same history, or is incomplete and of an unknown one", () => {
+  const sources = (copy: Copy) =>
+    [8, 9, 10].flatMap((revision) =>
+      plan({ copies: [{ ...copy, voters: ["a", "b", "c"] }], backup: backupOn("a", revision) }).map(
+        (one) => one.do === "restore" && (one.backup?.path ?? "own"),
+      ),
+    );
+  const damaged = { ...salvaged("a", 9, true), memberIds: ["1"] };
+  for (const [change, expected] of [
+    [{}, "own,file,file"],
+    [{ history: undefined }, "own,file,file"],
+    [{ mayLackKeys: false }, "own,own,file"],
+    [{ memberIds: ["2"] }, "own,own,own"],
+    [{ memberIds: [] }, "file,file,file"],
+    [{ state: "stopped", condition: "whole", mayLackKeys: undefined }, "own,own,own"],
+  ] as const)
+    assert.equal(sources({ ...damaged, ...change }).join(), expected);
+});
+
+test("rescued data that is ahead of an intact member is restored", () => {
+  const copy = { ...salvaged("a", 9), state: "stopped", condition: "whole", memberIds: ["1"] } as const;
+  const backup = { ...backupOn("a", 10), path: "/var/backups/rescued-1.db" };
+  const [action] = plan({ copies: [{ ...copy, voters: ["a", "b", "c"] }], backup });
+  assert.equal(action?.do === "restore" && action.backup, backup);
 });
 
 test("the best salvage is restored, even if other damaged copies have a commit index for entries that all have lost", () => {

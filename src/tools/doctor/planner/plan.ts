@@ -1,42 +1,41 @@
 // Decides how a cluster gets its data and members back (decision 165): a pure function from what is known of each copy
 // to the commands `cairn member` and `cairn restore`. It never assumes that a copy it has not seen is empty. Only the
 // operator may discard a copy that the surviving history does not contain.
+import { isRescueFile } from "../../../base/rescue-file.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { type Candidate, type History, leadOf, relationOf } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import type { Copy as Contents } from "../../host/copies/copy.ts";
 
 /** One node's copy of the data. A fact that is not known is undefined. */
-export type Copy = Contents & {
-  /** The first three are intact; "waiting" runs without a leader. "gone" is known never to run again. */
-  readonly state: "serving" | "waiting" | "stopped" | "damaged" | "wiped" | "unseen" | "gone";
-  /**
-   * Only for an unseen copy. "runs": its member responds at its peer port. "cut-off": its machine does not respond at
-   * all.
-   */
-  readonly reach?: "runs" | "cut-off" | undefined;
-  /** Equal for copies of one history. Two histories can have the same cluster id. */
-  readonly history?: string | undefined;
-  /** The voters according to this copy's own member list. */
-  readonly voters?: readonly string[] | undefined;
-  /** The member cannot start, but its data can be restored. */
-  readonly hasDatabase?: boolean | undefined;
-  /**
-   * True if the salvaged data may lack older keys too, so that a higher revision does not make it the better copy.
-   * Undefined if the copy is not salvaged.
-   */
-  readonly mayLackKeys?: boolean | undefined;
-};
+export type Copy = Contents &
+  Pick<History, "memberIds"> & {
+    /** The first three are intact; "waiting" runs without a leader. "gone" is known never to run again. */
+    readonly state: "serving" | "waiting" | "stopped" | "damaged" | "wiped" | "unseen" | "gone";
+    /**
+     * Only for an unseen copy. "runs": its member responds at its peer port. "cut-off": its machine does not respond at
+     * all.
+     */
+    readonly reach?: "runs" | "cut-off" | undefined;
+    /** Equal for copies of one history. Two histories can have the same cluster id. */
+    readonly history?: string | undefined;
+    /** The voters according to this copy's own member list. */
+    readonly voters?: readonly string[] | undefined;
+    /** The member cannot start, but its data can be restored. */
+    readonly hasDatabase?: boolean | undefined;
+    /**
+     * True if the salvaged data may lack older keys too, so that a higher revision does not make it the better copy.
+     * Undefined if the copy is not salvaged.
+     */
+    readonly mayLackKeys?: boolean | undefined;
+  };
 
-export type Backup = {
-  readonly on: string;
-  readonly path: string;
-  readonly modified: string;
-  readonly revision?: number | undefined;
-  readonly isDirectory?: boolean;
-};
+export type Backup = Candidate & { readonly on: string; readonly isCertain: boolean };
 
 export type Situation = {
   readonly copies: readonly Copy[];
+  /** The other copies on all machines, and the one of them that is proposed if no member is intact. */
+  readonly candidates?: readonly Candidate[];
   readonly backup?: Backup | undefined;
   /** The member whose data the operator has chosen. */
   readonly keep?: string | undefined;
@@ -277,11 +276,9 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
     const action = { do: "restore", on, gone: goneIn(situation), ...source } as const;
     return [...stop(others), action, ...join(others, on, stays, situation)];
   };
-  const lead = revisionOf(backup) - revisionOf(best);
-  const isBackupBetter = lead > 0 || (lead === 0 && best?.mayLackKeys);
-  if (backup !== undefined && isBackupBetter && (best === undefined || !keep)) {
+  if (backup !== undefined && (best === undefined || (!keep && isBetter(backup, best, whole)))) {
     const stays: Contents = { name: backup.path, condition: "whole", revision: backup.revision };
-    const host = present.find(({ name }) => name === backup.on);
+    const host = present.find(({ name }) => name === backup.on && backup.isCertain);
     return restore(backup.on, stays, { backup, loss: host && lossOf(host, stays, situation) });
   }
   if (best === undefined) return [{ do: "find-backup", names: names(copies) }];
@@ -289,6 +286,13 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
   if (keep === undefined && !bad.every((one) => one === best || yields(recoverable(one, best), best)))
     return [choose(copies)];
   return restore(best.name, best);
+}
+
+/** An intact member comes before a backup, but not before the rescued data that a member had only in its memory. */
+function isBetter(backup: Backup, best: Copy, whole: readonly Copy[]): boolean {
+  const lead = leadOf(backup, best);
+  if (whole.length > 0) return lead > 0 && isRescueFile(backup.path);
+  return lead > 0 || (best.mayLackKeys === true && (lead === 0 || relationOf(backup, best) === "unknown"));
 }
 
 /**
@@ -318,8 +322,8 @@ export function bestFirst(copies: readonly Copy[]): Copy[] {
   );
 }
 
-function revisionOf(copy: Copy | Backup | undefined): number {
-  return copy === undefined ? -1 : (copy.revision ?? 0);
+function revisionOf({ revision = 0 }: Copy): number {
+  return revision;
 }
 
 function askFor(unseen: readonly Copy[]): Action[] {

@@ -3,7 +3,7 @@
 
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
-
+import { candidateLines, propose } from "../../host/copies/choice.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
@@ -14,8 +14,8 @@ import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { NodeView, Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
-import { FIND_BACKUP, render } from "./render.ts";
-import { bestBackup, machinesOf, situationOf } from "./situation.ts";
+import { FIND_BACKUP, fileOf, NOT_PROPOSED, render } from "./render.ts";
+import { candidatesOf, machinesOf, situationOf } from "./situation.ts";
 
 /** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
 export type Concern =
@@ -55,9 +55,11 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
  * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
  * backup is older than the loss, so these steps change nothing.
  */
-export function emptiedSteps(node: NodeView): Step[] {
+export function emptiedSteps(observation: Observation, node: NodeView): Step[] {
   const { memberName: on, dataDirectory } = node;
-  const backup = bestBackup([{ name: on, node }]);
+  const backup = propose(candidatesOf(node));
+  const items = candidateLines(candidatesOf(node), backup);
+  const { file = "", steps = [] } = backup ? fileOf(observation, on, backup) : {};
   const restore =
     "only if this was the only member, and its data is gone, restore a backup from before the loss.";
   return [
@@ -68,13 +70,17 @@ export function emptiedSteps(node: NodeView): Step[] {
     {
       text: "if the cluster has other control-plane nodes, restore nothing: run the doctor with `--endpoints` of their members.",
     },
+    ...steps,
     backup === undefined
-      ? { text: `${restore} ${FIND_BACKUP}`, on }
-      : dryRun(
-          on,
-          `${restore} This dry run is for the one of ${backup.modified}.`,
-          sh`cairn restore ${backup.path}`,
-        ),
+      ? { text: `${restore} ${FIND_BACKUP}${items.length > 0 ? ` ${NOT_PROPOSED}` : ""}`, items, on }
+      : {
+          ...dryRun(
+            on,
+            `${restore} This dry run is for the one of ${backup.modified}.`,
+            sh`cairn restore ${file}`,
+          ),
+          items,
+        },
   ];
 }
 
@@ -100,7 +106,8 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   if (concern.kind === "quorum" && has("restore") && hasBrokenPath(observation)) return [REPAIR_PATH];
   if (has("join", "restore", "find-backup") && machines.some(({ peerUrls }) => peerUrls.length === 0))
     return [LOOK_THERE, unnamedStep(observation)];
-  const steps = ownSteps(observation, actions) ?? render(actions, { observation, machines, situation });
+  const steps =
+    ownSteps(observation, actions, situation) ?? render(actions, { observation, machines, situation });
   if (has("restore", "find-backup")) steps.unshift(...storeSteps(observation));
   if (isDown && canRebuild && has("restore", "find-backup", "choose", "collect")) steps.unshift(START_ALL);
   if (!has("join", "restore") || concern.kind === "promote") return steps;
@@ -131,17 +138,27 @@ function dryRun(on: string, text: string, command: Shell): Step {
 function agreedSteps(
   observation: Observation,
   { name, command }: { name: string; command: string },
-  { copies, backup }: Situation,
+  { copies, candidates = [] }: Situation,
 ): Step[] {
-  const other = backup === undefined ? "" : ` Compare with the backup ${backup.path} of ${backup.modified}.`;
-  const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.${other}`;
+  const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.`;
   const restore =
     reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`);
-  return [...copies.map((copy) => stopStep(observation, copy.name)), dryRun(name, text, restore)];
+  const items = candidateLines(
+    candidates,
+    copies.find((copy) => copy.name === name),
+  );
+  return [
+    ...copies.map((copy) => stopStep(observation, copy.name)),
+    { ...dryRun(name, text, restore), items },
+  ];
 }
 
 /** The procedure of a distribution that manages etcd itself. Undefined if our commands work, or none is needed. */
-function ownSteps({ node }: Observation, actions: readonly Action[]): Step[] | undefined {
+function ownSteps(
+  { node }: Observation,
+  actions: readonly Action[],
+  { candidates = [] }: Situation,
+): Step[] | undefined {
   const restore = actions.find((action) => action.do === "restore");
   const changes = restore
     ? [restore]
@@ -155,10 +172,11 @@ function ownSteps({ node }: Observation, actions: readonly Action[]): Step[] | u
         ? `remove ${action.member}`
         : action.do === "join"
           ? `replace the data of ${action.on}`
-          : `continue from ${action.backup?.path ?? "the data"} on ${action.on}`;
+          : `continue from ${action.backup?.isCertain === false ? "the copy that you choose below" : (action.backup?.path ?? "the data")} on ${action.on}`;
     const loss = action.do === "remove" ? undefined : action.loss;
     const text = `${goal} with the procedure of ${node!.distribution}, which manages etcd itself. ${loss ? `${loss.text} ` : ""}${procedure}`;
-    return [{ text, on: action.on, destructive: true, losesData: action.do !== "remove" }];
+    const items = action.do === "restore" ? candidateLines(candidates, action.backup) : [];
+    return [{ text, items, on: action.on, destructive: true, losesData: action.do !== "remove" }];
   });
   if (steps.length === 0) return undefined;
   const starts = actions.flatMap((action) => (action.do === "start" ? action.on : []));

@@ -2,6 +2,7 @@
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
+import { type Candidate, candidateLines, passedOver } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import {
   cairnCommand,
@@ -25,6 +26,10 @@ export type Scene = {
 
 export const FIND_BACKUP =
   "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`, or for Cairn make a snapshot of it with `cairn export`.";
+export const NOT_PROPOSED =
+  "Restore one of these copies with `cairn restore` only if you know where it comes from:";
+const CHOOSE =
+  "choose the data to restore: the copies that were found may differ in history or owner. For another one, change the path in the command";
 const DRY_RUN = "This dry run names what is lost. Then run the command that it prints";
 const MAY_REFUSE = "If data may be lost, the command lists it, and changes nothing until you accept that";
 
@@ -45,13 +50,18 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
     .filter(isPossible)
     .flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
   const restore = actions.find((action) => action.do === "restore");
-  if (restore?.backup?.isDirectory) {
-    const save = sh`cairn export --data-dir ${restore.backup.path}`;
-    steps.unshift(saveStep(scene.observation, restore.on, "make a snapshot of the best copy.", save));
-  }
+  if (restore?.backup !== undefined)
+    steps.unshift(...fileOf(scene.observation, restore.on, restore.backup).steps);
   // A restore stops every member.
   const stopping = restore ? scene.machines : [];
   return [...stopping.flatMap(({ view }) => rescueSteps(scene.observation, view)), ...steps];
+}
+
+/** A restore needs a snapshot file, so a directory is exported first. */
+export function fileOf(observation: Observation, on: string, { path, isDirectory }: Candidate) {
+  if (!isDirectory) return { file: path, steps: [] };
+  const step = saveStep(observation, on, `make a snapshot of ${path}.`, sh`cairn export --data-dir ${path}`);
+  return { file: rescueFile(observation.takenAt), steps: [step] };
 }
 
 function stepOf(action: Extract<Action, { on: string }>, { observation, machines, situation }: Scene): Step {
@@ -96,20 +106,19 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         backup === undefined
           ? `the data of ${described(known)}`
           : `${backup.path} of ${backup.modified}, unless the data is only on a volume that is not mounted`;
-      const file = backup?.isDirectory ? rescueFile(observation.takenAt) : backup?.path;
+      const file = backup && fileOf(observation, on, backup).file;
       const words = sh`restore ${[file === undefined ? sh`--from-member` : sh`${file}`]}${[goneFlag(action.gone)]}`;
       const { salvage, isLogMissing } = machine(on).node?.directory ?? {};
+      const { candidates = [] } = situation;
+      const items = candidateLines(candidates, backup ?? known);
+      const dryRun = (text: string, flags: readonly Shell[]): Step => ({
+        ...step(text, words),
+        items,
+        command: cairnCommand(observation, on, sh`${[words, ...flags]}`),
+      });
       if (backup === undefined && salvage !== undefined) {
-        const other = situation.backup;
-        const sentences = [
-          `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}.`,
-          `${DRY_RUN}, which keeps the damaged files.`,
-          other &&
-            `Compare with the backup ${other.path} of ${other.modified}${other.revision === undefined ? "" : `, at revision ${other.revision}`}.`,
-        ];
-        const dryRun = salvage.needsLaterWrites ? sh`${[words]} --keep-later-writes` : words;
-        const command = cairnCommand(observation, on, dryRun);
-        return { ...step(sentences.filter(Boolean).join(" "), words), command };
+        const text = `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}. ${DRY_RUN}, which keeps the damaged files.`;
+        return dryRun(text, salvage.needsLaterWrites ? [sh`--keep-later-writes`] : []);
       }
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
@@ -119,7 +128,15 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
           : ` ${later} ${backup ? "are" : "may be"} lost.`;
       // The plan restores one node, and the others join it.
       const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
-      return step(`start a new cluster from ${source}.${lost}`, sh`${[words, ...only]}`, loss);
+      const text = `start a new cluster from ${source}.${lost}`;
+      if (backup?.isCertain === false) return dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only);
+      const [ahead] = passedOver(candidates, backup ?? known, true);
+      if (ahead !== undefined)
+        return dryRun(
+          `${text} ${ahead.path} has a higher revision: if it is of this cluster, restore it instead. ${DRY_RUN}.`,
+          only,
+        );
+      return { ...step(text, sh`${[words, ...only]}`, loss), items };
     }
   }
 }
@@ -130,7 +147,10 @@ function urlOf({ target }: Observation, { listed, node, view }: Machine): string
   return advertised ?? node?.flags["advertise-client-urls"] ?? view?.endpoint ?? target.endpoints.join(",");
 }
 
-function question(action: Exclude<Action, { on: string }>, { observation, machines }: Scene): Step[] {
+function question(
+  action: Exclude<Action, { on: string }>,
+  { observation, machines, situation }: Scene,
+): Step[] {
   if (action.do === "choose") {
     const copies = action.groups.map((group) => {
       const restored = wasRestored(group[0]!) ? `, restored ${group[0]!.index} log entries ago` : "";
@@ -145,21 +165,23 @@ function question(action: Exclude<Action, { on: string }>, { observation, machin
   const [listed, gone] = [names.join(", "), `run the doctor with \`--gone ${names.join(",")}\``];
   // `collect` replaces no file, so with a fixed name a second plan would be made from the files of the first.
   const time = observation.takenAt.slice(0, 19).replace(/\D/g, "");
-  const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
+  const archiveOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
   const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
   const record = (on: string): Step => ({
     text: names.includes(on)
       ? `unless all members serve now, record what ${on} holds: it was not seen, and may have the newest data.`
       : `record ${on} too.`,
-    command: sh`cairn doctor collect ${fileOf(on)}`,
+    command: sh`cairn doctor collect ${archiveOf(on)}`,
     on,
   });
   const texts = {
     look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
-    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${fileOf(name)}`)}`}\`.`,
+    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${archiveOf(name)}`)}`}\`.`,
     "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
     "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
   };
+  const items = action.do === "find-backup" ? candidateLines(situation.candidates ?? []) : [];
+  if (items.length > 0) return [{ text: `${texts[action.do]} ${NOT_PROPOSED}`, items }];
   return [...(action.do === "collect" ? all.map(record) : []), { text: texts[action.do] }];
 }
 

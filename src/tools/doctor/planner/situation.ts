@@ -1,17 +1,15 @@
 // Reads the planner's input from an observation. Machines are told apart by their peer URLs, because a member that
 // was replaced has another id, and sometimes another name.
 
-import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
+import { type Candidate, propose } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { areAtOneIndex } from "../corrupt-member.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
-import { type Backup, bestFirst, type Copy, type Situation } from "./plan.ts";
-
-const WEEK_MILLIS = 7 * 86_400_000;
+import { bestFirst, type Copy, type Situation } from "./plan.ts";
 
 export type Machine = {
   readonly name: string;
@@ -86,7 +84,12 @@ export function situationOf(
     const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
     return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
   });
-  return { copies, backup: bestBackup(machines), keep };
+  const candidates = machines.flatMap(({ name: on, node }) =>
+    candidatesOf(node).map((one) => ({ ...one, on })),
+  );
+  // A member that has started empty shows nothing of the history that was lost.
+  const member = bestFirst(copies).find(({ memberIds, revision }) => memberIds?.length && revision !== 1);
+  return { copies, candidates, backup: propose(candidates, member), keep };
 }
 
 /**
@@ -138,6 +141,7 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
       condition: "whole",
       clusterId: idOf(clusterId),
       history: isForked ? `${clusterId}/${leader}` : endsElsewhere ? `${clusterId}@${revision}` : clusterId,
+      memberIds: view.memberList?.map(({ id }) => id),
       voters: votersIn(view.memberList),
       term: isWaiting ? undefined : raftTerm,
       index: raftIndex,
@@ -164,6 +168,7 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
     problem,
     clusterId: idOf(clusterId),
     history: clusterId,
+    memberIds: [...(directory.members ?? []).map(({ id }) => id), ...(directory.removed ?? [])],
     voters: votersIn(directory.members),
     term: directory.lastTerm,
     index: directory.lastIndex,
@@ -180,19 +185,6 @@ function idOf(hex: string | undefined): bigint | undefined {
   return /^[0-9a-f]{1,16}$/.test(hex ?? "") ? BigInt(`0x${hex}`) : undefined;
 }
 
-/**
- * Returns the backup with the highest revision, because a newer file may be a copy of an old one, or come from a store
- * that had started empty. A much older file may belong to an earlier cluster, and is chosen only if it was rescued or
- * nothing else has data.
- */
-export function bestBackup(machines: readonly Pick<Machine, "name" | "node">[]): Backup | undefined {
-  const files = machines
-    .flatMap(({ name: on, node: { snapshots = [], spareCopies = [] } = {} }) =>
-      [...snapshots.filter(({ intact }) => intact !== false), ...spareCopies].map((one) => ({ ...one, on })),
-    )
-    .sort((a, b) => Date.parse(b.modified) - Date.parse(a.modified));
-  const since = Date.parse(files.find(({ revision }) => revision !== 1)?.modified ?? "") - WEEK_MILLIS;
-  const recent = files.filter(({ path, modified }) => isRescueFile(path) || Date.parse(modified) >= since);
-  const filled = recent.filter(({ revision }) => revision !== 1);
-  return filled.sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0))[0] ?? files[0];
+export function candidatesOf(node: NodeView | undefined): Candidate[] {
+  return [...(node?.snapshots ?? []), ...(node?.spareCopies ?? [])];
 }

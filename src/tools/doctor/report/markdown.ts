@@ -38,9 +38,10 @@ function section({ finding, occurrence }: Problem, names: readonly string[]): st
   const steps = fix.map((step, at) => {
     const { text, command, on } = step;
     const place = on === undefined ? "" : ` (on ${machineOf(on)})`;
+    const items = (step.items ?? []).map((item) => `\n   - ${item}`).join("");
     const block = command === undefined ? "" : `\n\n   \`\`\`\n   ${command}\n   \`\`\``;
     const caution = warningOf(step) ? `**${warningOf(step)}** ` : "";
-    return `${at + 1}. ${caution}${sentence(text, names)}${place}${block}`;
+    return `${at + 1}. ${caution}${sentence(text, names)}${place}${items}${block}`;
   });
   return [
     `### ${headingOf({ finding, occurrence }, names)} (${severity}, \`${finding.id}\`)`,

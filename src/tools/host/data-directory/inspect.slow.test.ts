@@ -1,6 +1,7 @@
 // Goal: the reader reports the same values as the member, changes nothing, and never mistakes an unreadable directory
 // for an empty one. Method: a simulated member's files on the real disk, intact and with each file corrupted in turn.
 // It needs its own process, because one test looks at the open files of this one.
+
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -20,9 +21,10 @@ import {
   createInternalRaftRequest,
   encodeInternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
+import { propose } from "../copies/choice.ts";
+import { findDirectories } from "../copies/inventory.ts";
 import { inspectBeforeChange } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
-import { findSpareCopies } from "./spare-copies.ts";
 import { deletedFileOf } from "./use.ts";
 
 const top = temporaryDirectory();
@@ -216,7 +218,7 @@ test(
 );
 
 test(
-  "a spare copy counts only if it is intact, of this member, and safe from other users",
+  "every spare copy is found, and one is proposed only if it is intact, of this member, and safe from other users",
   posixOnly("file modes"),
   async () => {
     const own = join(temporaryDirectory(), "etcd");
@@ -226,12 +228,13 @@ test(
     const log = `${own}.broken/member/cairn`;
     for (const name of fs.readdirSync(log)) fs.truncateSync(join(log, name), 10);
     const [url] = (await inspect(`${own}.bak`)).members![0]!.peerUrls;
-    const found = await findSpareCopies(own, url);
-    assert.deepEqual(
-      found.map(({ path, revision }) => [path, revision]),
-      [[`${own}.bak`, 6]],
-    );
-    assert.deepEqual(await findSpareCopies(own, "http://10.9.9.9:2380"), []);
+    fs.mkdirSync(`${own}/member.bak/snap`, { recursive: true });
+    const find = (peerUrl: string) => findDirectories({ dataDirectory: own, walDirectory: "" }, [peerUrl]);
+    const found = await find(url!);
+    const suffixes = found.map(({ path }) => path.slice(own.length)).sort();
+    assert.deepEqual(suffixes, [".bak", ".broken", ".open", "/member.bak"]);
+    assert.deepEqual([propose(found)?.path, propose(found)?.revision], [`${own}.bak`, 6]);
+    assert.equal(propose(await find("http://10.9.9.9:2380")), undefined);
   },
 );
 

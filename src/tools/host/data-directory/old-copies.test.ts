@@ -64,6 +64,16 @@ for (const [state, files] of Object.entries({
     assert.deepEqual(listed(tree([...ETCD, ...files])), [[], []]);
   });
 
+test("the data behind a link that was set aside is named, and is never listed for deletion", POSIX, () => {
+  for (const link of ["member.healed-1", "member.healed-1/wal"]) {
+    const [root, volume] = [tree([`member/${SEGMENT}`]), fs.realpathSync(tree(ETCD))];
+    fs.mkdirSync(dirname(join(root, link)), { recursive: true });
+    fs.symlinkSync(volume, join(root, link));
+    const copies = oldCopiesOf({ dataDirectory: root, walDirectory: "" });
+    assert.deepEqual(copies, { superseded: [], setAside: [], linked: [volume] });
+  }
+});
+
 test("a copy that the member uses through a link is not listed", POSIX, () => {
   const root = tree([`member.healed-1/${SEGMENT}`]);
   fs.symlinkSync("member.healed-1", join(root, "member"));

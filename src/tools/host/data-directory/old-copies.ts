@@ -14,6 +14,8 @@ export type OldCopies = {
   readonly superseded: readonly string[];
   /** These may have writes that the cluster has given up. */
   readonly setAside: readonly string[];
+  /** The directories to which set-aside copies link. The member's user may have chosen them, so they are never deleted. */
+  readonly linked: readonly string[];
 };
 
 /** The directories that `cairn member start`, `cairn member join` and `cairn restore` leave. */
@@ -36,30 +38,36 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDi
     ...pathsIn(snap, (name) => ETCD_SNAP_FILE.test(name) || name.startsWith(basename(FROZEN_DATABASE))),
   ];
   // An operator may have gone back to a copy with a link.
-  const inUse = [snap, log, wal || join(data, "member/wal")].flatMap((path) =>
-    unlessAbsent(() => [realpathSync(path)]),
-  );
+  const realOf = (path: string): string[] => unlessAbsent(() => [realpathSync(path)]);
+  const inUse = [snap, log, wal || join(data, "member/wal")].flatMap(realOf);
   const isUnused = (copy: string): boolean =>
-    lstatSync(copy).isDirectory() && !inUse.some((path) => `${path}/`.startsWith(`${realpathSync(copy)}/`));
+    realOf(copy).some(
+      (real) => lstatSync(real).isDirectory() && !inUse.some((path) => `${path}/`.startsWith(`${real}/`)),
+    );
+  const copies = [...new Set([data, wal || data])]
+    .flatMap((volume) => [
+      ...pathsIn(volume, (name) => COPY.test(name)),
+      ...pathsIn(join(volume, SET_ASIDE), (name) => /^\d+-/.test(name)),
+    ])
+    .filter(isUnused);
+  const linksOf = (copy: string): string[] =>
+    [copy, ...pathsIn(copy, () => true)].filter((path) => lstatSync(path).isSymbolicLink() && isUnused(path));
   return {
     superseded: [
       ...(isImported ? etcdFiles() : []),
       ...pathsIn(log, (name) => name.endsWith(DAMAGED_SUFFIX)),
     ],
-    setAside: [...new Set([data, wal || data])]
-      .flatMap((volume) => [
-        ...pathsIn(volume, (name) => COPY.test(name)),
-        ...pathsIn(join(volume, SET_ASIDE), (name) => /^\d+-/.test(name)),
-      ])
-      .filter(isUnused),
+    // A link stays as long as its target exists, because it is the only trace of that data.
+    setAside: copies.filter((copy) => linksOf(copy).length === 0),
+    linked: copies.flatMap(linksOf).flatMap(realOf),
   };
 }
 
 /** A sentence for the reports of other commands; undefined if no old copy can be seen. */
 export function oldCopiesNotice(directories: MemberDirectories): string | undefined {
   try {
-    const { superseded, setAside } = oldCopiesOf(directories);
-    const example = setAside[0] ?? superseded.at(-1);
+    const { superseded, setAside, linked } = oldCopiesOf(directories);
+    const example = setAside[0] ?? linked[0] ?? superseded.at(-1);
     return (
       example &&
       `Old files such as ${example} still have values that were deleted since. To remove them, run "${sh`cairn member clean --data-dir=${directories.dataDirectory}`}", and likewise on the other nodes.`

@@ -2,6 +2,7 @@
 // command line is read, and only to tell the operator about it.
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
+import { filesBelow } from "../../../node/guarded/files.ts";
 import { operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
 import { evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
 import { filesOpenForWriting, unverifiedProcesses } from "../../../node/host/processes.ts";
@@ -10,7 +11,7 @@ import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import { isAt } from "./client-access.ts";
 import { flagsIn, serverArgs } from "./flags.ts";
-import type { MachineFiles } from "./machine-files.ts";
+import { MachineFiles } from "./machine-files.ts";
 import type { IgnoredProcess, MemberSettings } from "./member-settings.ts";
 
 /** A member that the node's files declare, or that the operator has named. */
@@ -54,6 +55,27 @@ function usersOf({ user, unit, dataDirectory }: Known, files: MachineFiles): num
   );
   const isOpen = unit !== undefined && ((parent?.mode ?? 0) & 0o002) !== 0;
   return [...files.userIds(user), ...(own === undefined || isOpen ? [] : [own.uid])];
+}
+
+/**
+ * Why a snapshot file, or a directory with everything in it, is no source of data for this member. Undefined if only the
+ * operators and the member's user can have written it or put it there, so that nobody else can replace it later either.
+ */
+export function whyUntrustedSource(
+  path: string,
+  member: Known,
+  files = new MachineFiles(""),
+): string | undefined {
+  const users = [...operators(), ...files.userIds(SERVICE_USER), ...usersOf(member, files)];
+  const group = unlessRefused(() => statSync(member.dataDirectory).gid);
+  const strangerAt = (one: string) =>
+    otherWriters(one, users).find(({ by, status }) => by !== "group" || status.gid !== group);
+  const stranger = strangerAt(path);
+  if (stranger !== undefined) return writerText(stranger);
+  const below = unlessRefused(() => [...filesBelow(path).keys()]);
+  if (below === undefined) return `${path} cannot be read`;
+  const [inside] = below.flatMap((name) => (name === "" ? [] : (strangerAt(`${path}/${name}`) ?? [])));
+  return inside && writerText(inside);
 }
 
 /** Compares inodes, because a process with a mount namespace can give its files any path. */

@@ -34,7 +34,7 @@ export const backupFindings: readonly Finding[] = [
             .map(({ path, bytes }) => evidence(path, `${bytes} bytes, without a valid hash`, "a valid hash")),
           fix: [
             saveStep(observation),
-            ...(good ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
+            ...(good && !good.distrust ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
           ],
           verify: sh`etcdutl snapshot status ${first.path} -w table`,
         }

@@ -18,6 +18,7 @@ const WELL = healthy();
 const CAIRN = healthy("cairn");
 const ALONE = { ...WELL, members: WELL.members.slice(0, 1) };
 const BACKUP = { modified: TAKEN_AT, bytes: 4128, sameDevice: false };
+const MOVED = { path: "/var/lib/etcd.bak", modified: TAKEN_AT, revision: 90, isDirectory: true };
 const HASH = WELL.members[0]!.hash!;
 const OTHER = { ...HASH, hash: 1 };
 const IDLE = withMember(WELL, "all", { hash: { ...HASH, lastRevision: WELL.members[0]!.status!.revision } });
@@ -203,6 +204,21 @@ const OTHERS: readonly FindingCase[] = [
     }),
     says: "critical",
     text: "cairn restore /backup/old.db",
+  },
+  {
+    finding: "data.emptied",
+    when: "when a member has started empty beside its moved directory",
+    observation: withNode(withStatus(ALONE, "a", { revision: 1 }), { spareCopies: [MOVED] }),
+    says: "critical",
+    text: "cairn export --data-dir /var/lib/etcd.bak",
+  },
+  {
+    finding: "data.emptied",
+    when: "when a member was restored beside it",
+    observation: withNode(withStatus(ALONE, "a", { revision: 50, raftIndex: 9, raftTerm: 2 }), {
+      spareCopies: [MOVED],
+    }),
+    says: "missing",
   },
   {
     finding: "data.wal-broken",

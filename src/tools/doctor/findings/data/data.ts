@@ -1,12 +1,14 @@
 // Findings about the integrity of the data: members that differ, a store that was emptied, a revision that went back,
 // and risky settings.
 import { sh } from "../../../../base/shell.ts";
+import { leadOf, propose } from "../../../host/copies/choice.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, rate } from "../../facts/metrics-view.ts";
+import { isNewStore } from "../../facts/node-facts.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -46,7 +48,7 @@ export const dataFindings: readonly Finding[] = [
   },
   {
     id: "data.emptied",
-    title: "The only member has lost the data of Kubernetes",
+    title: "A member has started without its data",
     symptom:
       "kubectl fails with `Forbidden` for kubernetes-admin, or the workloads are gone. etcd is healthy.",
     cause: "The member started on an empty directory: its volume was not mounted, or its files were deleted.",
@@ -183,6 +185,23 @@ function differentHashes(observation: Observation): Judgement[] {
 
 function emptiedStore(observation: Observation): Judgement {
   const { node, members } = observation;
+  const member = members.find((one) => nameOf(one) === node?.memberName);
+  const revision = member?.status?.revision ?? 0;
+  const isEmptied = revision === 1 || node?.hasKubeadmObjects === false;
+  // A member that starts empty gets its first id again. Other ids suggest that the cluster was created on purpose.
+  const own = { memberIds: member?.memberList?.map(({ id }) => id), revision };
+  const copies = node?.spareCopies?.filter((one) => isEmptied || leadOf(one, own) > 0) ?? [];
+  const copy = isNewStore(member) && !node?.hasKubeadmObjects ? propose(copies) : undefined;
+  if (node !== undefined && copy !== undefined)
+    return {
+      severity: isEmptied ? "critical" : "warning",
+      subject: node.memberName,
+      summary: `${node.memberName} serves a new store, and ${copy.path} has its earlier data`,
+      evidence: [evidence("writes in the new store", `${revision - 1}`)],
+      against: [`if the cluster was created again on purpose, only move ${copy.path} elsewhere`],
+      fix: emptiedSteps(observation, node),
+      verify: sh`cairn doctor   # without data.emptied`,
+    };
   if (node?.hasKubeadmObjects === undefined)
     return members.length > 1 ? undefined : "no single member of kubeadm: run the doctor on its machine";
   if (node.hasKubeadmObjects) return undefined;
@@ -192,7 +211,7 @@ function emptiedStore(observation: Observation): Judgement {
     summary: `${node.memberName} serves a new store, without the objects that kubeadm created`,
     evidence: [evidence("kubeadm's ConfigMap and ClusterRoleBindings", "none", "present")],
     against: ["`kubeadm init` may still be running, or may have failed before it created them"],
-    fix: emptiedSteps(node),
+    fix: emptiedSteps(observation, node),
     verify: sh`kubectl -n kube-system get configmap kubeadm-config`,
   };
 }

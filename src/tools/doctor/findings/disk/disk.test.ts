@@ -131,7 +131,7 @@ test("the only copy on a read-only volume is saved, and serves again after fsck"
 });
 
 test("on a new disk, the saved data is preferred to an older backup, and to a newer one of the new store", () => {
-  const old = healthyNode().snapshots![0]!;
+  const old = { ...healthyNode().snapshots![0]!, memberIds: ["1"] };
   const rescued = { ...old, path: "/var/backups/rescued-1.db", modified: healthy().takenAt, revision: 900 };
   const snapshots = [old, rescued, { ...old, modified: "2026-12-20T12:01:00.000Z", revision: 200 }];
   const empty = {
@@ -143,10 +143,12 @@ test("on a new disk, the saved data is preferred to an older backup, and to a ne
   assert.match(repairOf("quorum.not-serving", { ...empty, node }), /cairn restore/);
   assert.match(repairOf("disk.read-only", withLog(empty, { "disk-error": 1 })), /restore \S+rescued/);
   const withCopy = (modified: string): string => {
-    const spareCopies = [{ path: "/var/lib/etcd.bak", modified, revision: 950, isDirectory: true }] as const;
+    const spareCopies = [
+      { path: "/var/lib/etcd.bak", modified, revision: 950, memberIds: ["1"], isDirectory: true },
+    ] as const;
     return repairOf("quorum.not-serving", { ...empty, node: { ...empty.node!, spareCopies } });
   };
-  assert.match(withCopy("2026-12-19T00:00:00Z"), /export --data-dir \S+bak (\S+)\n.*restore \1/);
+  assert.match(withCopy("2026-12-20T12:00:30Z"), /export --data-dir \S+bak (\S+)\n.*restore \1/);
   assert.match(withCopy("2025-12-19T00:00:00Z"), /restore \S+rescued-1\.db/);
 });
 
