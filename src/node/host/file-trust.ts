@@ -15,15 +15,29 @@ const STICKY = 0o1000;
 const O_PATH = 0o10000000;
 const THROUGH_PROCESS = /^\/proc\/\d+\/(root|cwd)(?=\/|$)/;
 
-/** Root and this process's user gain nothing by misleading it. */
-export function privilegedUsers(): number[] {
-  return [0, process.geteuid?.() ?? 0];
+/** The kubelet and systemd run as root whatever is declared in these directories. */
+const ROOT_CODE_DIRECTORIES = ["/etc/kubernetes/manifests", "/etc/systemd/system"];
+
+/**
+ * The users who gain nothing by misleading this process: root, its own user, and those who can run code as root anyway,
+ * such as kubespray's `kube`. `root` is the directory in which the machine's file system is mounted.
+ */
+export function privilegedUsers(root = ""): number[] {
+  const owners = ROOT_CODE_DIRECTORIES.flatMap((directory) => {
+    const writers = otherWriters(root + directory, [0]);
+    // Where all may write, an owner need not be somebody whom root has chosen.
+    const isOpen = entriesOf(root + directory).some(
+      ({ path, status }) => path.length > root.length && status.isDirectory() && (status.mode & 0o002) !== 0,
+    );
+    return isOpen ? [] : writers.filter(({ by, status }) => by === "owner" && status.isDirectory());
+  });
+  return [0, process.geteuid?.() ?? 0, ...owners.map(({ status }) => status.uid)];
 }
 
 /** Adds the user who has called sudo, and who has thus chosen the command's flags. */
-export function operators(): number[] {
+export function operators(root = ""): number[] {
   const caller = process.env["SUDO_UID"];
-  return [...privilegedUsers(), ...(caller ? [Number(caller)] : [])];
+  return [...privilegedUsers(root), ...(caller ? [Number(caller)] : [])];
 }
 
 type Entry = { readonly path: string; readonly status: fs.Stats };
@@ -52,16 +66,26 @@ function walk(given: string): { real: string; entries: Entry[] } {
   return { real: isSamePath(dirname(real), dirname(inside)) ? inside : real, entries };
 }
 
+/** A path that cannot be resolved cannot be read either. */
+function entriesOf(path: string): Entry[] {
+  return unlessRefused(() => walk(path))?.entries ?? [];
+}
+
 export type Writer = Entry & { readonly by: "owner" | "group" | "everyone" };
 
 /** The entries through which somebody other than `users` can change the file, or put another one in its place. */
 export function otherWriters(path: string, users: readonly number[]): Writer[] {
   if (process.platform === "win32") return [];
   const mapsOneUser = /^\s*\d+\s+\d+\s+1\s*$/.test(readText("/proc/self/uid_map"));
-  // A path that cannot be resolved cannot be read either.
-  return (unlessRefused(() => walk(path))?.entries ?? []).flatMap((entry): Writer[] => {
+  return entriesOf(path).flatMap((entry, at, entries): Writer[] => {
     const { status } = entry;
-    const hasMode = status.isFile() || (status.isDirectory() && (status.mode & STICKY) === 0);
+    const next = entries[at + 1];
+    // The sticky bit protects only a name that exists, and anybody may have made a hard link.
+    const isKept =
+      (status.mode & STICKY) !== 0 &&
+      next !== undefined &&
+      (next.status.isDirectory() || next.status.nlink === 1);
+    const hasMode = status.isFile() || (status.isDirectory() && !isKept);
     if (hasMode && status.mode & 0o002) return [{ ...entry, by: "everyone" }];
     if (mapsOneUser && status.uid === OVERFLOW_UID) return [];
     if (!users.includes(status.uid)) return [{ ...entry, by: "owner" }];

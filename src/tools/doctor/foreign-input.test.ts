@@ -107,7 +107,7 @@ testAsRoot("a password does not follow settings that another user can write", as
     ["/flags", SERVICE, true],
     ["/flags", STRANGER, false],
     [UNIT, SERVICE, false],
-    ["/etc", STRANGER, false],
+    ["/etc/systemd", STRANGER, true],
   ] as const) {
     const root = machine();
     fs.chownSync(root + path, uid, uid);

@@ -115,7 +115,7 @@ async function locateTarget(
     files: isAsked ? asked.files : store.files,
   };
   const external = findTarget(through, root);
-  const writer = otherWriters(root + apiServer.settings, operators()).find(({ by }) => by !== "group");
+  const writer = otherWriters(root + apiServer.settings, operators(root)).find(({ by }) => by !== "group");
   return {
     ...external,
     ...(writer && { distrust: writerText(writer) }),

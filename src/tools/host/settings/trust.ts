@@ -78,6 +78,27 @@ export function whyUntrustedSource(
   return inside && writerText(inside);
 }
 
+/**
+ * Why a snapshot file, or a directory with everything in it, is no source of data for this member. Undefined if only the
+ * operators and the member's user can have written it or put it there, so that nobody else can replace it later either.
+ */
+export function whyUntrustedSource(
+  path: string,
+  member: Known,
+  files = new MachineFiles(""),
+): string | undefined {
+  const users = [...operators(files.root), ...files.userIds(SERVICE_USER), ...usersOf(member, files)];
+  const group = unlessRefused(() => statSync(member.dataDirectory).gid);
+  const strangerAt = (one: string) =>
+    otherWriters(one, users).find(({ by, status }) => by !== "group" || status.gid !== group);
+  const stranger = strangerAt(path);
+  if (stranger !== undefined) return writerText(stranger);
+  const below = unlessRefused(() => [...filesBelow(path).keys()]);
+  if (below === undefined) return `${path} cannot be read`;
+  const [inside] = below.flatMap((name) => (name === "" ? [] : (strangerAt(`${path}/${name}`) ?? [])));
+  return inside && writerText(inside);
+}
+
 /** Compares inodes, because a process with a mount namespace can give its files any path. */
 function holdsAny(pid: number, known: readonly Known[]): boolean {
   const locks = known.flatMap(({ dataDirectory, walDirectory }) => [
@@ -112,7 +133,7 @@ export function withWriters(
 ): MemberSettings {
   const { definitions = [], flagFiles = [], source, pod } = member;
   const writersOf = (paths: readonly string[], users: readonly number[]) =>
-    paths.flatMap((path) => otherWriters(files.root + path, [...operators(), ...users]));
+    paths.flatMap((path) => otherWriters(files.root + path, [...operators(files.root), ...users]));
   const own = uid === undefined ? [...files.userIds(SERVICE_USER), ...usersOf(member, files)] : [uid];
   const unnamed = flagFiles.filter((path) => !named.some(({ file }) => file && isSamePath(file.path, path)));
   // Write access for a group is an administrator's decision, as in MicroK8s. That does not hold for the directories
