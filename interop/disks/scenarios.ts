@@ -136,7 +136,7 @@ async function deletedDirectory(scenario: Scenario): Promise<void> {
   await volume.sync();
   server.signal("SIGCONT");
   await until(() => server.log().includes(rewriteCommand(volume.path)), "the member's advice");
-  await mustRun(["sh", "-c", rewriteCommand(volume.path)]);
+  await mustRun([ownProgram("cairn"), ...rewriteCommand(volume.path).split(" ").slice(1)]);
   await writeRange(server, 50, 51);
   await cutPower();
   await server.restart();

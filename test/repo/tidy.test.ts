@@ -447,6 +447,23 @@ test("tools open, create, move and delete files only through src/node/guarded", 
   none(wrong);
 });
 
+test("no step, hint or log line has the operator run chown, mkdir or touch on a member's path", () => {
+  // These paths are root's own: the folder of rescue files, root's kubeconfig, and the drop-ins of a unit.
+  const allowed =
+    /^(mkdir -p (\$\{(RESCUE_DIRECTORY|folder)\}|\/var\/backups )|chown --reference="\$\(dirname)/;
+  const command = /\b(chown|chgrp|mkdir|touch|install -d) +(-|\$\{|['"]?\/).*/g;
+  const printing = [
+    ...product.filter(({ path }) => !path.startsWith("src/tools/lab/engine/")),
+    ...files.filter(({ path }) => /^docs\/(runbook|operations|recovery|doctor)\.md$/.test(path)),
+  ];
+  const wrong = printing.flatMap(({ path, text }) =>
+    (text.match(command) ?? [])
+      .filter((found) => !allowed.test(found))
+      .map((found) => `${path}: "${found}" follows the user's links: advise cairn member repair-directory`),
+  );
+  none(wrong);
+});
+
 test("our own files are reached in a way that also works in the single executable", () => {
   const byPath = /new Worker\(|process\.execPath|readFile(Sync)?\(\s*(new URL|join\(packageRoot)/;
   const wrong = product

@@ -24,10 +24,10 @@ function withServers(
   });
 }
 
-/** Returns the command that the member logs. */
+/** Returns the arguments of the command that the member logs. */
 async function empty(server: Server): Promise<string> {
   const from = server.log().length;
-  const command = () => /mkdir -p \S+ && touch \S+REWRITE/.exec(server.log().slice(from))?.[0];
+  const command = () => /cairn (member repair-directory \S+ --apply)/.exec(server.log().slice(from))?.[1];
   rmSync(join(server.options.dataDir, "member"), { recursive: true, maxRetries: 3 });
   await until(() => command() !== undefined, "the member's advice");
   return command()!;
@@ -43,7 +43,7 @@ async function emptied(servers: readonly Server[]): Promise<void> {
     "save",
     `${first.options.dataDir}.db`,
   ]);
-  for (const command of commands) await mustRun(["sh", "-c", command]);
+  for (const command of commands) await mustRun([ownProgram("cairn"), ...command.split(" ")]);
   for (const server of servers) await until(() => server.log().includes("resuming writes"), "the new files");
   await writeRange(first, 20, 30);
   await killAll(servers);

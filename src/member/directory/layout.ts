@@ -57,5 +57,5 @@ export async function lastLogDirectory(disk: Disk, dataDirectory: string): Promi
 export const REWRITE_REQUEST = "REWRITE";
 
 export function rewriteCommand(data: string): Shell {
-  return sh`mkdir -p ${data} && touch ${`${data}/${REWRITE_REQUEST}`}`;
+  return sh`cairn member repair-directory --data-dir=${data} --apply`;
 }

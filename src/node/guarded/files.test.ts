@@ -4,8 +4,12 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { test } from "node:test";
+import fc from "fast-check";
 import { diskStep } from "../../storage/log/errors.ts";
+import { unlessRefused } from "../host/unless-refused.ts";
+import { fuzzRuns } from "../testing/fuzz-runs.ts";
 import { AS_ROOT, SERVICE, serviceDirectory, serviceLink, twoUsers } from "../testing/other-user.ts";
+import { ownedTrees, plant } from "../testing/owned-trees.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { guardedDisk } from "./disk.ts";
 import * as guarded from "./files.ts";
@@ -121,3 +125,26 @@ test(
     assert.deepEqual(owners, [SERVICE.uid, 0, 0]);
   },
 );
+
+test("giving a tree away changes no owner outside it, whatever links it has", AS_ROOT, () => {
+  const { top, home } = twoUsers();
+  const property = fc.property(ownedTrees, fc.nat(), (tree, pick) => {
+    const paths = plant(fs.mkdtempSync(`${top}/tree-`), tree);
+    const directories = paths.filter((path) => fs.lstatSync(path).isDirectory());
+    const given = directories[pick % directories.length] ?? home;
+    // Only root can have made a hard link in a directory that only root can write.
+    const rootsLinks = paths.flatMap((path) => {
+      const { uid, mode } = fs.statSync(`${path.slice(0, path.lastIndexOf("/"))}`);
+      return path.startsWith(`${given}/`) && uid === 0 && (mode & 0o022) === 0 ? fs.lstatSync(path).ino : [];
+    });
+    const outside = paths.filter(
+      (path) => !`${path}/`.startsWith(`${given}/`) && !rootsLinks.includes(fs.lstatSync(path).ino),
+    );
+    const owners = () => outside.map((path) => fs.lstatSync(path).uid);
+    const before = owners();
+    unlessRefused(() => guarded.giveTree(given, SERVICE, { isMeant: () => true, isRecursive: true }));
+    assert.deepEqual(owners(), before);
+    if (tree.every(({ kind }) => kind !== "hard link")) assert.equal(fs.statSync(given).uid, SERVICE.uid);
+  });
+  fc.assert(property, { numRuns: fuzzRuns({ short: 100, long: 5000 }) });
+});

@@ -6,7 +6,7 @@ import { syncName } from "../durable-files.ts";
 import { FILE_BYTES_MAX } from "../read-text.ts";
 import { fsyncDirectoryBlocking } from "../sync-directory.ts";
 import { asUser, isRoot, type User } from "./user.ts";
-import { codeOf, descriptorPath, fileError, type Goal, reach } from "./walk.ts";
+import { codeOf, descriptorPath, fileError, type Goal, O_PATH, reach } from "./walk.ts";
 
 const {
   O_RDONLY,
@@ -176,15 +176,21 @@ function copyBytes(source: number, target: number): void {
     fs.writeFileSync(target, chunk.subarray(0, count));
 }
 
-/** The regular files below a directory, by relative path. Node's recursive readdir would go round in a loop of links. */
+/** The regular files below a directory, by relative path. */
 export function filesBelow(directory: string): Map<string, fs.Stats> {
-  const [found, seen, names] = [new Map<string, fs.Stats>(), new Set<string>(), [""]];
+  return new Map(
+    [...entriesBelow(directory)].flatMap(([name, stats]) => (stats?.isFile() ? [[name, stats]] : [])),
+  );
+}
+
+/** Includes the directory itself as "". A dangling link has no status. Node's recursive readdir would go round in a loop of links. */
+export function entriesBelow(directory: string): Map<string, fs.Stats | undefined> {
+  const [found, seen, names] = [new Map<string, fs.Stats | undefined>(), new Set<string>(), [""]];
   for (const name of names) {
     const path = join(directory, name);
-    if (!fs.existsSync(path)) continue;
-    const stats = statSync(path);
-    if (stats.isFile()) found.set(name, stats);
-    if (!stats.isDirectory() || seen.has(`${stats.dev} ${stats.ino}`)) continue;
+    const stats = fs.existsSync(path) ? statSync(path) : undefined;
+    found.set(name, stats);
+    if (!stats?.isDirectory() || seen.has(`${stats.dev} ${stats.ino}`)) continue;
     seen.add(`${stats.dev} ${stats.ino}`);
     for (const each of readdirSync(path)) names.push(join(name, each));
     if (names.length > ENTRIES_MAX)
@@ -202,6 +208,42 @@ export function giveDirectory(path: string, owner: User | undefined): void {
     const isMeant = target === path || dev !== fs.statSync(`${target}/..`).dev;
     if (uid === 0 && (isMeant || fs.readdirSync(target).length === 0)) giveTo(owner, `${target}/.`);
   });
+}
+
+/**
+ * Gives a directory to `owner`, if `isMeant` accepts the names in it, and with `isRecursive` all that is below it. It follows
+ * no link below the directory, and through another user's link it gives nothing. Each entry is changed by its descriptor.
+ */
+export function giveTree(
+  path: string,
+  owner: User,
+  { isMeant, isRecursive }: { isMeant: (names: readonly string[]) => boolean; isRecursive: boolean },
+): void {
+  let count = 0;
+  const give = (entry: string, shown: string, directory?: fs.Stats): void =>
+    closing(fs.openSync(entry, O_PATH | (directory ? fs.constants.O_NOFOLLOW : 0)), (fd) => {
+      const [held, stats] = [descriptorPath(fd), fs.fstatSync(fd)];
+      if (held === undefined) throw fileError("ENOPROC", "owners can be changed safely only with /proc");
+      if (++count > ENTRIES_MAX) throw fileError("ETOOMANY", `${path} has more than ${ENTRIES_MAX} entries`);
+      if (stats.isDirectory()) {
+        const names = fs.readdirSync(held);
+        if (directory === undefined && stats.uid !== owner.uid && !isMeant(names))
+          throw fileError("ENOTMEANT", `${shown} does not look like a member's directory`);
+        // The content comes first, while the new owner cannot yet add to it.
+        for (const name of isRecursive ? names : []) give(`${held}/${name}`, join(shown, name), stats);
+      } else if (!stats.isFile() || directory === undefined) return;
+      if (stats.uid === owner.uid) return;
+      // A name that was removed after the file was opened no longer counts in nlink.
+      const hasOtherName =
+        stats.isFile() && (stats.nlink > 1 || fs.readlinkSync(held).endsWith(" (deleted)"));
+      if (hasOtherName && (directory!.uid !== 0 || (directory!.mode & 0o022) !== 0))
+        throw fileError(
+          "EFOREIGNLINK",
+          `${shown} is a hard link that another user may have made: replace it with a copy`,
+        );
+      fs.chownSync(held, owner.uid, owner.gid);
+    });
+  at(path, "target", (target) => give(target, path));
 }
 
 export function statSync(path: string): fs.Stats {

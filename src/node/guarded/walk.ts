@@ -1,16 +1,18 @@
-// Resolves a path for root, one name at a time. An entry that another user could replace is held by a descriptor, and is
-// used only through it. Another user's link is followed by the kernel with that user's rights, never with root's.
+// Resolves paths one name at a time. `reach` does so for root's file calls: an entry that another user could replace is held
+// by a descriptor, and another user's link is followed with that user's rights, never with root's. `trace` only reports the way.
 import * as fs from "node:fs";
+import { isAbsolute, join } from "node:path";
 import { readText } from "../read-text.ts";
 import { accountOf, asUser, isRoot, NOBODY, type User } from "./user.ts";
 
 /** Linux's flag for a descriptor that holds an entry without opening it. Node does not export it. */
-const O_PATH = 0o1000_0000;
-const STICKY = 0o1000;
+export const O_PATH = 0o1000_0000;
+export const STICKY = 0o1000;
 const PROC_MAGIC = 0x9fa0;
 /** MAXSYMLINKS in Linux. */
 const LINKS_MAX = 40;
 const TICK_MILLIS_MAX = 20;
+export const THROUGH_PROCESS: RegExp = /^\/proc\/\d+\/(root|cwd)(?=\/|$)/;
 
 /** `path` leads to the same entry for as long as the walk is open. */
 type Held = { readonly path: string; readonly stats: fs.Stats };
@@ -52,6 +54,62 @@ export function reach<T>(path: string, goal: Goal, use: (reached: Reached) => T)
     throw walk.explained(error);
   } finally {
     walk.close();
+  }
+}
+
+/** What an entry turns out to be: a place to go on from, a link whose text leads on, or the end of the walk. */
+type Turn<Place> = { readonly at: Place; readonly isEnd?: boolean } | { readonly target: string };
+
+/** Follows a path as the kernel does. Returns the place where it ends, and the names that were not entered. */
+function walkPath<Place>(
+  path: string,
+  startOf: (path: string) => Place,
+  enter: (at: Place, name: string, isLast: boolean) => Turn<Place>,
+): { at: Place; rest: string[] } {
+  const rest = namesIn(path);
+  let at = startOf(path);
+  for (let links = 0; rest.length > 0; ) {
+    const turn = enter(at, rest.shift()!, rest.length === 0);
+    if ("at" in turn) {
+      at = turn.at;
+      if (turn.isEnd) break;
+    } else {
+      if (++links > LINKS_MAX) throw fileError("ELOOP", `${path} has too many symbolic links`);
+      rest.unshift(...namesIn(turn.target));
+      if (turn.target.startsWith("/")) at = startOf(turn.target);
+    }
+  }
+  return { at, rest };
+}
+
+export type Entry = { readonly path: string; readonly status: fs.Stats };
+
+/**
+ * Resolves a path, also through dangling links, and returns every existing entry on the way. A path into a container stays
+ * in that container, where it is `inside`. The result is a report: a file call that relies on it must still use `reach`.
+ */
+export function trace(given: string): { real: string; inside: string; entries: Entry[] } {
+  const path = isAbsolute(given) ? given : `${process.cwd()}/${given}`;
+  const prefix = THROUGH_PROCESS.exec(path)?.[0];
+  const root = prefix?.replace(/cwd$/, "root") ?? "/";
+  const start = prefix?.endsWith("cwd") ? fs.readlinkSync(prefix) : "";
+  const entries: Entry[] = [];
+  const enter = (directory: string, name: string): Turn<string> => {
+    const at = join(directory, name);
+    const status = at === "/" ? undefined : statusOf(join(root, at));
+    if (status !== undefined) entries.push({ path: join(root, at), status });
+    return status?.isSymbolicLink() ? { target: fs.readlinkSync(join(root, at)) } : { at };
+  };
+  const inside = walkPath(start + path.slice(prefix?.length), () => "/", enter).at;
+  return { real: join(root, inside), inside, entries };
+}
+
+/** Undefined if the entry is missing, or hidden from this user. */
+function statusOf(path: string): fs.Stats | undefined {
+  try {
+    return fs.lstatSync(path);
+  } catch {
+    return undefined;
   }
 }
 
@@ -97,38 +155,37 @@ class Walk {
   }
 
   #resolve(goal: Goal): Reached {
-    const names = namesIn(this.#path);
-    let at = startOf(this.#path);
-    for (let links = 0; names.length > 0; ) {
-      const name = names.shift()!;
-      const path = `${at.path === "/" ? "" : at.path}/${name}`;
+    let isEntry = false;
+    const { at, rest } = walkPath(this.#path, startOf, (directory, name, isLast) => {
+      const path = `${directory.path === "/" ? "" : directory.path}/${name}`;
       this.#lastPath = path;
-      if (goal === "entry" && names.length === 0) return { path };
-      const isExposed = isReplaceable(at.stats, path);
-      this.#isExposed ||= isExposed;
-      const next = isExposed ? this.#hold(path, "entry") : { path, stats: fs.lstatSync(path) };
-      if (!next.stats.isSymbolicLink()) {
-        // Without fs.protected_hardlinks, a user can give any file a second name in a directory of that user.
-        const isSecondName = next.stats.isFile() && next.stats.nlink > 1 && next.stats.uid !== at.stats.uid;
-        if (isSecondName && isOtherUser(at.stats) && readText("/proc/sys/fs/protected_hardlinks") !== "1\n")
-          this.#link = { name, user: accountOf(at.stats) };
-        at = next;
-      } else if (++links > LINKS_MAX) throw fileError("ELOOP", `${this.#path} has too many symbolic links`);
-      // A link such as /proc/PID/root is the kernel's, and its text does not say where it leads.
-      else if (fs.statfsSync(at.path).type === PROC_MAGIC) at = this.#hold(path, "target");
-      else {
-        const target = fs.readlinkSync(path);
-        const author = authorOf(next.stats, at.stats, target);
-        if (author !== undefined) at = this.#follow(at, name, accountOf(author));
-        else {
-          if (isExposed) requireSettled(path, next.stats, target);
-          names.unshift(...namesIn(target));
-          if (target.startsWith("/")) at = startOf(target);
-        }
-      }
-      if (this.#link !== undefined) return { path: [at.path, ...names].join("/"), user: this.#link.user };
+      isEntry = goal === "entry" && isLast;
+      if (isEntry) return { at: { ...directory, path } };
+      const turn = this.#enter(directory, name, path);
+      return { ...turn, isEnd: this.#link !== undefined };
+    });
+    if (this.#link !== undefined) return { path: [at.path, ...rest].join("/"), user: this.#link.user };
+    return { path: at.path + (!isEntry && this.#path.endsWith("/") ? "/" : "") };
+  }
+
+  #enter(at: Held, name: string, path: string): Turn<Held> {
+    const isExposed = isReplaceable(at.stats, path);
+    this.#isExposed ||= isExposed;
+    const next = isExposed ? this.#hold(path, "entry") : { path, stats: fs.lstatSync(path) };
+    if (!next.stats.isSymbolicLink()) {
+      // Without fs.protected_hardlinks, a user can give any file a second name in a directory of that user.
+      const isSecondName = next.stats.isFile() && next.stats.nlink > 1 && next.stats.uid !== at.stats.uid;
+      if (isSecondName && isOtherUser(at.stats) && readText("/proc/sys/fs/protected_hardlinks") !== "1\n")
+        this.#link = { name, user: accountOf(at.stats) };
+      return { at: next };
     }
-    return { path: at.path + (this.#path.endsWith("/") ? "/" : "") };
+    // A link such as /proc/PID/root is the kernel's, and its text does not say where it leads.
+    if (fs.statfsSync(at.path).type === PROC_MAGIC) return { at: this.#hold(path, "target") };
+    const target = fs.readlinkSync(path);
+    const author = authorOf(next.stats, at.stats, target);
+    if (author !== undefined) return { at: this.#follow(at, name, accountOf(author)) };
+    if (isExposed) requireSettled(path, next.stats, target);
+    return { target };
   }
 
   #follow(directory: Held, name: string, user: User): Held {

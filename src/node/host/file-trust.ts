@@ -1,19 +1,12 @@
 // Finds out who can change what a path leads to, from the owners and modes of all its directories and links. It never
 // opens the file itself.
 import * as fs from "node:fs";
-import { basename, dirname, isAbsolute, join } from "node:path";
+import { basename, dirname, join } from "node:path";
+import { NOBODY } from "../guarded/user.ts";
+import { type Entry, O_PATH, STICKY, THROUGH_PROCESS, trace } from "../guarded/walk.ts";
 import { readText } from "../read-text.ts";
 import { isSamePath } from "./same-path.ts";
 import { unlessRefused } from "./unless-refused.ts";
-
-/** The kernel's limit. */
-const LINKS_MAX = 40;
-/** The owner that a user namespace shows for users that it does not map, such as the host's root. */
-const OVERFLOW_UID = 65534;
-const STICKY = 0o1000;
-/** Opens a directory that may be entered but not listed. Node does not export this flag of Linux. */
-const O_PATH = 0o10000000;
-const THROUGH_PROCESS = /^\/proc\/\d+\/(root|cwd)(?=\/|$)/;
 
 /** The kubelet and systemd run as root whatever is declared in these directories. */
 const ROOT_CODE_DIRECTORIES = ["/etc/kubernetes/manifests", "/etc/systemd/system"];
@@ -40,35 +33,9 @@ export function operators(root = ""): number[] {
   return [...privilegedUsers(root), ...(caller ? [Number(caller)] : [])];
 }
 
-type Entry = { readonly path: string; readonly status: fs.Stats };
-
-/** Resolves a path, and returns every existing entry on the way. A path into a container stays in that container. */
-function walk(given: string): { real: string; entries: Entry[] } {
-  const path = isAbsolute(given) ? given : `${process.cwd()}/${given}`;
-  const prefix = THROUGH_PROCESS.exec(path)?.[0];
-  const root = prefix?.replace(/cwd$/, "root") ?? "/";
-  const start = prefix?.endsWith("cwd") ? fs.readlinkSync(prefix) : "";
-  const names = (start + path.slice(prefix?.length)).split("/");
-  const entries: Entry[] = [];
-  let [inside, links] = ["/", 0];
-  for (let name = names.shift(); name !== undefined; name = names.shift()) {
-    inside = join(inside, name);
-    if (inside === "/") continue;
-    const status = unlessRefused(() => fs.lstatSync(join(root, inside)));
-    if (status !== undefined) entries.push({ path: join(root, inside), status });
-    if (!status?.isSymbolicLink()) continue;
-    if (++links > LINKS_MAX) throw new Error("too many levels of symbolic links");
-    const target = fs.readlinkSync(join(root, inside));
-    names.unshift(...target.split("/"));
-    inside = isAbsolute(target) ? "/" : dirname(inside);
-  }
-  const real = join(root, inside);
-  return { real: isSamePath(dirname(real), dirname(inside)) ? inside : real, entries };
-}
-
 /** A path that cannot be resolved cannot be read either. */
 function entriesOf(path: string): Entry[] {
-  return unlessRefused(() => walk(path))?.entries ?? [];
+  return unlessRefused(() => trace(path))?.entries ?? [];
 }
 
 export type Writer = Entry & { readonly by: "owner" | "group" | "everyone" };
@@ -87,7 +54,7 @@ export function otherWriters(path: string, users: readonly number[]): Writer[] {
       (next.status.isDirectory() || next.status.nlink === 1);
     const hasMode = status.isFile() || (status.isDirectory() && !isKept);
     if (hasMode && status.mode & 0o002) return [{ ...entry, by: "everyone" }];
-    if (mapsOneUser && status.uid === OVERFLOW_UID) return [];
+    if (mapsOneUser && status.uid === NOBODY) return [];
     if (!users.includes(status.uid)) return [{ ...entry, by: "owner" }];
     return hasMode && isSharedWithGroup(status) ? [{ ...entry, by: "group" }] : [];
   });
@@ -112,7 +79,8 @@ export function writerText({ path, status, by }: Writer): string {
 /** Follows symbolic links. Throws if another user's link leads to something that is not that user's. */
 export function resolveLinks(path: string): string {
   if (process.platform === "win32") return unlessRefused(() => fs.realpathSync(path)) ?? path;
-  const { real, entries } = walk(path);
+  const { real: outside, inside, entries } = trace(path);
+  const real = isSamePath(dirname(outside), dirname(inside)) ? inside : outside;
   const allowed = [...operators(), entries.findLast(({ status }) => !status.isSymbolicLink())?.status.uid];
   const link = entries.find(({ status }) => status.isSymbolicLink() && !allowed.includes(status.uid));
   if (link === undefined) return real;

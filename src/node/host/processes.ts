@@ -85,6 +85,12 @@ export function openFiles(pid: number): OpenFile[] {
   });
 }
 
+/** Whether the `path` of an open file means the same to this process. `link` is that of an `OpenFile`. */
+export function isOnOurMount(link: string): boolean {
+  const id = /^mnt_id:\s*(\d+)/m.exec(readText(link.replace("/fd/", "/fdinfo/")))?.[1];
+  return id !== undefined && `\n${readText("/proc/self/mountinfo")}`.includes(`\n${id} `);
+}
+
 export function descriptors(pid: number): { readonly used: number; readonly limit: number } | undefined {
   const limit = /^Max open files\s+(\d+)/m.exec(readText(`/proc/${pid}/limits`))?.[1];
   const used = entries(`/proc/${pid}/fd`).length;

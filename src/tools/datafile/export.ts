@@ -46,7 +46,7 @@ export async function lastWalDirectory(dataDirectory: string): Promise<string> {
   if (fs.existsSync(logDirectory(dataDirectory, ""))) return "";
   const last = (await lastLogDirectory(readOnlyDisk(), dataDirectory)) ?? "";
   if (!isAbsolute(last) || last.endsWith(logDirectory("", ""))) return "";
-  return recordedWalDirectory(dataDirectory, join(dataDirectory, MARKER, NOTICE_NAME), dirname(last));
+  return recordedWalDirectory(join(dataDirectory, MARKER, NOTICE_NAME), dirname(last));
 }
 
 /** Creates the file `path`. The caller removes it after a failure. */

@@ -8,6 +8,7 @@ import type { TestContext } from "node:test";
 import { FILE_BYTES_MAX } from "../../node/read-text.ts";
 import { linuxOnly, rootOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
+import { deletedFileOf, useOf } from "../host/data-directory/use.ts";
 import { runProgram } from "../host/procedure/programs.ts";
 import { findMembers, merged } from "../host/settings/discovery.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
@@ -15,6 +16,7 @@ import { findPrograms } from "../host/settings/programs.ts";
 import { editFile } from "../member/configuration.ts";
 import { runExecPlugin } from "./collect/kubernetes/exec-plugin.ts";
 import { readKubeconfig } from "./collect/kubernetes/kubeconfig.ts";
+import { type LocalMember, skippedProcesses } from "./collect/local-members.ts";
 import { type Asked, findOnMachine } from "./target.ts";
 import { asking } from "./testing/defaults.ts";
 
@@ -94,6 +96,26 @@ testAsRoot("root in a container is a member only if its directory is named", asy
     );
 });
 
+testAsRoot("every etcd process that is not examined is named as skipped", async (t) => {
+  const pids = [await lookalike(t, { uid: STRANGER }), await lookalike(t, {})];
+  const found = await findMembers(temporaryDirectory());
+  const skipped = (examined: LocalMember[]) => skippedProcesses(found, examined, []).map(({ pid }) => pid);
+  assert.ok(pids.every((pid) => skipped([]).includes(pid)));
+  assert.ok(!skipped([{ flags: {}, pid: pids[1] }]).includes(pids[1]!));
+});
+
+testAsRoot("a stranger's deleted file with the path of the database is no evidence", async (t) => {
+  if (spawnSync("unshare", ["-m", "true"]).status !== 0) return t.skip("needs namespaces");
+  const place = { dataDirectory: `${machine()}/data`, walDirectory: "" };
+  const forge = `mount -t tmpfs none "$0"; exec 9>"$0/db"; rm "$0/db"; exec setpriv --reuid=${STRANGER} "$@"`;
+  const prefix = ["unshare", "-m", "bash", "-ec", forge, `${place.dataDirectory}/member/snap`];
+  assert.ok(deletedFileOf(await lookalike(t, { prefix })));
+  assert.deepEqual((await useOf(place)).pids, []);
+  const pid = await lookalike(t, { uid: STRANGER, holds: `${place.dataDirectory}/member/snap/db` });
+  fs.rmSync(place.dataDirectory, { recursive: true });
+  assert.deepEqual((await useOf(place)).pids, [pid]);
+});
+
 testAsRoot("another user's process is not the node's API server", async (t) => {
   const root = temporaryDirectory({
     "/etc/systemd/system/kube-apiserver.service": "[Service]\nExecStart=/bin/kube-apiserver",
@@ -116,6 +138,19 @@ testAsRoot("a password does not follow settings that another user can write", as
     await findOnMachine({ ...LOGIN, endpoints: ["http://127.0.0.1:2"] }, root);
   }
 });
+
+testAsRoot(
+  "the owner of the kubelet's manifests is trusted, unless anybody could have become it",
+  async () => {
+    const pod = { metadata: { name: "etcd" }, spec: { containers: [{ name: "etcd", command: ["etcd"] }] } };
+    const root = temporaryDirectory({ "/etc/kubernetes/manifests/etcd.yaml": JSON.stringify(pod) });
+    const distrust = async () => (await findMembers(root)).members.find((one) => one.pod)!.distrust;
+    for (const path of ["", "/manifests"]) fs.chownSync(`${root}/etc/kubernetes${path}`, STRANGER, STRANGER);
+    assert.equal(await distrust(), undefined);
+    fs.chmodSync(`${root}/etc`, 0o1777);
+    assert.match((await distrust())!, /user 61002 can change/);
+  },
+);
 
 test("a password is not sent to an address that is only a guess", async () => {
   // This host may have a real member at the default address.

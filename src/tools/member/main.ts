@@ -11,6 +11,7 @@ import { join } from "./join.ts";
 import { restart, stop } from "./lifecycle.ts";
 import { list } from "./list.ts";
 import { remove } from "./remove.ts";
+import { repairDirectory } from "./repair-directory.ts";
 import { setAddress } from "./set-address.ts";
 import { start } from "./start.ts";
 import { switchServer } from "./switch.ts";
@@ -160,6 +161,20 @@ needs.`,
       string("program", "the new executable, unless the member is a static pod"),
     ],
     run: withLocalMember("other", switchServer),
+  },
+  {
+    use: "repair-directory",
+    short: "Gives the data directory to the member's user, or has deleted files written again",
+    long: `
+Gives the data directory and the member's files to the user that the member runs as. If Cairn still
+runs on files that were deleted, it creates the directory, and asks the member to write them again.
+No data is lost. It follows no link of that user to another user's files, and refuses a directory
+that this user has chosen but does not own.`,
+    example: "  cairn member repair-directory --apply",
+    args: noName,
+    commonFlags: ["apply"],
+    flags: [APPLY],
+    run: withLocalMember("list", repairDirectory),
   },
   {
     use: "clean",

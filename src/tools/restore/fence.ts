@@ -48,7 +48,7 @@ export function readFence(local: MemberDirectories): Fence | undefined {
 function walDirectoryOf({ walDirectory }: Fence, local: MemberDirectories): string {
   const { dataDirectory } = local;
   if (local.walDirectory === "")
-    return recordedWalDirectory(dataDirectory, join(dataDirectory, RESTORE_FENCE), walDirectory);
+    return recordedWalDirectory(join(dataDirectory, RESTORE_FENCE), walDirectory);
   if (isSamePath(walDirectory || join(dataDirectory, "member/wal"), local.walDirectory))
     return walDirectory && local.walDirectory;
   throw new Refusal(

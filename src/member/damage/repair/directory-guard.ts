@@ -182,7 +182,7 @@ export class DirectoryGuard implements FlushGate {
     if (count === 0) {
       this.#report(
         `${options.walDirectory || options.dataDirectory} was emptied, and stays empty if the member is stopped now`,
-        `if that was an accident, do not stop the member. It writes its files again when you run, as its user: ${rewriteCommand(options.dataDirectory)}`,
+        `if that was an accident, do not stop the member. It writes its files again once the file ${REWRITE_REQUEST} is there, which this command creates: ${rewriteCommand(options.dataDirectory)}`,
       );
       return false;
     }

@@ -128,6 +128,11 @@ export function startStep(
   return { text, command: supervise(observation, "start", name, others), on: name };
 }
 
+/** Root's own chown, mkdir or touch would follow the links of the member's user. */
+export function repairDirectoryStep(observation: Observation, name: string, text: string): Step {
+  return { text, command: cairnCommand(observation, name, sh`member repair-directory --apply`), on: name };
+}
+
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {
   return { text, command: supervise(observation, "stop", name), on: name, destructive: true };
 }

@@ -5,12 +5,20 @@ import { isSamePath } from "../../../node/host/same-path.ts";
 import { readText } from "../../../node/read-text.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../../host/settings/discovery.ts";
-import type { FoundMembers, MemberFlags, MemberSettings } from "../../host/settings/member-settings.ts";
+import type {
+  FoundMembers,
+  IgnoredProcess,
+  MemberFlags,
+  MemberSettings,
+} from "../../host/settings/member-settings.ts";
 import { defaultDirectory, memberPaths, readState } from "../../lab-state/layout.ts";
 import { parseFlags } from "../../lab-state/member-flags.ts";
 import type { MemberView } from "../observation.ts";
 
 export type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
+
+export type Processes = Pick<FoundMembers, "members" | "ignored">;
+export const NO_PROCESSES: Processes = { members: [], ignored: [] };
 
 type Named = {
   readonly configFile?: string;
@@ -35,14 +43,29 @@ export async function findWithNamed(
 export async function localMembers(
   root: string,
   named: Named = {},
-): Promise<Omit<FoundMembers, "members"> & { members: readonly LocalMember[] }> {
+): Promise<{ members: readonly LocalMember[]; problems: readonly string[]; processes: Processes }> {
   const found = await findWithNamed(root, named);
   const chosen = named.configFile
     ? [await configuredMember(named.configFile, found.members)]
     : labMembers(found.members.filter(({ kind }) => kind === "process"));
-  return chosen
-    ? { members: chosen, problems: [], ignored: [] }
-    : { ...found, members: merged(found.members) };
+  // A lab's nodes see the processes of the real machine.
+  const processes = chosen && !named.configFile ? NO_PROCESSES : found;
+  return { members: chosen ?? merged(found.members), problems: chosen ? [] : found.problems, processes };
+}
+
+/** The etcd processes of the machine that are not believed, or that are neither examined nor at a responding address. */
+export function skippedProcesses(
+  { members, ignored }: Processes,
+  examined: readonly LocalMember[],
+  views: readonly MemberView[],
+): IgnoredProcess[] {
+  const responding = views.filter(({ reachable }) => reachable).map(({ endpoint }) => endpoint);
+  const others = members.flatMap(({ pid, flags }) =>
+    pid === undefined || examined.some((one) => one.pid === pid) || isAt(flags, responding)
+      ? []
+      : { pid, text: `process ${pid} is not at an address of this cluster` },
+  );
+  return [...ignored, ...others];
 }
 
 function settingsOfFile(path: string): Promise<MemberSettings> {

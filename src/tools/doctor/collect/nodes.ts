@@ -18,12 +18,7 @@ import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
 import { installationOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
-import type {
-  IgnoredProcess,
-  LogSource,
-  MemberFlagName,
-  MemberFlags,
-} from "../../host/settings/member-settings.ts";
+import type { LogSource, MemberFlagName, MemberFlags } from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { sum } from "../facts/api-view.ts";
@@ -35,7 +30,14 @@ import type { Cutoff, Deadline } from "./deadline.ts";
 import { directoryView, waitingIn } from "./directory.ts";
 import type { Stored } from "./hints.ts";
 import { known } from "./known.ts";
-import { type LocalMember, localMembers, usesDirectory, viewOf } from "./local-members.ts";
+import {
+  type LocalMember,
+  localMembers,
+  NO_PROCESSES,
+  skippedProcesses,
+  usesDirectory,
+  viewOf,
+} from "./local-members.ts";
 import { logCommand, supervisorOf } from "./local-target.ts";
 import { ownClock } from "./own-delay.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./process-logs.ts";
@@ -83,7 +85,7 @@ export class Nodes {
   readonly #ownUsage = new UsageMeter(process.pid);
   readonly #cpu: CpuTime | undefined = cpuTime();
   readonly #problems: string[] = [];
-  #ignored: readonly IgnoredProcess[] = [];
+  #processes = NO_PROCESSES;
   readonly #candidates: Promise<readonly Candidate[]>;
 
   constructor(options: NodeOptions) {
@@ -93,8 +95,8 @@ export class Nodes {
 
   async #find(): Promise<readonly Candidate[]> {
     const { dataDirectory, walDirectory, root = "" } = this.#options;
-    const { members: found, problems, ignored } = await localMembers(root, this.#options);
-    this.#ignored = ignored;
+    const { members: found, problems, processes } = await localMembers(root, this.#options);
+    this.#processes = processes;
     this.#problems.push(...problems);
     const named = found.filter((member) => usesDirectory(member, dataDirectory));
     const flags = { "data-dir": dataDirectory, ...(walDirectory && { "wal-dir": walDirectory }) };
@@ -163,14 +165,14 @@ export class Nodes {
       });
     for (const why of own.flatMap(({ distrust }) => distrust ?? []))
       gaps.push({ what: "whether the member's settings are genuine", why, advice: DISTRUST_ADVICE });
-    const serving = members.filter(({ reachable }) => reachable).map(({ endpoint }) => endpoint);
-    const ignored = this.#ignored.filter(({ claims }) => claims(serving));
-    if (ignored.length > 0 && own.every(({ pid }) => pid === undefined))
+    const skipped = skippedProcesses(this.#processes, own, members);
+    if (skipped.length > 0)
       gaps.push({
-        what: "a process that looks like a member",
+        what: `the etcd process ${skipped[0]!.pid}${skipped.length > 1 ? ` (and ${skipped.length - 1} more)` : ""}`,
         isSkipped: true,
-        why: ignoredText(ignored),
-        advice: "if it is this node's member, name its directory on the host with --data-dir",
+        why: ignoredText(skipped),
+        advice:
+          "to examine it, name its directory on the host with --data-dir, and its address with --endpoints",
       });
     return { nodes, gaps };
   }

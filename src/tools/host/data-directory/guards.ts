@@ -1,12 +1,12 @@
 // The checks that every command makes before it changes a data directory.
-import { lstatSync, statSync } from "node:fs";
-import { join, relative, resolve, sep } from "node:path";
-import { accountOf, asUser, isRoot } from "../../../node/guarded/user.ts";
+import { resolve } from "node:path";
+import { isRoot } from "../../../node/guarded/user.ts";
+import { operators, otherWriters } from "../../../node/host/file-trust.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
-import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { isOwnDirectory } from "../settings/chosen-paths.ts";
 import { settingsOf } from "../settings/discovery.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
-import type { DirectoryFacts, MemberDirectories, Owner } from "./facts.ts";
+import type { DirectoryFacts, MemberDirectories } from "./facts.ts";
 import { inspectDirectory, isReplica } from "./inspect.ts";
 
 /** Thrown if a directory must not be changed. The message names the next step. */
@@ -94,19 +94,14 @@ export function requireLogDirectory({ dataDirectory, logDirectory, isLogMissing 
 }
 
 /**
- * Returns a WAL directory that is named only by the file `record` of the data directory. Under root, it must belong to
+ * Returns a WAL directory that is named only by the file `record`. Under root, it must belong to
  * every user who could have written that file.
  */
-export function recordedWalDirectory(dataDirectory: string, record: string, walDirectory: string): string {
+export function recordedWalDirectory(record: string, walDirectory: string): string {
   if (walDirectory === "" || !isRoot()) return walDirectory;
-  const names = relative(dataDirectory, record).split(sep);
-  const way = names.map((_, at) => join(dataDirectory, ...names.slice(0, at + 1)));
-  const entries = [statSync(dataDirectory), ...way.map((path) => lstatSync(path))];
-  const writers = entries.filter(({ uid }) => uid !== 0);
-  const isOwnedBy = (user: Owner): boolean =>
-    unlessRefused(() => asUser(accountOf(user), () => statSync(walDirectory).uid)) === user.uid;
-  const isShared = entries.some((entry) => !entry.isSymbolicLink() && entry.mode & 0o022);
-  if (writers.length > 0 ? writers.every(isOwnedBy) : !isShared) return walDirectory;
+  const writers = otherWriters(record, operators());
+  if (writers.every(({ by, status }) => by === "owner" && isOwnDirectory(status.uid, walDirectory)))
+    return walDirectory;
   return refuse(
     `${record} names the WAL directory ${walDirectory}, but another user can write that file and does not own that directory. ` +
       "If the member's log really is there, specify it with --wal-dir (for etcdutl, make a snapshot with cairn export first)",

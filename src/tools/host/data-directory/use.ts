@@ -2,12 +2,14 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { guardedLocks } from "../../../node/guarded/disk.ts";
-import { filesOpenForWriting, processIds } from "../../../node/host/processes.ts";
+import { evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
+import { filesOpenForWriting, isOnOurMount, processIds } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { hasSocketLock } from "../../../node/socket-lock.ts";
 import { whyEtcdMayRun } from "../../../storage/etcdfile/import.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
+import { expectedOf } from "../settings/trust.ts";
 import type { MemberDirectories, Use } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 
@@ -16,14 +18,17 @@ export async function useOf({ dataDirectory, walDirectory, modelFacts }: MemberD
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);
   const locks = [`${dataDirectory}/member/snap/db`, ...[...logs].map((log) => join(log, LOCK_NAME))];
   const wal = walDirectory || `${dataDirectory}/member/wal`;
-  const isOurs = ({ link, path }: { link: string; path: string }): boolean => {
+  const isOurs = (pid: number, { link, path }: { link: string; path: string }): boolean => {
     const name = basename(path);
     if (name.endsWith(".wal")) return isSamePath(link, join(wal, name));
-    return locks.some((lock) =>
-      basename(lock) === name ? isSamePath(link, lock) : path === `${resolve(lock)} (deleted)`,
-    );
+    if (locks.some((lock) => basename(lock) === name && isSamePath(link, lock))) return true;
+    if (!locks.some((lock) => path === `${resolve(lock)} (deleted)`)) return false;
+    // A deleted file has only its path, and any user can give a file any path in a mount namespace.
+    const evidence = evidenceOf(pid);
+    const expected = expectedOf([{ dataDirectory, walDirectory }]);
+    return isOnOurMount(link) || (evidence !== undefined && whyForeign(evidence, expected) === undefined);
   };
-  const pids = processIds().filter((pid) => filesOpenForWriting(pid).some(isOurs));
+  const pids = processIds().filter((pid) => filesOpenForWriting(pid).some((file) => isOurs(pid, file)));
   if (pids.length > 0) return { state: "in-use", pids };
   // A process of another user or container can be detected only through its locks.
   const states = await Promise.all(locks.map(probe));

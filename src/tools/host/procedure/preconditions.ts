@@ -33,7 +33,7 @@ const BLOCKING = ["mount", "volume", "manifest-twice", "masked", "certificate"];
 /** These commands start the installed program on the present data. */
 const PLAIN_STARTS = ["start", "restart", "set-address"];
 /** Any command in neither list replaces the program or the data before it starts the member. */
-const WITHOUT_START = ["", "list", "remove", "stop", "clean"];
+const WITHOUT_START = ["", "list", "remove", "stop", "clean", "repair-directory"];
 
 /** The subcommand of `cairn member` in a command line, or "restore". It is "" for anything else. */
 export function verbOf(line: string): string {

@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { shellWords } from "../../../base/shell.ts";
+import { NOBODY } from "../../../node/guarded/user.ts";
 import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
 import { Refusal } from "./plan.ts";
 
@@ -10,8 +11,6 @@ export type Outcome =
   | { readonly ok: false; readonly problem: string; readonly isMissing: boolean };
 
 const OUTPUT_BYTES_MAX = 256 << 20;
-
-const NOBODY = 65534;
 
 /** A program that another user can replace, such as a member's executable, gets neither root's rights nor its variables. */
 function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.ProcessEnv } {

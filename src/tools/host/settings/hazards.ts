@@ -1,11 +1,13 @@
 // What is known to be wrong with a member's settings: dangerous flags, and what a start needs and the machine lacks. The
 // doctor reports these, and the commands refuse because of them. A file that this user may not read is not a blocker.
 
-import { readlinkSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { posix } from "node:path";
 import { type Shell, sh } from "../../../base/shell.ts";
+import { trace } from "../../../node/guarded/walk.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { nodeProcesses } from "../../../node/host/processes.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { keyPairProblem } from "./client-access.ts";
 import { etcdOf, hasCairnData } from "./installation.ts";
 import { keyFileDefects } from "./key-files.ts";
@@ -77,21 +79,10 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
   ];
 }
 
-/** Resolves the symbolic links in a path, including dangling ones, such as a link into a volume that is not mounted. */
-function linkedPath(path: string, files: MachineFiles, linksLeft = 40): string {
-  if (path === "/" || linksLeft === 0) return path;
-  const within = posix.join(linkedPath(posix.dirname(path), files, linksLeft), posix.basename(path));
-  try {
-    const target = posix.resolve(posix.dirname(within), readlinkSync(files.root + within));
-    return linkedPath(
-      target.startsWith(`${files.root}/`) ? target.slice(files.root.length) : target,
-      files,
-      linksLeft - 1,
-    );
-  } catch {
-    // It is not a link, or does not exist.
-    return within;
-  }
+/** Also resolves dangling links, such as one into a volume that is not mounted. */
+function linkedPath(path: string, { root }: MachineFiles): string {
+  const real = unlessRefused(() => trace(root + path).real) ?? path;
+  return real.startsWith(`${root}/`) ? real.slice(root.length) : real;
 }
 
 /** The mount points of /etc/fstab and of systemd's mount units, each with the file that names it. */
@@ -153,6 +144,6 @@ function wrongOwner(user: string | undefined, directory: string, files: MachineF
       return stat !== undefined && stat.uid !== uid && (stat.mode & 0o022) === 0;
     });
   if (path === undefined) return [];
-  const command = sh`chown -R ${user}: '${directory}'`;
+  const command = sh`cairn member repair-directory --apply`;
   return [{ reason: "permission", text: `it runs as ${user}, who is not the owner of ${path}`, command }];
 }

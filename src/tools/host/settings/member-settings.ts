@@ -101,8 +101,7 @@ export type MemberSettings = {
 export type IgnoredProcess = {
   /** "process 4711 runs as user 1000". It contains nothing that the process has chosen. */
   readonly text: string;
-  /** Whether its command line has one of these URLs. */
-  readonly claims: (urls: readonly string[]) => boolean;
+  readonly pid: number;
 };
 
 export type FoundMembers = {

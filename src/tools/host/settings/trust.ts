@@ -2,15 +2,14 @@
 // command line is read, and only to tell the operator about it.
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
-import { filesBelow } from "../../../node/guarded/files.ts";
+import { entriesBelow } from "../../../node/guarded/files.ts";
 import { operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
-import { evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
+import { type Expected, evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
 import { filesOpenForWriting, unverifiedProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
-import { isAt } from "./client-access.ts";
-import { flagsIn, serverArgs } from "./flags.ts";
+import { serverArgs } from "./flags.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { IgnoredProcess, MemberSettings } from "./member-settings.ts";
 
@@ -27,11 +26,7 @@ export function memberProcesses(
   known: readonly Known[],
   files: MachineFiles,
 ): { believed: MemberProcess[]; ignored: IgnoredProcess[] } {
-  const expected = {
-    users: [...files.userIds(SERVICE_USER), ...known.flatMap((member) => usersOf(member, files))],
-    // A unit that starts the member through a script is recognized only by its name.
-    isUnit: (name: string) => /^[^@]*(etcd|cairn)/.test(name) || known.some(({ unit }) => unit === name),
-  };
+  const expected = expectedOf(known, files);
   const holders: MemberProcess[] = [];
   const others: MemberProcess[] = [];
   const ignored: IgnoredProcess[] = [];
@@ -43,9 +38,17 @@ export function memberProcesses(
     const found = { pid, uid: evidence.uids[0]!, args };
     if (holdsAny(pid, known)) holders.push(found);
     else if (why === undefined) others.push(found);
-    else ignored.push({ text: `process ${pid} ${why}`, claims: (urls) => isAt(flagsIn(args), urls) });
+    else ignored.push({ pid, text: `process ${pid} ${why}` });
   }
   return { believed: [...holders, ...others], ignored };
+}
+
+export function expectedOf(known: readonly Known[], files = new MachineFiles("")): Expected {
+  return {
+    users: [...files.userIds(SERVICE_USER), ...known.flatMap((member) => usersOf(member, files))],
+    // A unit that starts the member through a script is recognized only by its name.
+    isUnit: (name) => /^[^@]*(etcd|cairn)/.test(name) || known.some(({ unit }) => unit === name),
+  };
 }
 
 /** The owner of the data controls the member anyway, unless any user could have created the directory. */
@@ -89,14 +92,11 @@ export function whyUntrustedSource(
 ): string | undefined {
   const users = [...operators(files.root), ...files.userIds(SERVICE_USER), ...usersOf(member, files)];
   const group = unlessRefused(() => statSync(member.dataDirectory).gid);
-  const strangerAt = (one: string) =>
-    otherWriters(one, users).find(({ by, status }) => by !== "group" || status.gid !== group);
-  const stranger = strangerAt(path);
-  if (stranger !== undefined) return writerText(stranger);
-  const below = unlessRefused(() => [...filesBelow(path).keys()]);
-  if (below === undefined) return `${path} cannot be read`;
-  const [inside] = below.flatMap((name) => (name === "" ? [] : (strangerAt(`${path}/${name}`) ?? [])));
-  return inside && writerText(inside);
+  const names = unlessRefused(() => [...entriesBelow(path).keys()]);
+  const stranger = (names ?? [""])
+    .flatMap((name) => otherWriters(`${path}/${name}`, users))
+    .find(({ by, status }) => by !== "group" || status.gid !== group);
+  return stranger ? writerText(stranger) : names ? undefined : `${path} cannot be read`;
 }
 
 /** Compares inodes, because a process with a mount namespace can give its files any path. */
@@ -152,4 +152,4 @@ export function withWriters(
   };
 }
 
-export const DISTRUST_ADVICE = "check the content, then give that path to root with chown and chmod go-w";
+export const DISTRUST_ADVICE = "check the content, then make root the only user who can change that path";

@@ -41,7 +41,7 @@ testFindings([
     observation: withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
     says: "critical",
     subject: "a",
-    text: "touch /var/lib/etcd/REWRITE",
+    text: "cairn member repair-directory",
   },
   {
     finding: "data.repaired",

@@ -5,8 +5,14 @@
 import { countOf } from "../../../../base/count-of.ts";
 import { rescueFile } from "../../../../base/rescue-file.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
-import { REWRITE_REQUEST } from "../../../../member/directory/layout.ts";
-import { cairnCommand, doctorStep, logStep, saveStep, showMetric } from "../../advice/member-commands.ts";
+import {
+  cairnCommand,
+  doctorStep,
+  logStep,
+  repairDirectoryStep,
+  saveStep,
+  showMetric,
+} from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
@@ -14,7 +20,7 @@ import { nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, withMetrics } from "../../judge.ts";
 import { HARDWARE } from "../../logs/signatures.ts";
-import type { MemberView, NodeView, Observation } from "../../observation.ts";
+import type { MemberView, Observation } from "../../observation.ts";
 import { lostValueStep } from "../../planner/recovery-steps.ts";
 
 const REPAIRS = "cairn_repairs_total";
@@ -140,9 +146,10 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
   const words = isAlone ? sh`restore ${rescueFile(observation.takenAt)}` : sh`member join`;
   const command = cairnCommand(observation, name, words);
   const text = "give it new files: run this dry run, and then the commands that it prints.";
+  const rewrite = `if the directory was moved, move it back. Otherwise let ${name} write its files again. Neither loses anything.`;
   const wayBack: Step[] = error
     ? [
-        node ? rewriteStep(node) : doctorStep(name),
+        node ? repairDirectoryStep(observation, name, rewrite) : doctorStep(name),
         { text: `only if writes still fail, run \`${command}\`.`, on: name },
       ]
     : [{ text, command, on: name, destructive: true }];
@@ -154,15 +161,5 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
     evidence: [error ? evidence("its status", error, "no error") : evidence("its open file", deleted!)],
     fix: [saveStep(observation, name, "save the data before any restart.", save), ...wayBack],
     verify: etcdctl(observation, sh`endpoint health`, member),
-  };
-}
-
-function rewriteStep({ memberName: on, dataDirectory: path, settings }: NodeView): Step {
-  const where = path.startsWith("/") ? "" : " in its working directory";
-  const chown = settings?.user ? sh` && chown ${settings.user}: ${path}` : sh``;
-  return {
-    text: `if the directory was moved, move it back. Otherwise touch this file${where}, as the member's user: ${on} then writes its files again. Neither loses anything.`,
-    command: sh`mkdir -p ${path}${[chown]} && touch ${path}/${REWRITE_REQUEST}`,
-    on,
   };
 }

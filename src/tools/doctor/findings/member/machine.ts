@@ -9,6 +9,7 @@ import {
   isBareNode,
   logStep,
   moveDataStep,
+  repairDirectoryStep,
   rescueSteps,
   saveStep,
   showMetric,
@@ -160,9 +161,9 @@ export const machineFindings: readonly Finding[] = [
           ]
         : [
             { text: "see who owns the files.", command: sh`ls -lan ${directory} ${directory}/member`, on },
-            {
-              text: `give them to the user that etcd runs as: ${sh`chown -R ${settings?.user ?? "USER"} ${directory}`}.`,
-            },
+            settings?.user
+              ? repairDirectoryStep(observation, on, `give them to the user ${settings.user}.`)
+              : { text: "start etcd as the user who owns them." },
           ];
       return {
         severity: "critical",

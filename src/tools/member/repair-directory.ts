@@ -1,0 +1,122 @@
+// `cairn member repair-directory`: gives the member's files to its user, and asks a member whose files were deleted to write
+// them again. It must never give away a path that this user has chosen and does not own, whatever the flags say: the
+// operator may have pasted them from that user's log.
+import { existsSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { sh } from "../../base/shell.ts";
+import { fileCall } from "../../cli/exit.ts";
+import { REWRITE_REQUEST } from "../../member/directory/layout.ts";
+import * as guarded from "../../node/guarded/files.ts";
+import { accountOf, isRoot, NOBODY, type User } from "../../node/guarded/user.ts";
+import { evidenceOf } from "../../node/host/process-trust.ts";
+import { filesOpenForWriting } from "../../node/host/processes.ts";
+import { LOCK_NAME } from "../../storage/log/files/paths.ts";
+import { ownerNamed } from "../host/data-directory/owner.ts";
+import { doctorOn } from "../host/procedure/caller.ts";
+import { requireSafeSettings, runsOnDeletedFiles } from "../host/procedure/local-checks.ts";
+import type { LocalMember } from "../host/procedure/local-member.ts";
+import { Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
+import { isOwnDirectory } from "../host/settings/chosen-paths.ts";
+
+/** Writing 8 GB to a slow disk takes minutes, but the member creates its first file at once. */
+const REWRITE_SECONDS = 60;
+const LOG_MARK = /^(cairn|LOCK)$|\.wal$/;
+
+export async function repairDirectory(procedure: Procedure): Promise<void> {
+  const { local, here } = procedure;
+  const { name, settings } = local;
+  const owner = userOf(local);
+  if (owner === undefined)
+    throw new Refusal(
+      `no unit or process shows which user ${name} runs as. If it runs, repeat this command as its user`,
+      doctorOn(name),
+    );
+  requireSafeSettings(local, "repair-directory", here);
+  requireRootsChoice(local);
+  const isDeleted = await runsOnDeletedFiles(local);
+  const steps = isDeleted ? rewriteSteps(local, owner) : ownerSteps(local, owner);
+  if (steps.length === 0) procedure.print(`${name} runs as root, so no owner needs to be changed.`);
+  const next = isDeleted || settings.pid !== undefined ? sh`member list` : sh`member start --apply`;
+  await runPlan({ steps, next: () => [here(next)] }, procedure);
+}
+
+function userOf({ settings: { pid, user, source } }: LocalMember): User | undefined {
+  if (user) return ownerNamed(user, `create it, or correct ${source}`);
+  const uid = pid === undefined ? undefined : evidenceOf(pid)?.uids[1];
+  return uid === undefined ? undefined : accountOf({ uid, gid: NOBODY });
+}
+
+function requireRootsChoice({
+  settings: { author, file, source },
+  dataDirectory,
+  walDirectory,
+}: LocalMember): void {
+  if (author === undefined || !isRoot()) return;
+  const isOwn = (path: string): boolean =>
+    isOwnDirectory(author, path) || (basename(path) !== ".." && isOwnDirectory(author, dirname(path)));
+  const foreign = [dataDirectory, walDirectory].find((path) => path !== "" && !isOwn(path));
+  if (foreign !== undefined)
+    throw new Refusal(
+      `user ${author} controls ${file?.path ?? source}, which names ${foreign}, but owns neither that directory nor its parent. Only settings that root alone can change may give it to the member`,
+    );
+}
+
+/** Each part is named, because an operator may have moved it to another volume, and left a link. */
+function ownerSteps({ dataDirectory, walDirectory }: LocalMember, owner: User): Step[] {
+  if (owner.uid === 0) return [];
+  if (!isRoot()) throw new Refusal("only root can change the owner of a file: run this command with sudo");
+  const parts: readonly (readonly [string, RegExp])[] = [
+    [join(dataDirectory, "member/snap"), /^(db|\.touch)$/],
+    [join(dataDirectory, "member/wal"), LOG_MARK],
+    [join(dataDirectory, "member"), /^(snap|wal|cairn)$/],
+    [walDirectory, LOG_MARK],
+    [dataDirectory, /^member$/],
+  ];
+  const run = async (): Promise<void> => {
+    for (const [path, mark] of parts.filter(([path]) => existsSync(path))) {
+      const isMeant = (names: readonly string[]): boolean =>
+        isEmpty(names) || names.some((name) => mark.test(name));
+      // Beside `member`, the data directory may have files that root has put there.
+      fileCall("chown", path, () =>
+        guarded.giveTree(path, owner, { isMeant, isRecursive: path !== dataDirectory }),
+      );
+    }
+  };
+  const paths = [dataDirectory, walDirectory].filter(Boolean).join(" and ");
+  return [{ text: `Give ${paths}, with the member's files, to user ${owner.uid}.`, run }];
+}
+
+function rewriteSteps({ name, settings, dataDirectory, walDirectory }: LocalMember, owner: User): Step[] {
+  const open = settings.pid === undefined ? [] : filesOpenForWriting(settings.pid);
+  if (!open.some(({ path }) => basename(path).startsWith(LOCK_NAME)))
+    throw new Refusal(
+      `the files of ${name} were deleted, and only Cairn can write them again`,
+      doctorOn(name),
+    );
+  const request = join(dataDirectory, REWRITE_REQUEST);
+  const run: Step["run"] = async (report) => {
+    for (const path of [dataDirectory, walDirectory].filter(Boolean)) create(path, owner);
+    if (!existsSync(request))
+      fileCall("open", request, () => guarded.asOwner(owner, () => guarded.writeNewFile(request, "", 0o600)));
+    const obstacle = async (): Promise<string | undefined> =>
+      existsSync(request) && !existsSync(join(dataDirectory, "member"))
+        ? `${name} has not begun to write its files. Its log says what it waits for`
+        : undefined;
+    await waitUntil(obstacle, REWRITE_SECONDS, report);
+  };
+  return [{ text: `Ask ${name} to write its files into ${dataDirectory} again.`, run }];
+}
+
+/** An empty directory of root, such as one that the operator has just created again, is given to the member too. */
+function create(path: string, owner: User): void {
+  fileCall("mkdir", path, () => {
+    guarded.asOwner(owner, () => guarded.createDirectories(path));
+    if (owner.uid !== 0 && isRoot() && isEmpty(guarded.readdirSync(path)))
+      guarded.giveTree(path, owner, { isMeant: isEmpty, isRecursive: false });
+  });
+}
+
+function isEmpty(names: readonly string[]): boolean {
+  return names.every((name) => name === "lost+found");
+}
