@@ -37,6 +37,6 @@ test(
           unlessRefused(() => asUser(STRANGER, attack));
       assert.deepEqual(trusted.map(contentOf), before);
     });
-    fc.assert(property, { numRuns: fuzzRuns({ short: 20, long: 3000 }) });
+    fc.assert(property, { numRuns: fuzzRuns({ short: 40, long: 3000 }) });
   },
 );
