@@ -86,7 +86,7 @@ for (const [what, handle] of Object.entries(STRANGE))
     assert.equal(observation.members[0]?.reachable, false);
     assert.notEqual(observation.members[0].error ?? "", "");
     assert.deepEqual(
-      observation.gaps.map(({ advice }) => advice === ""),
+      observation.gaps.flatMap(({ advice, isSkipped }) => (isSkipped ? [] : advice === "")),
       [false],
     );
     for (const socket of sockets) socket.destroy();
