@@ -69,27 +69,6 @@ export function whyUntrustedSource(
   member: Known,
   files = new MachineFiles(""),
 ): string | undefined {
-  const users = [...operators(), ...files.userIds(SERVICE_USER), ...usersOf(member, files)];
-  const group = unlessRefused(() => statSync(member.dataDirectory).gid);
-  const strangerAt = (one: string) =>
-    otherWriters(one, users).find(({ by, status }) => by !== "group" || status.gid !== group);
-  const stranger = strangerAt(path);
-  if (stranger !== undefined) return writerText(stranger);
-  const below = unlessRefused(() => [...filesBelow(path).keys()]);
-  if (below === undefined) return `${path} cannot be read`;
-  const [inside] = below.flatMap((name) => (name === "" ? [] : (strangerAt(`${path}/${name}`) ?? [])));
-  return inside && writerText(inside);
-}
-
-/**
- * Why a snapshot file, or a directory with everything in it, is no source of data for this member. Undefined if only the
- * operators and the member's user can have written it or put it there, so that nobody else can replace it later either.
- */
-export function whyUntrustedSource(
-  path: string,
-  member: Known,
-  files = new MachineFiles(""),
-): string | undefined {
   const users = [...operators(files.root), ...files.userIds(SERVICE_USER), ...usersOf(member, files)];
   const group = unlessRefused(() => statSync(member.dataDirectory).gid);
   const names = unlessRefused(() => [...entriesBelow(path).keys()]);
