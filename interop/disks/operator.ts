@@ -5,11 +5,11 @@ import { appendFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { shellWords } from "../../src/base/shell.ts";
 import { describing } from "../../test/framework/member-commands.ts";
-import { nextLines } from "../../test/framework/next-lines.ts";
 import { runCommand, tail } from "../../test/framework/process/command.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import type { Server } from "../../test/framework/server.ts";
 import { until } from "../../test/framework/until.ts";
+import { LiteralOperator, type Terminal } from "../incidents/repair/operator.ts";
 import { readHistory } from "./history.ts";
 import { succeeds, withClient } from "./members.ts";
 
@@ -17,18 +17,13 @@ import { succeeds, withClient } from "./members.ts";
 const RECOVERY_MILLIS = 45_000;
 /** Each of three members may need its own repair, after a first attempt to start them. */
 const ROUNDS_MAX = 4;
-/** A longer chain of "Next" lines is a loop. */
-const CHAIN_MAX = 10;
 const LOGGED_COMMAND = /cairn (?:restore|member \w+)(?: --[\w-]+(?:=[^\s"]*[\w/])?)+/;
-
-type Step = { readonly on?: string; readonly command?: string };
 
 export class Operator {
   readonly #dir: string;
   readonly #servers: readonly Server[];
   /** Every step that was taken. A run of the doctor changes nothing, and does not count. */
   readonly commands: string[] = [];
-  #collectedFiles = 0;
 
   constructor(dir: string, servers: readonly Server[]) {
     this.#dir = dir;
@@ -47,8 +42,9 @@ export class Operator {
       const logged = round === 0 ? loggedStep(server) : undefined;
       // The line that names the best member also says to stop all of them first.
       if (logged?.on !== undefined) await Promise.all(this.#servers.map((each) => each.stop()));
-      const steps = logged === undefined ? await this.#doctorSteps(server) : [logged];
-      for (const step of steps) await this.#follow(server, step);
+      const operator = this.#operatorAt(server);
+      if (logged === undefined) await operator.work(async () => true);
+      else await operator.follow({ ...logged, on: logged.on ?? server.options.name! });
     }
   }
 
@@ -68,62 +64,57 @@ export class Operator {
   }
 
   /** Runs the doctor as on the member's node, and returns its output. */
-  doctor(server: Server, words = ""): Promise<string> {
+  async doctor(server: Server): Promise<string> {
+    return (await this.#type(server, "cairn doctor")).output;
+  }
+
+  #operatorAt(here: Server): LiteralOperator {
+    return new LiteralOperator({
+      terminals: [...new Set([here, ...this.#servers])].map((server) => ({
+        // A damaged directory may have lost the member's name.
+        names: [server.options.name!, ...(server === here ? ["", "default"] : [])],
+        run: (command) => this.#type(server, command),
+      })),
+      sharesFiles: true,
+      works: async () => (await Promise.all(this.#servers.map(serves))).every(Boolean),
+      byHand: async ({ on, command }) => {
+        const server = this.#servers.find(({ options }) => options.name === on);
+        if (server !== undefined && command.startsWith("start ")) await this.#start(server, command);
+      },
+    });
+  }
+
+  async #start(server: Server, command: string): ReturnType<Terminal["run"]> {
+    if (!server.running) this.commands.push(command);
+    await start(server);
+    await succeeds(until(async () => !server.running || serves(server), "the start", 10_000, 300));
+    return { code: server.running ? 0 : 1, output: "" };
+  }
+
+  /** On a node of its own, a command finds the member and its peers in its unit or manifest. Here it gets flags. */
+  async #type(server: Server, command: string): ReturnType<Terminal["run"]> {
+    if (command.startsWith("cairn member start")) return await this.#start(server, command);
     const { clientUrl, options, logFile } = server;
-    const flags = [`--endpoints=${clientUrl}`, `--data-dir=${options.dataDir}`, `--log-file=${logFile}`];
-    return this.#run(`cairn doctor ${words} ${shellWords(flags)}`);
-  }
-
-  async #doctorSteps(server: Server): Promise<readonly Step[]> {
-    const stepsOf = (report: string): Step[] => JSON.parse(report).findings[0]?.fix ?? [];
-    const steps = stepsOf(await this.doctor(server, "--output=json"));
-    if (!steps.some(({ command }) => command?.startsWith("cairn doctor collect"))) return steps;
-    const files: string[] = [];
-    for (const each of this.#servers) {
-      files.push(`${each.options.name}-${++this.#collectedFiles}.json.gz`);
-      await this.doctor(each, `collect ${files.at(-1)}`);
-    }
-    return stepsOf(await this.#run(`cairn doctor --output=json --from=${files.join(" --from=")}`));
-  }
-
-  /** Runs a step on its node, or else on that of `here`, and then the steps that it prints. */
-  async #follow(here: Server, { on, command = "" }: Step, depth = 0): Promise<void> {
-    const server = this.#servers.find(({ options }) => options.name === on) ?? here;
-    if (/^(start |cairn member start)/.test(command)) {
-      if (!server.running) this.commands.push(command);
-      await start(server);
-      await succeeds(until(async () => !server.running || serves(server), "the start", 10_000, 300));
-      return;
-    }
-    if (!/^cairn (restore|member) /.test(command) || depth === CHAIN_MAX) return;
-    // On a node of its own, a command finds the member and its peers in its unit or manifest.
-    const location = describing(server).filter((flag) => !command.includes(flag.split("=")[0]!));
-    if (command.startsWith("cairn member join") && !command.includes("--endpoints"))
-      location.push(
-        `--endpoints=${this.#servers.filter((other) => other !== server).map(({ clientUrl }) => clientUrl)}`,
-      );
-    this.commands.push(command);
-    const output = await this.#run(
-      [command, ...location.map((word) => shellWords([word]))].join(" "),
-      "2>&1",
-    );
-    for (const next of nextLines(output)) {
-      const on = /^m\d/.exec(next.on)?.[0];
-      if (on !== undefined) await this.#follow(server, { ...next, on }, depth + 1);
-    }
-  }
-
-  async #run(command: string, redirection = ""): Promise<string> {
+    const flags: string[] = [];
+    if (/^cairn (restore|member) /.test(command)) {
+      this.commands.push(command);
+      flags.push(...describing(server));
+      const others = this.#servers.filter((other) => other !== server).map((other) => other.clientUrl);
+      if (command.startsWith("cairn member join")) flags.push(`--endpoints=${others}`);
+    } else if (!command.startsWith("cairn doctor")) return { code: 0, output: "" };
+    else if (!command.includes("--from"))
+      flags.push(`--endpoints=${clientUrl}`, `--data-dir=${options.dataDir}`, `--log-file=${logFile}`);
+    const line = `${command} ${shellWords(flags.filter((flag) => !command.includes(flag.split("=")[0]!)))}`;
     const env = { PATH: `${dirname(ownProgram("cairn"))}:${process.env["PATH"]}` };
-    const options = { cwd: this.#dir, env, timeoutMs: 120_000 };
-    const { stdout, stderr } = await runCommand(["sh", "-c", `exec ${command} ${redirection}`], options);
-    appendFileSync(join(this.#dir, "operator.log"), `$ ${command}\n${stdout}${stderr}\n`);
-    return stdout;
+    const settings = { cwd: this.#dir, env, timeoutMs: 120_000 };
+    const { code, stdout } = await runCommand(["sh", "-c", `exec ${line} 2>&1`], settings);
+    appendFileSync(join(this.#dir, "operator.log"), `$ ${line}\n${stdout}\n`);
+    return { code, output: stdout };
   }
 }
 
 /** A member that waits goes on logging its elections, so the last error counts. */
-function loggedStep(server: Server): Step | undefined {
+function loggedStep(server: Server): { command: string; on?: string } | undefined {
   const line =
     server
       .log()

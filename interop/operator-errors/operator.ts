@@ -1,6 +1,7 @@
 // The operator of one trial, who types the steps and does what the commands say, and the invariants that are checked after
 // every command (decision 161). On a slow host a wrong response may go unnoticed, but slowness must never fail the trial.
 import { realpathSync } from "node:fs";
+import { followLines } from "../../src/tools/lab/follower.ts";
 import { check } from "../../test/framework/case.ts";
 import { until } from "../../test/framework/until.ts";
 import { type Accident, NEWEST } from "./accidents.ts";
@@ -31,8 +32,6 @@ export type Trial = {
   readonly isSound?: boolean;
 };
 
-/** The longest procedure has five commands, and a refusal may add a few. */
-const NEXT_STEPS_MAX = 20;
 /** How long a cluster may take to serve after a command has reported success. This covers many elections. */
 const SETTLE_MS = 60_000;
 
@@ -145,7 +144,7 @@ export class Operator {
     return await this.#type(step);
   }
 
-  #nextSteps({ output }: Run): Step[] {
+  #nextSteps({ output }: { output: string }): Step[] {
     return nextSteps(output, this.#site.machines);
   }
 
@@ -160,25 +159,23 @@ export class Operator {
    * is one that lacked root's privileges. No command may fail in the same way twice.
    */
   async #followNextLines(): Promise<void> {
-    const results = new Set<string>();
-    let queue: Step[] = [];
-    for (let count = 0; this.#typed.length > 0; count++) {
-      check(count < NEXT_STEPS_MAX, "the Next lines do not come to an end");
-      const { step, run } = this.#typed.at(-1)!;
-      const isRepeated = run.code === null || (step.isUnprivileged === true && run.code !== 0);
-      const named = isRepeated ? [{ on: step.on, command: step.command }] : this.#nextSteps(run);
-      const result = `${run.what} ${/^Error: .*/m.exec(run.output)?.[0]}`;
-      const isRefused = run.code !== 0 && !isRepeated;
-      if (isRefused && named.length === 0) return;
-      check(!(isRefused && results.has(result)), `the Next lines lead back to the same refusal: ${run.what}`);
-      if (isRefused) results.add(result);
-      const isNamed = ({ on, command }: Step): boolean =>
-        named.some((one) => one.on === on && one.command === command);
-      queue = [...named, ...(isRefused ? [] : queue.filter((one) => !isNamed(one)))];
-      const next = queue.shift();
-      if (next === undefined || !this.#mayType(next)) return;
-      await this.#type(next);
-    }
+    const last = this.#typed.at(-1);
+    if (last === undefined) return;
+    let hasDeclined = false;
+    const ending = await followLines([last.step], {
+      isForgetful: true,
+      type: async (step) => {
+        if (step === last.step) return last.run;
+        hasDeclined ||= !this.#mayType(step);
+        if (hasDeclined) return undefined;
+        await this.#type(step);
+        return this.#typed.at(-1)!.run;
+      },
+      read: ({ code, output }, { on, command, isUnprivileged }) =>
+        code === null || (isUnprivileged && code !== 0) ? [{ command, on }] : this.#nextSteps({ output }),
+    });
+    const { what } = this.#typed.at(-1)!.run;
+    check(ending === "done" || ending === "refused", `the Next lines lead to ${ending}: ${what}`);
   }
 
   /** Checks what the members serve now, and returns it. */

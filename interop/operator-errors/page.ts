@@ -1,7 +1,8 @@
 // Reads the commands of the recovery procedures, and the `Next` lines that a command prints. The tests must have no copy
 // of either.
+
+import { nextLines } from "../../src/tools/lab/follower.ts";
 import { documentedProcedures } from "../../test/framework/documented.ts";
-import { nextLines } from "../../test/framework/next-lines.ts";
 
 export type Step = {
   readonly command: string;

@@ -22,6 +22,11 @@ const OUTPUTS: Readonly<Record<string, string>> = {
 };
 const DRY_RUN = { text: "join cp2.", command: "cairn member join", on: "cp2" };
 
+const asks = (flag: string, ...values: string[]) => ({
+  text: "ask again.",
+  askAgainWith: { flag, values, isChoice: values.length > 1 },
+});
+
 /** The doctor prints one of `steps` in each run, and repeats the last. Only CURE on cp2, or a new disk there, heals. */
 async function play(
   steps: object[],
@@ -86,8 +91,11 @@ test("a step must name the action and the right machine, within three more quest
 });
 
 test("the operator takes the first choice, and calls only a machine gone that is off", async () => {
-  const texts = ["run with `--gone cp2`.", "run with `--gone cp3`.", "choose cp2 or cp1 with `--keep NAME`."];
-  const { questions } = await play(texts.map((text) => ({ text })));
+  const { questions } = await play([
+    asks("--gone", "cp2"),
+    asks("--gone", "cp3"),
+    asks("--keep", "cp2", "cp1"),
+  ]);
   assert.deepEqual(
     questions.map((line) => line.split("json")[1]),
     ["", "", " --gone cp3", " --gone cp3 --keep cp2"],
@@ -95,8 +103,7 @@ test("the operator takes the first choice, and calls only a machine gone that is
 });
 
 test("the operator keeps their choice when the doctor asks for more time", async () => {
-  const texts = ["choose cp2 with `--keep NAME`.", "run the doctor again with --timeout 5m."];
-  const { questions } = await play(texts.map((text) => ({ text })));
+  const { questions } = await play([asks("--keep", "cp2", "cp1"), asks("--timeout", "5m")]);
   assert.match(questions[2]!, / --keep cp2 --timeout 5m$/);
 });
 
@@ -111,12 +118,13 @@ test("the next question is asked on the machine to which a step sends the doctor
 test("a slow cluster is healed only if its fault or its symptom is gone", async () => {
   for (const [text, isBypassed, verdict] of [
     ["wait.", "never", "not healed"],
-    ["run with `--gone cp3`.", "never", "not healed"],
     ["wait.", async () => false, "not healed"],
     ["wait.", async () => true, "healed"],
     ["replace the disk of cp2.", "never", "healed"],
   ] as const)
     assert.equal((await play([{ text }], [], { works: async () => true, isBypassed })).verdict, verdict);
+  const slow = { works: async () => true, isBypassed: "never" } as const;
+  assert.equal((await play([asks("--gone", "cp3")], [], slow)).verdict, "not healed");
 });
 
 test("nine repairs in ten must heal, and no loss may be unnamed", async () => {

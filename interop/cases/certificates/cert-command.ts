@@ -3,11 +3,11 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { nextLines } from "../../../src/tools/lab/follower.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { certificatesIn, replaceFile } from "../../../test/framework/certificates.ts";
 import { times, underLoad } from "../../../test/framework/cluster-case.ts";
 import { programs } from "../../../test/framework/needs.ts";
-import { nextLines } from "../../../test/framework/next-lines.ts";
 import { makeRunDir, removeRunDir } from "../../../test/framework/paths.ts";
 import { peer } from "../../../test/framework/peers/go-programs.ts";
 import { freePort } from "../../../test/framework/ports.ts";

@@ -39,15 +39,10 @@ async function getTool(nodes: Nodes, release: string): Promise<void> {
 /** Runs the page's doctor, whose first finding must match `id`. Returns the commands of that finding's steps. */
 async function diagnose(operator: Operator, on: NodeName, id: RegExp): Promise<Typed[]> {
   const [doctor] = page(on, "2. Find the cause");
-  const { ok, output } = await operator.try(doctor!);
-  check(!ok, "the doctor exits with 0");
-  const [title = "", ...lines] = output.split(/^(?=[✖▲] )/m)[1]?.split("\n") ?? [];
-  match(title, id, "the first finding");
-  const steps = lines.join("\n").split("Then check:")[0]!;
-  const commands = [...steps.matchAll(/^ {7}(.*)$/gm)].map(([, command]) => command!);
-  // Each command gets a new shell, which needs the function that the report defines.
-  const definition = commands[0]?.startsWith("ctl() ") ? `${commands.shift()}; ` : "";
-  return commands.map((command) => ({ on, command: definition + command }));
+  check(!(await operator.try(doctor!)).ok, "the doctor exits with 0");
+  const { ids, first } = await operator.doctor(on);
+  match(ids[0] ?? "", id, "the first finding");
+  return first;
 }
 
 const fullDatabase: Fault = async (nodes, operator) => {

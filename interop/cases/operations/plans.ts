@@ -12,6 +12,7 @@ import {
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
 import { findSnapshots } from "../../../src/tools/host/copies/inventory.ts";
+import { followLines } from "../../../src/tools/lab/follower.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
 import { mustRun } from "../../../test/framework/process/command.ts";
@@ -135,21 +136,19 @@ async function serves({ machines }: Site): Promise<boolean> {
   return (await Promise.all(machines.map((machine) => machine.view()))).every((view) => view !== undefined);
 }
 
-const asksToWait = ({ text }: { text: string }): boolean =>
-  text.startsWith("first let all members run for a minute");
-
 /** Where the members have agreed on the best copy, the plan ends with a dry run, and each command names the next. */
 async function followNextLines(site: Site, first: string, states: readonly string[]): Promise<true> {
-  for (let queue = nextSteps(first), count = 0; queue.length > 0; count++) {
-    const { on, command } = queue.shift()!;
-    check(count < 3 * states.length, "the Next lines do not come to an end");
-    check(
-      !command.includes("--accept-loss") || states[on]!.includes("damaged"),
-      `a needless loss: ${command}`,
-    );
-    const named = nextSteps((await site.machines[on]!.run({ command })).output);
-    queue = [...named, ...queue.filter((step) => !named.some((other) => other.on === step.on))];
-  }
+  const ending = await followLines(nextSteps(first), {
+    type({ on, command }) {
+      check(
+        !command.includes("--accept-loss") || states[on]!.includes("damaged"),
+        `a needless loss: ${command}`,
+      );
+      return site.machines[on]!.run({ command });
+    },
+    read: ({ output }) => nextSteps(output),
+  });
+  check(ending === "done" || ending === "refused", `the Next lines lead to ${ending}`);
   return true;
 }
 
@@ -157,23 +156,22 @@ async function followNextLines(site: Site, first: string, states: readonly strin
 async function follow(site: Site, seen: readonly Machine[], states: readonly string[]): Promise<boolean> {
   const plan = async () => recoverySteps(await observe(site, seen), { kind: "quorum" });
   let steps = await plan();
-  if (steps.some(asksToWait)) {
+  if (steps.some(({ waitSeconds }) => waitSeconds)) {
     await Promise.all(site.machines.map((machine) => machine.start()));
     if (await until(() => serves(site), "a repair", 60_000, 1000).catch(() => false)) return true;
-    steps = (await plan()).filter((step) => !asksToWait(step));
+    steps = (await plan()).filter(({ waitSeconds }) => !waitSeconds);
   }
-  for (const { text, command, on } of steps) {
+  for (const [index, { text, command, on, verb, isDryRun }] of steps.entries()) {
     check(command !== undefined, `a step without a command: ${text}`);
     if (command!.includes("doctor collect")) return false;
     check(!command!.includes("--accept-loss"), `the doctor accepts a loss: ${command}`);
     const at = site.machines.findIndex(({ name }) => name === on);
     const { code, output } = await site.machines[at]!.run({ command: command! });
-    if (text.includes("which has the most data")) return await followNextLines(site, output, states);
+    if (isDryRun && index === steps.length - 1) return await followNextLines(site, output, states);
     // Nobody can tell what a damaged copy held, so the operator has to accept its loss.
-    const asks = code === 0 ? text.startsWith("salvage") : output.includes("needs --accept-loss");
+    const asks = code === 0 ? isDryRun : output.includes("needs --accept-loss");
     if (asks && states[at]!.includes("damaged")) await succeed(site, at, nextSteps(output)[0]!.command);
-    else if (code !== 0 && /^\?(wiped|damaged)/.test(states[at]!) && command!.includes("member start"))
-      return false;
+    else if (code !== 0 && /^\?(wiped|damaged)/.test(states[at]!) && verb === "start") return false;
     else equal(code, 0, text);
   }
   return true;

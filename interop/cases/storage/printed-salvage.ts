@@ -3,10 +3,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
+import { nextLines } from "../../../src/tools/lab/follower.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
-import { nextLines } from "../../../test/framework/next-lines.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { until } from "../../../test/framework/until.ts";

@@ -1,6 +1,16 @@
 // An operator who knows nothing. They run the repair of the doctor's first finding as printed, take the first choice,
 // follow each "Next" line, and ask again. They must never use knowledge of the fault to choose or change a command.
-import { nextLines } from "../../../test/framework/next-lines.ts";
+import {
+  collectedFile,
+  followLines,
+  followSteps,
+  type Line,
+  nextLines,
+  type Question,
+  type Reported,
+  type Result,
+  type Step,
+} from "../../../src/tools/lab/follower.ts";
 
 /**
  * What removes a fault by hand. It is an answer key: it follows from what is injected, and must never be adapted to the
@@ -17,7 +27,7 @@ export type Terminal = {
   /** The machine's name, and then anything else by which a command may refer to it. */
   readonly names: readonly string[];
   /** Runs a shell command. The output includes standard error. */
-  readonly run: (command: string) => Promise<{ readonly code?: number | null; readonly output: string }>;
+  readonly run: (command: string) => Promise<Result>;
 };
 
 export type Workplace = {
@@ -26,17 +36,20 @@ export type Workplace = {
   /** The user's command that fails, which is passed to the doctor. */
   readonly complaint?: string;
   readonly remedy?: Remedy | undefined;
+  /** Does what a `Next` line says in words, such as to start a member that has no supervisor. */
+  readonly byHand?: (line: Line) => Promise<void>;
+  /** Decides what only a person can. By default it is the first candidate whose machine is on, or else the first. */
+  readonly choose?: (question: Question) => string | undefined;
+  /** All terminals have one working directory, so that no file has to be copied. */
+  readonly sharesFiles?: boolean;
   /** Whether the cluster serves its clients now. */
   readonly works: () => Promise<boolean>;
 };
 
-type Step = { readonly text: string; readonly command?: string; readonly on?: string };
-type Report = { readonly findings: readonly { id: string; subject?: string; fix: readonly Step[] }[] };
-
 /** The first question, and three more. A run with --from, --gone or --keep counts too. */
 const QUESTIONS_MAX = 4;
-/** Five members need two commands each, and a refusal may add a few. */
-const NEXT_LINES_MAX = 20;
+/** A `Next` line that begins otherwise is a sentence. */
+const PROGRAM = /^(cairn|etcdctl|etcdutl|kubectl|mkdir|systemctl) /;
 const PLACEHOLDER = /[= ][A-Z][A-Z-]{2,}( |$)/;
 
 export class LiteralOperator {
@@ -74,13 +87,13 @@ export class LiteralOperator {
     return questions === QUESTIONS_MAX && (await this.#place.works());
   }
 
-  async #ask(flags: string): Promise<Report["findings"][number] | undefined> {
+  async #ask(flags: string): Promise<Reported | undefined> {
     if (flags === "") this.#home = this.#referral ?? this.#home;
     const { complaint } = this.#place;
     const end = complaint === undefined || flags.includes("--from") ? "" : ` -- ${complaint}`;
     const { output } = await this.#home.run(`cairn doctor --output json${flags}${end}`);
     const json = /^\{.*\}$/ms.exec(output)?.[0];
-    const [first] = json === undefined ? [] : (JSON.parse(json) as Report).findings;
+    const [first] = json === undefined ? [] : (JSON.parse(json) as { findings: Reported[] }).findings;
     this.findings.push(first?.id ?? "no finding");
     this.transcript.push(
       `${this.#home.names[0]}$ cairn doctor${flags}${end}`,
@@ -90,22 +103,24 @@ export class LiteralOperator {
   }
 
   /** Returns the flags with which a step says to run the doctor again. */
-  async #repair(finding: Report["findings"][number] | undefined): Promise<string | undefined> {
-    const { fix = [], subject = "" } = finding ?? {};
-    const stopsAtFailure = fix.some(({ text }) => text.includes("stop at the first that fails"));
-    for (const { text, command, on } of fix) {
-      if (text.startsWith("unless all members serve") && (await this.#place.works())) return undefined;
-      this.#read.push(...text.split(/(?<=\.) /).filter((sentence) => /\blos(e|es|s|t)\b/.test(sentence)));
-      if (on !== undefined && /run (`cairn doctor`|the doctor) (there|on its machine)/.test(text))
-        this.#referral = this.#terminal(on);
-      const hasFailed = command !== undefined && !(await this.#follow(on, command));
-      if (hasFailed && stopsAtFailure) return undefined;
-      // A step's command may only show the thing on which its words say to act.
-      await this.#doByHand(text, on ?? subject);
-      const flags = this.#flagsIn(text);
-      if (flags !== undefined) return flags;
-    }
-    return undefined;
+  #repair(finding: Reported | undefined): Promise<string | undefined> {
+    const { terminals, works, choose } = this.#place;
+    const machines = terminals.map(({ names }) => names[0]!);
+    return followSteps(finding?.fix ?? [], {
+      machines,
+      allServe: works,
+      take: (step) => this.#take(step, finding?.subject),
+      choose: choose ?? (({ values }) => values.find((name) => machines.includes(name)) ?? values[0]),
+    });
+  }
+
+  async #take({ text, command, on, askAgainOn, stopsOnFailure }: Step, subject = ""): Promise<boolean> {
+    this.#read.push(...text.split(/(?<=\.) /).filter((sentence) => /\blos(e|es|s|t)\b/.test(sentence)));
+    if (askAgainOn !== undefined) this.#referral = this.#terminal(askAgainOn);
+    const isDone = command === undefined || (await this.follow({ on: on ?? "this machine", command }));
+    // A step's command may only show the thing on which its words say to act.
+    if (isDone || !stopsOnFailure) await this.#doByHand(text, on ?? subject);
+    return isDone;
   }
 
   async #doByHand(text: string, where: string): Promise<void> {
@@ -118,54 +133,32 @@ export class LiteralOperator {
     await remedy.apply();
   }
 
-  #flagsIn(text: string): string | undefined {
-    const flags = (/`(?:cairn doctor )?(--(?:from|gone|keep) [^`]+)`/.exec(text) ??
-      /the doctor again with (--timeout \w+)/.exec(text))?.[1];
-    // Anybody can tell that a machine on which they can log in is not off for good.
-    const gone = /--gone (\S+)/.exec(flags ?? "")?.[1]?.split(",") ?? [];
-    if (gone.some((name) => this.#terminal(name) !== undefined)) return undefined;
-    const firstChoice = text.split(/[^\w-]+/).find((word) => this.#terminal(word) !== undefined);
-    return flags?.replace("NAME", firstChoice ?? "NAME");
-  }
-
-  #terminal(name: string | undefined): Terminal | undefined {
-    if (name === undefined || /^(any|this) /.test(name)) return this.#home;
+  #terminal(name: string): Terminal | undefined {
+    if (/^(any|this) /.test(name)) return this.#home;
     return this.#place.terminals.find(({ names }) => names.includes(name));
   }
 
   /** Types a command, and those of the "Next" lines that follow from it. Returns whether the last one has succeeded. */
-  async #follow(on: string | undefined, command: string): Promise<boolean> {
-    let queue = [{ on, command }];
-    let isSuccess = false;
-    const refusals = new Set<string>();
-    for (let count = 0; queue.length > 0 && count < NEXT_LINES_MAX; count++) {
-      const step = queue.shift()!;
-      const terminal = this.#terminal(step.on);
-      if (terminal === undefined) continue;
-      // A line that leads back to the doctor is the next question.
-      if (step.command === "cairn doctor") {
-        this.#referral = terminal;
-        continue;
-      }
-      const { code, output } = await this.#type(terminal, step.command);
-      isSuccess = code === 0;
-      if (!isSuccess && refusals.has(JSON.stringify(step))) break;
-      if (!isSuccess) refusals.add(JSON.stringify(step));
-      const named: typeof queue = [];
-      for (const next of nextLines(output)) {
-        if (!/^(cairn|etcdctl|etcdutl|kubectl|mkdir|systemctl) /.test(next.command))
-          await this.#doByHand(next.command, next.on);
-        else if (!PLACEHOLDER.test(next.command)) named.push(next);
-      }
-      queue = [
-        ...named,
-        ...queue.filter((old) => !named.some((next) => next.on === old.on && next.command === old.command)),
-      ];
-    }
-    return isSuccess;
+  async follow(first: Line): Promise<boolean> {
+    const ending = await followLines([first], {
+      type: async (line) => {
+        const terminal = this.#terminal(line.on);
+        if (line !== first && !PROGRAM.test(line.command)) {
+          await this.#place.byHand?.(line);
+          await this.#doByHand(line.command, line.on);
+        }
+        // A line that leads back to the doctor is the next question.
+        else if (line.command === "cairn doctor") this.#referral = terminal ?? this.#referral;
+        else if (terminal !== undefined) return await this.#type(terminal, line.command);
+        return undefined;
+      },
+      read: ({ output }) =>
+        nextLines(output).filter(({ command }) => !(PROGRAM.test(command) && PLACEHOLDER.test(command))),
+    });
+    return ending === "done";
   }
 
-  async #type(terminal: Terminal, command: string): ReturnType<Terminal["run"]> {
+  async #type(terminal: Terminal, command: string): Promise<Result> {
     const { code, output } = await terminal.run(command);
     this.transcript.push(`${terminal.names[0]}$ ${command} → ${code}`, output);
     // A loss that a command prints while it already acts comes too late.
@@ -175,7 +168,7 @@ export class LiteralOperator {
     const fullList = /^To see every key, run: (.*)/m.exec(output)?.[1];
     if (fullList !== undefined && fullList !== command && !command.includes("--accept-loss"))
       await this.#type(terminal, fullList);
-    const file = /^cairn doctor collect (\S+)$/.exec(command)?.[1];
+    const file = this.#place.sharesFiles ? undefined : collectedFile(command);
     if (file !== undefined && code === 0 && terminal !== this.#home) await this.#fetch(terminal, file);
     return { code: code ?? null, output };
   }

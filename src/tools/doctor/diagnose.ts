@@ -135,7 +135,8 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
 function withProvenSteps({ isCutShort }: Observation, occurrence: Occurrence): Occurrence {
   if (!(isCutShort || occurrence.isPast) || !occurrence.fix.some((step) => step.losesData)) return occurrence;
   const text = `leave the data alone, and run the doctor again${isCutShort ? " with --timeout 5m, and any `collect` too" : ""}.`;
-  return { ...occurrence, fix: [{ text }] };
+  const askAgainWith = { flag: "--timeout", values: ["5m"] };
+  return { ...occurrence, fix: [{ text, ...(isCutShort && { askAgainWith }) }] };
 }
 
 function seenHere({ hostname = "this machine" }: Observation, what: string): string {

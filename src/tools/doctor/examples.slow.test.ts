@@ -142,6 +142,14 @@ test("a command that interrupts service or loses data has that warning", () => {
   }
 });
 
+test("a step that runs cairn member or cairn restore says so, and whether it is a dry run", () => {
+  for (const { id, command, verb, isDryRun = false } of commands) {
+    const run = /^(?:\w+=\S* )*cairn (?:member |(?=restore(?: |$)))(?!list)([a-z-]+)/.exec(command)?.[1];
+    const expected = [run, run !== undefined && !command.includes("--apply")];
+    assert.deepEqual([verb, isDryRun], expected, `${id}: ${command}`);
+  }
+});
+
 test("no string of an observation changes the structure of a command, or prints a control character", (t) => {
   const { count, commands, unescaped } = hostile!;
   t.diagnostic(`${count} observations, ${commands.length} commands`);

@@ -66,6 +66,14 @@ export type Evidence = {
   readonly span: string;
 };
 
+/** The flag is given once for each value. `--from` without values asks for a file from every member's machine. */
+export type Question = {
+  readonly flag: string;
+  readonly values: readonly string[];
+  /** The values are candidates, of which the operator chooses one. */
+  readonly isChoice?: boolean;
+};
+
 export type Step = {
   /** An imperative sentence. */
   readonly text: string;
@@ -75,6 +83,20 @@ export type Step = {
   readonly command?: Shell;
   /** Name of the member on whose machine the command must run. Absent if it runs anywhere. */
   readonly on?: string;
+  /** The subcommand of `cairn member` that `command` runs, or "restore". */
+  readonly verb?: string;
+  /** The command changes nothing, and prints the one that does. */
+  readonly isDryRun?: boolean;
+  /** If the command fails, no later step may be taken. */
+  readonly stopsOnFailure?: boolean;
+  /** The condition under which this step and all later ones are not needed. */
+  readonly unless?: "all members serve";
+  /** How long to wait for the members before the next step is taken. */
+  readonly waitSeconds?: number;
+  /** The flag with which the step says to run the doctor again. */
+  readonly askAgainWith?: Question;
+  /** The member on whose machine the step says to run the doctor again. */
+  readonly askAgainOn?: string;
   /**
    * The command runs on a control-plane node. Owners of a managed cluster have none, and get other steps (see
    * eks-advice.ts).

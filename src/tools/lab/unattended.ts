@@ -6,6 +6,15 @@ import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
 import { MEMBER_NAMES, memberPaths } from "../lab-state/layout.ts";
 import { Lab } from "./engine/lab.ts";
+import {
+  collectedFile,
+  followLines,
+  followSteps,
+  type Line,
+  nextLines,
+  type Reported,
+  type Step,
+} from "./follower.ts";
 import type { Lesson } from "./lesson.ts";
 import {
   AFTER_REPAIR,
@@ -24,8 +33,6 @@ const DIAGNOSE_MILLIS = 90_000;
 const HEAL_MILLIS = 25_000;
 /** Maximum number of diagnoses for one fault, because a fix may reveal another fault. */
 const ROUNDS_MAX = 3;
-/** A longer chain of commands that name each other is a loop. */
-const CHAIN_MAX = 6;
 
 export type Outcome = {
   readonly lesson: string;
@@ -48,14 +55,6 @@ export type Outcome = {
   readonly looks: readonly string[];
   /** The doctor's observations of a fault that it missed or did not heal, for `cairn doctor --from`. */
   readonly seen?: string;
-};
-
-type Step = { readonly text: string; readonly command?: string; readonly on?: string };
-type Reported = {
-  readonly id: string;
-  readonly summary: string;
-  readonly fix: readonly Step[];
-  readonly verify: string;
 };
 
 /** `keepIn` is the directory for the doctor's observations of a missed fault; "" to keep nothing. */
@@ -87,7 +86,7 @@ async function attempt(lab: Lab, lesson: Lesson, trial: Trial): Promise<Outcome>
 
 async function keepSeen(lab: Lab, node: string, path: string): Promise<string> {
   mkdirSync(dirname(path), { recursive: true });
-  const failure = await shell("cairn doctor collect missed.json.gz", lab, node);
+  const failure = failureOf(await lab.execute(node, "cairn doctor collect missed.json.gz"));
   if (failure === "") copyFileSync(join(memberPaths(lab.directory, node).home, "missed.json.gz"), path);
   return failure === "" ? path : failure;
 }
@@ -98,8 +97,6 @@ class Trial {
   readonly #looks: string[] = [];
   #at = performance.now();
   #seconds = { start: 0, inject: 0, diagnose: 0, heal: 0 };
-  /** The flags for the next run of the doctor: the lesson's decision, and the files that the last steps collected. */
-  #from = "";
   #finding: string | undefined;
   #byHand: string | undefined;
   #health: Health = { isHealed: false, why: "nothing was tried", writes: 0, destroyed: 0 };
@@ -153,11 +150,14 @@ class Trial {
     let finding: Reported | undefined = first;
     let health = this.#health;
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      this.#from = this.#lesson.decision === undefined ? "" : ` ${this.#lesson.decision}`;
-      if (finding !== undefined) await this.#follow(lab, finding.fix);
+      const flags = finding && (await this.#follow(lab, finding.fix));
       health = await this.#healed(lab);
       if (health.isHealed) break;
-      [finding] = await runDoctor(lab, nodeOf(this.#lesson), this.#from);
+      [finding] = await runDoctor(
+        lab,
+        nodeOf(this.#lesson),
+        ` ${this.#lesson.decision ?? ""} ${flags ?? ""}`,
+      );
     }
     this.#seconds.heal = this.#lap();
     this.#health = health;
@@ -167,51 +167,50 @@ class Trial {
   }
 
   /**
-   * Runs the doctor's commands as printed, each on its node, until a command fails. Applies the lesson's own repair at
-   * the first manual step, or else at the end.
+   * Runs the doctor's commands as printed, each on its node. After a failure it changes nothing more, and only collects
+   * the files that the doctor asks for. Applies the lesson's own repair at the first manual step, or else at the end.
+   * Returns the flags for the next run of the doctor.
    */
-  async #follow(lab: Lab, steps: readonly Step[]): Promise<void> {
+  async #follow(lab: Lab, steps: readonly Step[]): Promise<string | undefined> {
     if (!lab.state.isIsolated) {
       this.#byHand = "the lesson's own solution";
-      return await solveLesson(lab, this.#lesson);
+      await solveLesson(lab, this.#lesson);
+      return undefined;
     }
-    for (const { command, on } of steps.flatMap(spelledOut)) {
-      if (command === undefined) {
+    const flags = await followSteps(steps, {
+      machines: MEMBER_NAMES,
+      isCautious: true,
+      allServe: () => lab.isHealthy(),
+      // The lesson's decision is given to every later run.
+      choose: () => undefined,
+      take: async ({ command, on = nodeOf(this.#lesson), isDryRun = false }) => {
+        if (command !== undefined) return await this.#type(lab, { on, command }, isDryRun);
         await this.#repairByHand(lab);
-        continue;
-      }
-      const node = on ?? nodeOf(this.#lesson);
-      if (/^cairn (restore --from-member|member join)/.test(command) && !command.includes("--apply")) {
-        await this.#followNext(lab, node, command, 0);
-        continue;
-      }
-      const failure = await shell(command, lab, node);
-      this.#commands.push(`[${node}] ${command}${failure === "" ? "" : `   # failed: ${failure}`}`);
-      // A member that was not seen may turn out to have no data. The plan then continues by collecting files.
-      if (failure !== "" && command.startsWith("cairn member start")) continue;
-      if (failure !== "") break;
-      const file = /^cairn doctor collect ([\w.-]+)$/.exec(command)?.[1];
-      if (file !== undefined) this.#fetch(lab, node, file);
-    }
+        return true;
+      },
+    });
     await this.#repairByHand(lab);
+    return flags;
   }
 
-  /** The doctor prints a salvage or a chosen loss as a dry run, and each command then names the next ones. */
-  async #followNext(lab: Lab, node: string, command: string, depth: number): Promise<void> {
-    const { text, error } = await lab.execute(node, command);
-    this.#commands.push(`[${node}] ${command}`);
-    if (depth === CHAIN_MAX) return;
-    for (const [, on, next] of `${text}${error}`.matchAll(
-      /^Next, on (m\d+): (cairn (?:restore|member) .*)$/gm,
-    ))
-      await this.#followNext(lab, on!, next!, depth + 1);
-  }
-
-  /** Copies a collected file to the on-call operator's node. */
-  #fetch(lab: Lab, node: string, file: string): void {
+  /** After a dry run each command names the next ones. Otherwise the doctor's steps do. */
+  async #type(lab: Lab, first: Line, isDryRun: boolean): Promise<boolean> {
     const home = (name: string): string => memberPaths(lab.directory, name).home;
-    renameSync(join(home(node), file), join(home(nodeOf(this.#lesson)), `from-${file}`));
-    this.#from += ` --from from-${file}`;
+    const ending = await followLines([first], {
+      type: async ({ on, command }) => {
+        const executed = await lab.execute(on, command);
+        const failure = failureOf(executed);
+        this.#commands.push(`[${on}] ${command}${failure === "" ? "" : `   # failed: ${failure}`}`);
+        const file = failure === "" ? collectedFile(command) : undefined;
+        if (file !== undefined) renameSync(join(home(on), file), join(home(nodeOf(this.#lesson)), file));
+        return { code: executed.code, output: executed.text + executed.error };
+      },
+      read: ({ output }) =>
+        nextLines(isDryRun ? output : "").filter(
+          ({ on, command }) => /^m\d+$/.test(on) && /^cairn (restore|member) /.test(command),
+        ),
+    });
+    return ending === "done";
   }
 
   async #repairByHand(lab: Lab): Promise<void> {
@@ -255,14 +254,6 @@ class Trial {
   }
 }
 
-/**
- * Converts a manual step into commands: the step in which the doctor requests files from nodes that it does not know.
- */
-function spelledOut(step: Step): Step[] {
-  if (step.command !== undefined || !step.text.includes("cairn doctor collect FILE")) return [step];
-  return MEMBER_NAMES.map((on) => ({ ...step, on, command: `cairn doctor collect ${on}.json.gz` }));
-}
-
 /** Returns the findings in the doctor's order. */
 async function runDoctor(lab: Lab, node: string, from = ""): Promise<readonly Reported[]> {
   const { text, error } = await lab.execute(node, `cairn doctor --output json${from}`);
@@ -274,8 +265,7 @@ async function runDoctor(lab: Lab, node: string, from = ""): Promise<readonly Re
 }
 
 /** Returns the last line of the error output; "" if the command succeeded. */
-async function shell(command: string, lab: Lab, node: string): Promise<string> {
-  const { code, error, text } = await lab.execute(node, command);
+function failureOf({ code, error, text }: Awaited<ReturnType<Lab["execute"]>>): string {
   return code === 0 ? "" : lastLine(error) || lastLine(text) || `exit code ${code}`;
 }
 

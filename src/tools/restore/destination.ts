@@ -57,7 +57,9 @@ function noOwnData(facts: DirectoryFacts, name: string): Refusal {
       "member's --wal-dir. If the log is lost, --from-member cannot work here: restore on another member, or " +
       `${isSalvageable ? "export what the database has, " : ""}move ${dataDirectory}/member away and replace ` +
       "--from-member with a snapshot FILE or --store STORE",
-    { on: name, command: isSalvageable ? sh`cairn ${[salvageWords(facts)]}` : sh`cairn doctor` },
+    isSalvageable
+      ? { on: name, command: sh`cairn ${[salvageWords(facts)]}`, verb: "restore" }
+      : { on: name, command: sh`cairn doctor` },
   );
 }
 

@@ -1,8 +1,15 @@
 // An operator at a rig, who types only what docs/recovery.md, the doctor or an earlier command has printed. A case
 // must have no copy of those commands, and the operator never repeats one unless it is told to.
+
+import {
+  followLines,
+  nextLines,
+  type Reported,
+  type Result,
+  taskOf,
+} from "../../../src/tools/lab/follower.ts";
 import { check } from "../case.ts";
 import { documentedProcedures } from "../documented.ts";
-import { nextLines } from "../next-lines.ts";
 import type { NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
 
@@ -18,9 +25,6 @@ export interface Outcome extends Typed {
   readonly seconds: number;
 }
 
-/** A procedure that needs more commands than this goes round in circles. */
-const COMMANDS_MAX = 20;
-
 /** Returns the commands of a recovery procedure, with each key of `values` replaced by its value. */
 export function recoveryPage(heading: string, values: Readonly<Record<string, string>> = {}): Typed[] {
   const block = documentedProcedures().get(heading);
@@ -35,18 +39,13 @@ export function recoveryPage(heading: string, values: Readonly<Record<string, st
 }
 
 /** The `Next` lines that are commands, and not sentences. */
-function nextOf({ output }: Outcome): Typed[] {
+function nextOf({ output }: Result): Typed[] {
   return nextLines(output).flatMap(({ on, command }) => {
     const node = /^(cp\d)(?: or its replacement)?$/.exec(on)?.[1];
     return node !== undefined && /^(cairn|kubectl|etcdctl) /.test(command)
       ? [{ on: node as NodeName, command }]
       : [];
   });
-}
-
-/** The same for two commands that differ only in their flags. */
-function taskOf({ on, command }: Typed): string {
-  return `${on} ${command.replace(/ --\S+/g, "")}`;
 }
 
 export class Operator {
@@ -85,47 +84,45 @@ export class Operator {
   async follow(first: readonly Typed[]): Promise<Outcome[]> {
     const outcomes: Outcome[] = [];
     const done = new Set<string>();
-    for (let pending = [...first]; pending.length > 0; ) {
-      check(outcomes.length < COMMANDS_MAX, "the commands keep naming each other");
-      const { on, command } = pending.shift()!;
-      const outcome = await this.try({ on, command });
-      outcomes.push(outcome);
-      const named = nextOf(outcome).map((next) => ({
-        on: next.on,
-        command: next.command.replace("ITS-NEW-ADDRESS", this.#nodes.address(next.on)),
-      }));
-      const isStuck = named.every(
-        (next) => next.command === outcome.command || next.command === "cairn doctor",
-      );
-      check(outcome.ok || !isStuck, `${command} failed on ${on}`);
-      if (outcome.ok && command.includes("--apply")) done.add(taskOf({ on, command }));
-      const next = named.filter(
-        (typed) => !done.has(taskOf(typed)) && this.#nodes.running.includes(typed.on),
-      );
-      pending = [...next, ...pending.filter((typed) => !next.some((one) => taskOf(one) === taskOf(typed)))];
-    }
+    const ending = await followLines(first, {
+      type: async (typed) => {
+        const outcome = await this.try(typed);
+        outcomes.push(outcome);
+        if (outcome.ok && typed.command.includes("--apply")) done.add(taskOf(typed));
+        return { code: outcome.ok ? 0 : 1, output: outcome.output };
+      },
+      read: (result, { on, command }) => {
+        const named = nextOf(result).map((next) => ({
+          on: next.on,
+          command: next.command.replace("ITS-NEW-ADDRESS", this.#nodes.address(next.on)),
+        }));
+        const isStuck = named.every((next) => next.command === command || next.command === "cairn doctor");
+        check(result.code === 0 || !isStuck, `${command} failed on ${on}`);
+        return named.filter((typed) => !done.has(taskOf(typed)) && this.#nodes.running.includes(typed.on));
+      },
+    });
+    check(ending === "done" || ending === "refused", `the Next lines lead to ${ending}`);
     return outcomes;
   }
 
-  /** Runs the doctor. Returns the ids of its findings, and the `cairn member` and `cairn restore` commands that it advises. */
-  async doctor(on: NodeName): Promise<{ verdict: string; ids: string[]; advice: Typed[] }> {
-    type Finding = { id: string; fix: Partial<Typed>[] };
+  /**
+   * Runs the doctor. `advice` has the `cairn member` and `cairn restore` commands of the first finding that has any, and
+   * `first` has all commands of the first finding.
+   */
+  async doctor(on: NodeName): Promise<{ verdict: string; ids: string[]; advice: Typed[]; first: Typed[] }> {
     const command = "cairn doctor --output=json";
-    const { verdict, findings } = JSON.parse((await this.#nodes.try(on, command)).stdout) as {
-      verdict: string;
-      findings: Finding[];
-    };
+    const { stdout } = await this.#nodes.try(on, command);
+    const { verdict, findings } = JSON.parse(stdout) as { verdict: string; findings: Reported[] };
     this.#log(
       `${on}# ${command}\n${verdict}\n${findings.map(({ id, fix }) => `${id} ${JSON.stringify(fix)}\n`).join("")}`,
     );
-    const commands = findings.map(({ fix }) =>
-      fix.filter((step) => /^(sudo )?cairn (member|restore) /.test(step.command ?? "")),
-    );
-    const advice = commands.find((steps) => steps.length > 0) ?? [];
+    const advice =
+      findings.map(({ fix }) => fix.filter(({ verb }) => verb)).find(({ length }) => length > 0) ?? [];
     return {
       verdict,
       ids: findings.map(({ id }) => id),
-      advice: advice.map((step) => ({ on: step.on ?? on, command: step.command! })),
+      advice: advice.map((step) => ({ on: (step.on ?? on) as NodeName, command: step.command! })),
+      first: (findings[0]?.fix ?? []).flatMap((step) => (step.command ? { on, command: step.command } : [])),
     };
   }
 }

@@ -35,7 +35,7 @@ async function machine(files: Record<string, string>): Promise<[NodeState, Obser
 }
 
 function advice(observation: Observation, ...verbs: string[]): string {
-  const fix = verbs.map((verb) => ({ text: "", on: "a", command: sh`cairn member ${verb}` }));
+  const fix = verbs.map((verb) => ({ text: "", on: "a", verb, command: sh`cairn member ${verb}` }));
   const occurrence = { severity: "critical", summary: "", evidence: [], fix, verify: sh`` } as const;
   const finding = { ...findingOf("member.down"), check: () => ({ occurrences: [occurrence] }) };
   const steps = diagnose(observation, [finding]).problems[0]!.occurrence.fix;
@@ -63,7 +63,7 @@ test("the doctor and the Next lines follow the preconditions of the node", async
   for (const [files, verbs, expected] of rows) {
     const [state, observation] = await machine(files);
     assert.match(advice(observation, ...verbs), expected);
-    const next = verbs.map((verb) => ({ on: "a", command: sh`cairn member ${verb}` }));
+    const next = verbs.map((verb) => ({ on: "a", verb, command: sh`cairn member ${verb}` }));
     const lines = checkedLines(next, state, (words) => ({ on: "a", command: sh`cairn ${[words]}` }));
     assert.match(lines.map(({ command, details = "" }) => command + details).join(" | "), expected);
   }

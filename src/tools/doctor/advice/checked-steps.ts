@@ -5,7 +5,7 @@ import { type Shell, sh } from "../../../base/shell.ts";
 import { clusterOf } from "../../host/cluster/rules.ts";
 import type { Caller } from "../../host/procedure/caller.ts";
 import { checkRestart, checkStop } from "../../host/procedure/checks.ts";
-import { startsMember, type Unmet, unmetFor, verbOf, type Way } from "../../host/procedure/preconditions.ts";
+import { startsMember, type Unmet, unmetFor, type Way } from "../../host/procedure/preconditions.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
@@ -14,18 +14,19 @@ import { cairnCommand } from "./member-commands.ts";
 
 export function withCheckedSteps(observation: Observation, occurrence: Occurrence): Occurrence {
   const fix = occurrence.fix.flatMap((step, at, all): Step[] => {
-    const { on, command = "" } = step;
-    const verb = verbOf(command);
-    if (on === undefined || verb === "") return [step];
-    const earlier = all
-      .slice(0, at)
-      .flatMap((one) => ((one.on ?? on) === on ? verbOf(one.command ?? "") : []));
+    const { on, verb, stopsOnFailure } = step;
+    if (on === undefined || verb === undefined) return [step];
+    const earlier = all.slice(0, at).flatMap((one) => ((one.on ?? on) === on ? [one.verb] : []));
     if (earlier.some(startsMember)) return [step];
     const unmet =
       unmetOnNode(observation, on, verb) ?? (at === 0 ? unmetInCluster(observation, on, verb) : undefined);
-    if (unmet?.instead !== undefined) return switchSteps(observation, on, unmet.instead);
+    if (unmet?.instead !== undefined)
+      return switchSteps(observation, on, unmet.instead).map((one) => ({
+        ...one,
+        ...(stopsOnFailure && { stopsOnFailure }),
+      }));
     // An earlier manual step, or another program, may already have met the precondition.
-    if (unmet === undefined || earlier.includes("")) return [step];
+    if (unmet === undefined || earlier.includes(undefined)) return [step];
     return [{ text: `resolve this first, or the next command refuses: ${unmet.message}.`, on }, step];
   });
   return { ...occurrence, fix };
@@ -37,6 +38,7 @@ export function switchSteps(observation: Observation, on: string, { preparation,
     {
       text: `let ${on} start with Cairn. Its data stays as it is.`,
       command: cairnCommand(observation, on, words),
+      verb: "switch",
       on,
     },
   ];

@@ -34,6 +34,23 @@ export function supervise(
   return cairnCommand(observation, name, sh`member ${verb}${[goneFlag(gone)]} --apply`);
 }
 
+/** A distribution that manages etcd itself has commands of its own, which have no verb. */
+function superviseStep(
+  observation: Observation,
+  verb: "start" | "stop" | "restart",
+  on: string,
+  gone: readonly string[] = [],
+): Omit<Step, "text"> {
+  const { own } = nodeOf(observation, on)?.supervisor ?? observation.target.supervisor;
+  return { command: supervise(observation, verb, on, gone), on, ...(own === undefined && { verb }) };
+}
+
+/** Says to declare machines gone, under the condition that `sentence` states. */
+export function goneStep(sentence: string, names: readonly string[], after = ""): Step {
+  const text = `${sentence} run the doctor with \`--gone ${names.join(",")}\`.${after}`;
+  return { text, askAgainWith: { flag: "--gone", values: names } };
+}
+
 /** Returns the --gone flag with a leading space, or "" if no member is gone. */
 export function goneFlag(gone: readonly string[] = []): Shell {
   return gone.length === 0 ? sh`` : sh` --gone=${gone.join(",")}`;
@@ -93,13 +110,18 @@ export function logStep(
 ): Step {
   const command = supervise(observation, "logs", name);
   if (command) return { text, command, on: name };
-  const isSeen = nodeOf(observation, name)?.supervisor !== undefined;
-  const where = isSeen ? "It logs to its standard error." : "To find that log, run `cairn doctor` there.";
-  return { text: `${text} ${where}`, on: name };
+  if (nodeOf(observation, name)?.supervisor)
+    return { text: `${text} It logs to its standard error.`, on: name };
+  return { text: `${text} To find that log, run \`cairn doctor\` there.`, on: name, askAgainOn: name };
 }
 
 export function doctorStep(on: string): Step {
-  return { text: `run the doctor on ${on}, and follow its steps there.`, command: sh`cairn doctor`, on };
+  return {
+    text: `run the doctor on ${on}, and follow its steps there.`,
+    command: sh`cairn doctor`,
+    on,
+    askAgainOn: on,
+  };
 }
 
 /**
@@ -125,7 +147,7 @@ export function startStep(
   gone = observation.decided?.gone ?? [],
 ): Step {
   const others = gone.filter((one) => one !== name);
-  return { text, command: supervise(observation, "start", name, others), on: name };
+  return { text, ...superviseStep(observation, "start", name, others) };
 }
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
@@ -134,7 +156,7 @@ export function repairDirectoryStep(observation: Observation, name: string, text
 }
 
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {
-  return { text, command: supervise(observation, "stop", name), on: name, destructive: true };
+  return { text, ...superviseStep(observation, "stop", name), destructive: true };
 }
 
 /** `save` writes a snapshot to the file that is appended to it. */
@@ -161,7 +183,7 @@ export function stopAndStartSteps(observation: Observation, name: string, text =
 
 /** Restarts a member that serves requests. The command refuses unless the other members are healthy. */
 export function restartStep(observation: Observation, name: string, text = `restart ${name}.`): Step {
-  return { text, command: supervise(observation, "restart", name), on: name, destructive: true };
+  return { text, ...superviseStep(observation, "restart", name), destructive: true };
 }
 
 /** A command that shows one metric of a member. */

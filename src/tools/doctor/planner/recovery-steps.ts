@@ -28,12 +28,14 @@ export type Concern =
 const IN_ORDER = "Take the steps in order, and stop at the first that fails.";
 const LOOK_THERE: Step = {
   text: "change nothing yet: not all copies of the data were seen. Run `cairn doctor collect FILE` on each member's machine, and give all files to `cairn doctor --from`.",
+  askAgainWith: { flag: "--from", values: [] },
 };
 const WITHOUT_MEMBERSHIP: Step = {
   text: "if there is no other member, no plan can be made, because nothing here names its peer URL: choose a procedure in docs/recovery.md.",
 };
 const START_ALL: Step = {
   text: "first let all members run for a minute, and run the doctor again: together their damaged logs may have everything. Go on only if they stay down.",
+  waitSeconds: 60,
 };
 const BRING_BACK: Step = {
   text: "if you want lost keys back, run the line `cairn restore-keys --set-aside DIR` that a command prints after it has given up an intact copy. It lists them, and writes them with --apply.",
@@ -117,7 +119,11 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
     steps.push(...kubernetesSteps(observation, has("restore") || concern.kind === "split"));
   if (situation.keep && steps.some(({ losesData, command }) => losesData && command)) steps.push(BRING_BACK);
   if (steps.length === 1) return steps;
-  return [{ ...steps[0]!, text: `${steps[0]!.text} ${IN_ORDER}` }, ...steps.slice(1)];
+  return steps.map((step, at) => ({
+    ...step,
+    ...(at === 0 && { text: `${step.text} ${IN_ORDER}` }),
+    stopsOnFailure: true,
+  }));
 }
 
 /** The step for a data directory that has lost its membership, and with it the member's name. */
@@ -131,7 +137,7 @@ function unnamedStep(observation: Observation): Step {
 
 /** The dry run of a restore gets the same warning as the restore to which it leads. */
 function dryRun(on: string, text: string, command: Shell): Step {
-  return { text, command, on, destructive: true, losesData: true };
+  return { text, command, verb: "restore", isDryRun: true, on, destructive: true, losesData: true };
 }
 
 /** The waiting members have compared all their logs, so the doctor does not need to see the other machines. */

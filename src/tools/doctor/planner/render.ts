@@ -7,6 +7,7 @@ import { compareKnownParts } from "../../host/copies/compare.ts";
 import {
   cairnCommand,
   goneFlag,
+  goneStep,
   isBareNode,
   rescueSteps,
   saveStep,
@@ -71,6 +72,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   const step = (text: string, words: Shell, loss?: Loss, endpoint?: string): Step => ({
     text: loss === undefined ? text : `${text} ${loss.text} ${loss.isChosen ? DRY_RUN : MAY_REFUSE}.`,
     command: cairnCommand(observation, on, loss?.isChosen ? words : sh`${[words]} --apply`, endpoint),
+    verb: action.do,
+    ...(loss?.isChosen && { isDryRun: true }),
     on,
     destructive: true,
     ...(loss !== undefined || action.do === "restore" ? { losesData: true } : {}),
@@ -114,6 +117,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const dryRun = (text: string, flags: readonly Shell[]): Step => ({
         ...step(text, words),
         items,
+        isDryRun: true,
         command: cairnCommand(observation, on, sh`${[words, ...flags]}`),
       });
       if (backup === undefined && salvage !== undefined) {
@@ -159,30 +163,43 @@ function question(
     const [first, ...others] = action.groups.map((group) => group[0]!);
     const losses = others.map((one) => `${compareKnownParts(one, first!).text} `).join("");
     const text = `change nothing until you have chosen the right copy: ${copies.join("; or ")}. ${losses}Run the doctor with \`--keep NAME\`: before a copy is given up, a dry run lists the keys that differ.`;
-    return [{ text }];
+    const values = action.groups.flat().map(({ name }) => name);
+    return [{ text, askAgainWith: { flag: "--keep", values, isChoice: true } }];
   }
   const { names } = action;
-  const [listed, gone] = [names.join(", "), `run the doctor with \`--gone ${names.join(",")}\``];
+  const listed = names.join(", ");
   // `collect` replaces no file, so with a fixed name a second plan would be made from the files of the first.
   const time = observation.takenAt.slice(0, 19).replace(/\D/g, "");
   const archiveOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
   const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
-  const record = (on: string): Step => ({
-    text: names.includes(on)
-      ? `unless all members serve now, record what ${on} holds: it was not seen, and may have the newest data.`
-      : `record ${on} too.`,
-    command: sh`cairn doctor collect ${archiveOf(on)}`,
-    on,
-  });
-  const texts = {
-    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
-    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${archiveOf(name)}`)}`}\`.`,
-    "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
-    "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
+  const record = (on: string): Step => {
+    const step = { command: sh`cairn doctor collect ${archiveOf(on)}`, on };
+    if (!names.includes(on)) return { text: `record ${on} too.`, ...step };
+    const unless = "all members serve";
+    const text = `unless ${unless} now, record what ${on} holds: it was not seen, and may have the newest data.`;
+    return { text, ...step, unless };
   };
-  const items = action.do === "find-backup" ? candidateLines(situation.candidates ?? []) : [];
-  if (items.length > 0) return [{ text: `${texts[action.do]} ${NOT_PROPOSED}`, items }];
-  return [...(action.do === "collect" ? all.map(record) : []), { text: texts[action.do] }];
+  switch (action.do) {
+    case "look": {
+      const text = `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off,`;
+      return [goneStep(text, names)];
+    }
+    case "collect": {
+      const values = all.map(archiveOf);
+      const text = `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${values.map((file) => sh`--from ${file}`)}`}\`.`;
+      return [...all.map(record), { text, askAgainWith: { flag: "--from", values } }];
+    }
+    case "offer-rebuild": {
+      const then =
+        " It then says how to restore the cluster from the best copy that is left, or from a backup.";
+      return [goneStep(`only if the machines of ${listed} are off for good:`, names, then)];
+    }
+    case "find-backup": {
+      const text = `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`;
+      const items = candidateLines(situation.candidates ?? []);
+      return [items.length === 0 ? { text } : { text: `${text} ${NOT_PROPOSED}`, items }];
+    }
+  }
 }
 
 function described({ name, revision, keys }: Copy): string {

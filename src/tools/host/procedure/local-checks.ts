@@ -15,7 +15,7 @@ import { MachineFiles } from "../settings/machine-files.ts";
 import type { Caller } from "./caller.ts";
 import type { LocalMember } from "./local-member.ts";
 import { type Next, Refusal } from "./plan.ts";
-import { type NodeState, unmetFor, verbOf, type Way } from "./preconditions.ts";
+import { type NodeState, unmetFor, type Way } from "./preconditions.ts";
 
 /** The file that etcd, and the one that Cairn, keeps open for as long as it runs. */
 const MAIN_FILES = ["db", "LOCK"];
@@ -34,7 +34,11 @@ export function stateOf({ name, settings, dataDirectory, walDirectory }: LocalMe
   };
 }
 
-export function requireSafeSettings(local: LocalMember, verb: string, here: Caller["here"]): void {
+export function requireSafeSettings(
+  local: LocalMember,
+  verb: string | undefined,
+  here: Caller["here"],
+): void {
   const dangling = linksIn(local).find((link) => !existsSync(link));
   if (dangling !== undefined)
     throw new Refusal(
@@ -53,7 +57,7 @@ export function linesOf({ preparation, words }: Way, here: Caller["here"]): Next
 /** Checks the first of the lines for this node. Later ones depend on what that one does. */
 export function checkedLines(next: readonly Next[], state: NodeState, here: Caller["here"]): readonly Next[] {
   const at = next.findIndex(({ on }) => on === state.name);
-  const unmet = unmetFor(verbOf(next[at]?.command ?? ""), state);
+  const unmet = unmetFor(next[at]?.verb, state);
   if (unmet === undefined) return next;
   // That command ends by naming what the other nodes need.
   if (unmet.instead !== undefined) return [...next.slice(0, at), ...linesOf(unmet.instead, here)];

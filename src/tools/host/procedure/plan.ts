@@ -9,7 +9,13 @@ import { sleep, systemClock } from "../../../client/clock.ts";
 export type Print = (line: string) => void;
 
 /** What the operator does next: a command line, or a sentence for what no command of ours can do. */
-export type Next = { readonly on: string; readonly command: Shell; readonly details?: string };
+export type Next = {
+  readonly on: string;
+  readonly command: Shell;
+  /** The subcommand of `cairn member` that the line runs, or "restore". */
+  readonly verb?: string | undefined;
+  readonly details?: string;
+};
 
 export type Step = {
   /** A sentence in the imperative: "Stop the member." */
@@ -67,8 +73,8 @@ export class Refusal extends Error {
 }
 
 /** The same command without the flags that make it act. */
-export function asDryRun({ on, command }: Next): Next {
-  return { on, command: replaceWords(command, / --(?:apply|accept-loss)(?= |$)/g, () => sh``) };
+export function asDryRun(next: Next): Next {
+  return { ...next, command: replaceWords(next.command, / --(?:apply|accept-loss)(?= |$)/g, () => sh``) };
 }
 
 /** Throws the result of a check, if it has refused. */

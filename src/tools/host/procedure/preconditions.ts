@@ -35,20 +35,15 @@ const PLAIN_STARTS = ["start", "restart", "set-address"];
 /** Any command in neither list replaces the program or the data before it starts the member. */
 const WITHOUT_START = ["", "list", "remove", "stop", "clean", "repair-directory"];
 
-/** The subcommand of `cairn member` in a command line, or "restore". It is "" for anything else. */
-export function verbOf(line: string): string {
-  return /^(?:sudo |\w+=\S* )*cairn (?:member |(?=restore(?: |$)))([a-z-]+)/.exec(line)?.[1] ?? "";
-}
-
-export function startsMember(verb: string): boolean {
+export function startsMember(verb = ""): boolean {
   return !WITHOUT_START.includes(verb);
 }
 
 export function unmetFor(
-  verb: string,
+  verb: string | undefined,
   { name, flags, source, blockers, installation }: NodeState,
 ): Unmet | undefined {
-  if (!startsMember(verb)) return undefined;
+  if (verb === undefined || !startsMember(verb)) return undefined;
   const unsafe = unsafeFlagsOf(flags).find(({ severity }) => severity === "critical");
   if (unsafe !== undefined)
     return {

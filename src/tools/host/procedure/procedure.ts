@@ -38,7 +38,7 @@ import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-m
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
 import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
-import { startsMember, verbOf } from "./preconditions.ts";
+import { startsMember } from "./preconditions.ts";
 import { isRunning } from "./service.ts";
 
 const CONNECTION = [
@@ -82,7 +82,7 @@ export function withLocalMember(
     const print = (line: string): void => output.out(printableLine(line));
     let procedure: Procedure | undefined;
     let hasBegun = false;
-    const verb = verbOf(invocation.command.path());
+    const verb = subcommandOf(invocation.command.path().split(" ").slice(1));
     try {
       procedure = await openProcedure(invocation, need, () => {
         hasBegun = true;
@@ -119,6 +119,11 @@ export function withLocalMember(
   };
 }
 
+/** Takes the arguments of `cairn`. */
+function subcommandOf([command, subcommand]: readonly string[]): string | undefined {
+  return command === "member" ? subcommand : command === "restore" ? command : undefined;
+}
+
 /** The doctor cannot find a stopped member that no file of this node describes, and would examine another. */
 function aimed(next: Next, local: LocalMember | undefined): Next {
   if (local?.settings.kind !== "file" || local.settings.distribution !== undefined) return next;
@@ -132,17 +137,16 @@ function aimed(next: Next, local: LocalMember | undefined): Next {
  * of other members has the data.
  */
 async function keepDeletedFiles(
-  { local, access, acceptsLoss, again, here }: Procedure,
+  { local, access, acceptsLoss, again, here, invocation }: Procedure,
   mayGiveUp: boolean,
 ): Promise<void> {
   if ((mayGiveUp && acceptsLoss) || !(await runsOnDeletedFiles(local))) return;
-  const repeated = again(sh`--accept-loss`);
   // etcd still acknowledges writes, so the new snapshot replaces an earlier rescue.
-  const isOutdated = repeated.command.split(" ").some(isRescueFile);
+  const isOutdated = invocation.args.some(isRescueFile);
   throw new Refusal(
     `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here(sh`member join`).command}". Otherwise save a snapshot now`,
     rescueCommand(local, await probe(listedOf(local), access)),
-    mayGiveUp && !isOutdated ? repeated : here(sh`restore ${RESCUE_FILE} --accept-loss`),
+    mayGiveUp && !isOutdated ? again(sh`--accept-loss`) : here(sh`restore ${RESCUE_FILE} --accept-loss`),
   );
 }
 
@@ -192,11 +196,14 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
   const isBare = local.service === undefined || flags.string("stop-command") !== "";
   // This is read first, because a restore or a join replaces the data that names the other members.
   const neighbours = isBare ? await neighboursOf(local) : [];
-  const line = (on: string, ...parts: readonly Shell[]): Next => ({ on, command: sh`${parts}` });
+  const line = (on: string, text: Shell, ...more: readonly Shell[]): Next => ({
+    on,
+    command: sh`cairn ${[text, ...more]}`,
+    verb: subcommandOf(text.split(" ")),
+  });
   const here = (text: Shell): Next =>
     line(
       local.name,
-      sh`cairn`,
       text,
       ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
     );
@@ -213,13 +220,13 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     again: (...more) =>
       line(
         local.name,
-        shellWords(command.path().split(" ")),
+        shellWords(command.path().split(" ").slice(1)),
         ...args.map((word) => sh`${word}`),
         ...new Set([...words(() => true), ...more]),
       ),
     here,
     async checked(next) {
-      if (!next.some(({ on, command }) => on === local.name && startsMember(verbOf(command)))) return next;
+      if (!next.some(({ on, verb }) => on === local.name && startsMember(verb))) return next;
       // The steps may have changed the settings. A member that was found only as a process may be gone by now.
       const now = await findLocalMember(flags, refuseManaged, false).catch((error: unknown) => {
         if (!(error instanceof Refusal)) throw error;
@@ -229,7 +236,6 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     there: (node, text) =>
       line(
         otherNode(node),
-        sh`cairn`,
         text,
         ...(isBare ? selectingFlags(node, neighbours) : []),
         ...words((name) => name === "user"),

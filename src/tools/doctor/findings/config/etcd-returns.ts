@@ -33,7 +33,12 @@ function unrecordedImage(observation: Observation): Occurrence | undefined {
         ? {
             text: "copy the image to REPOSITORY/etcd:VERSION, and name that in kubeadm-config and in the manifests.",
           }
-        : { text: "record the image, unless you are going back to etcd.", command, on: memberName },
+        : {
+            text: "record the image, unless you are going back to etcd.",
+            command,
+            verb: "switch",
+            on: memberName,
+          },
     ],
     verify: sh`kubectl -n kube-system get configmap kubeadm-config -o yaml`,
   };

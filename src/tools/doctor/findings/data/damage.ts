@@ -152,7 +152,7 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
         node ? repairDirectoryStep(observation, name, rewrite) : doctorStep(name),
         { text: `only if writes still fail, run \`${command}\`.`, on: name },
       ]
-    : [{ text, command, on: name, destructive: true }];
+    : [{ text, command, verb: isAlone ? "restore" : "join", isDryRun: true, on: name, destructive: true }];
   const save = etcdctl(observation, sh`snapshot save`, member);
   return {
     severity: "critical",

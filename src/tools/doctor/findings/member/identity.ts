@@ -266,6 +266,7 @@ function wrongPeerUrl(observation: Observation): Judgement {
         ? {
             text: `give ${name} its new address in the membership too.${up.length >= quorum ? "" : " The command names the next node."}`,
             command: cairnCommand(observation, name, sh`member set-address ${address} --apply`),
+            verb: "set-address",
             destructive: true,
           }
         : {
