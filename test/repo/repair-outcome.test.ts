@@ -107,6 +107,12 @@ test("the operator keeps their choice when the doctor asks for more time", async
   assert.match(questions[2]!, / --keep cp2 --timeout 5m$/);
 });
 
+test("a person's decision replaces the copy that the doctor proposes", async () => {
+  const steps = [{ ...DRY_RUN, command: "cairn restore /old.db" }];
+  assert.equal((await play(steps)).verdict, "not healed");
+  assert.equal((await play(steps, [], { decide: () => DRY_RUN })).verdict, "healed");
+});
+
 test("the next question is asked on the machine to which a step sends the doctor", async () => {
   const steps = [
     { text: "look.", command: "cairn doctor", on: "cp2" },

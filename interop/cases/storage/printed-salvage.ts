@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { nextLines } from "../../../src/tools/lab/follower.ts";
+import { followLines, nextLines } from "../../../src/tools/lab/follower.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
@@ -19,17 +19,23 @@ function cairn(...args: string[]): ReturnType<typeof runCommand> {
 
 /** Returns the output of the command, and of all that follow from it. */
 async function follow(cluster: Cluster, on: string, command: string): Promise<string> {
-  if (command.startsWith("start the member")) {
-    await cluster.member(on).server.kill();
-    await cluster.member(on).server.restart();
-  }
-  if (!command.startsWith("cairn ")) return "";
-  const { code, stdout, stderr } = await cairn(...command.split(" ").slice(1));
-  equal(code, 0, `${command}\n${stdout}${stderr}`);
-  match(stdout, RegExp(`^Member ${on}:`), command);
-  let text = stdout;
-  for (const next of nextLines(stdout))
-    if (/^m\d$/.test(next.on)) text += await follow(cluster, next.on, next.command);
+  let text = "";
+  const ending = await followLines([{ on, command }], {
+    async type({ on, command }) {
+      if (command.startsWith("start the member")) {
+        await cluster.member(on).server.kill();
+        await cluster.member(on).server.restart();
+      }
+      if (!command.startsWith("cairn ")) return undefined;
+      const { code, stdout, stderr } = await cairn(...command.split(" ").slice(1));
+      equal(code, 0, `${command}\n${stdout}${stderr}`);
+      match(stdout, RegExp(`^Member ${on}:`), command);
+      text += stdout;
+      return { code, output: stdout };
+    },
+    read: ({ output }) => nextLines(output).filter(({ on }) => /^m\d$/.test(on)),
+  });
+  check(ending !== "no end", "the Next lines do not come to an end");
   return text;
 }
 

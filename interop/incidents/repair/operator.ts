@@ -6,7 +6,6 @@ import {
   followSteps,
   type Line,
   nextLines,
-  type Question,
   type Reported,
   type Result,
   type Step,
@@ -38,8 +37,8 @@ export type Workplace = {
   readonly remedy?: Remedy | undefined;
   /** Does what a `Next` line says in words, such as to start a member that has no supervisor. */
   readonly byHand?: (line: Line) => Promise<void>;
-  /** Decides what only a person can. By default it is the first candidate whose machine is on, or else the first. */
-  readonly choose?: (question: Question) => string | undefined;
+  /** A person's decision, such as the copy to restore. Without one, each step is taken as the doctor proposes it. */
+  readonly decide?: (step: Step) => Step;
   /** All terminals have one working directory, so that no file has to be copied. */
   readonly sharesFiles?: boolean;
   /** Whether the cluster serves its clients now. */
@@ -104,13 +103,13 @@ export class LiteralOperator {
 
   /** Returns the flags with which a step says to run the doctor again. */
   #repair(finding: Reported | undefined): Promise<string | undefined> {
-    const { terminals, works, choose } = this.#place;
+    const { terminals, works, decide = (step) => step } = this.#place;
     const machines = terminals.map(({ names }) => names[0]!);
-    return followSteps(finding?.fix ?? [], {
+    return followSteps(finding?.fix.map(decide) ?? [], {
       machines,
       allServe: works,
       take: (step) => this.#take(step, finding?.subject),
-      choose: choose ?? (({ values }) => values.find((name) => machines.includes(name)) ?? values[0]),
+      choose: ({ values }) => values.find((name) => machines.includes(name)) ?? values[0],
     });
   }
 

@@ -45,12 +45,6 @@ function superviseStep(
   return { command: supervise(observation, verb, on, gone), on, ...(own === undefined && { verb }) };
 }
 
-/** Says to declare machines gone, under the condition that `sentence` states. */
-export function goneStep(sentence: string, names: readonly string[], after = ""): Step {
-  const text = `${sentence} run the doctor with \`--gone ${names.join(",")}\`.${after}`;
-  return { text, askAgainWith: { flag: "--gone", values: names } };
-}
-
 /** Returns the --gone flag with a leading space, or "" if no member is gone. */
 export function goneFlag(gone: readonly string[] = []): Shell {
   return gone.length === 0 ? sh`` : sh` --gone=${gone.join(",")}`;

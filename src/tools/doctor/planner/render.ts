@@ -7,7 +7,6 @@ import { compareKnownParts } from "../../host/copies/compare.ts";
 import {
   cairnCommand,
   goneFlag,
-  goneStep,
   isBareNode,
   rescueSteps,
   saveStep,
@@ -32,6 +31,7 @@ export const NOT_PROPOSED =
 const CHOOSE =
   "choose the data to restore: the copies that were found may differ in history or owner. For another one, change the path in the command";
 const DRY_RUN = "This dry run names what is lost. Then run the command that it prints";
+const ALL_SERVE = "all members serve";
 const MAY_REFUSE = "If data may be lost, the command lists it, and changes nothing until you accept that";
 
 export function render(actions: readonly Action[], scene: Scene): Step[] {
@@ -167,39 +167,31 @@ function question(
     return [{ text, askAgainWith: { flag: "--keep", values, isChoice: true } }];
   }
   const { names } = action;
-  const listed = names.join(", ");
+  const [listed, gone] = [names.join(", "), `run the doctor with \`--gone ${names.join(",")}\``];
   // `collect` replaces no file, so with a fixed name a second plan would be made from the files of the first.
   const time = observation.takenAt.slice(0, 19).replace(/\D/g, "");
   const archiveOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
   const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
-  const record = (on: string): Step => {
-    const step = { command: sh`cairn doctor collect ${archiveOf(on)}`, on };
-    if (!names.includes(on)) return { text: `record ${on} too.`, ...step };
-    const unless = "all members serve";
-    const text = `unless ${unless} now, record what ${on} holds: it was not seen, and may have the newest data.`;
-    return { text, ...step, unless };
+  const record = (on: string): Step => ({
+    text: names.includes(on)
+      ? `unless ${ALL_SERVE} now, record what ${on} holds: it was not seen, and may have the newest data.`
+      : `record ${on} too.`,
+    command: sh`cairn doctor collect ${archiveOf(on)}`,
+    on,
+    ...(names.includes(on) && { unless: ALL_SERVE }),
+  });
+  const texts = {
+    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
+    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${archiveOf(name)}`)}`}\`.`,
+    "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
+    "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
   };
-  switch (action.do) {
-    case "look": {
-      const text = `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off,`;
-      return [goneStep(text, names)];
-    }
-    case "collect": {
-      const values = all.map(archiveOf);
-      const text = `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${values.map((file) => sh`--from ${file}`)}`}\`.`;
-      return [...all.map(record), { text, askAgainWith: { flag: "--from", values } }];
-    }
-    case "offer-rebuild": {
-      const then =
-        " It then says how to restore the cluster from the best copy that is left, or from a backup.";
-      return [goneStep(`only if the machines of ${listed} are off for good:`, names, then)];
-    }
-    case "find-backup": {
-      const text = `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`;
-      const items = candidateLines(situation.candidates ?? []);
-      return [items.length === 0 ? { text } : { text: `${text} ${NOT_PROPOSED}`, items }];
-    }
-  }
+  const text = texts[action.do];
+  if (action.do === "collect")
+    return [...all.map(record), { text, askAgainWith: { flag: "--from", values: all.map(archiveOf) } }];
+  if (action.do !== "find-backup") return [{ text, askAgainWith: { flag: "--gone", values: names } }];
+  const items = candidateLines(situation.candidates ?? []);
+  return [items.length === 0 ? { text } : { text: `${text} ${NOT_PROPOSED}`, items }];
 }
 
 function described({ name, revision, keys }: Copy): string {

@@ -4,7 +4,7 @@ import { sh } from "../../../../base/shell.ts";
 import { EFFECTS } from "../../../../member/health/conditions.ts";
 import { failureOf } from "../../../host/cluster/failure.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
-import { doctorStep, goneStep, logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
+import { doctorStep, logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import {
   type ClusterFacts,
@@ -405,14 +405,17 @@ function memberDown(
         },
         ...stopAndStartSteps(observation, name, `otherwise stop ${name}, which may be hanging.`),
       ];
-  const isSeen = nodeOf(observation, name) !== undefined;
-  const why = `if it does not stay up, read why${isSeen ? "" : ", and run `cairn doctor` there"}.`;
-  const gone = goneStep(`${why} If its machine is gone for good,`, [name]);
-  const ifGone = { ...gone, ...logStep(observation, name, gone.text), ...(!isSeen && { askAgainOn: name }) };
+  const ifGone = `if it does not stay up, read why${nodeOf(observation, name) ? "" : ", and run `cairn doctor` there"}. If its machine is gone for good, run the doctor with \`--gone ${name}\`.`;
   // The member's kernel responds, so only its machine can show why the process does not. A restart does not cure a lack
   // of CPU.
-  const isStalled = failureOf(error).stalledAt === "tls" && !isSeen;
-  const steps = isStalled ? [doctorStep(name)] : [...restart, ifGone];
+  const isStalled = failureOf(error).stalledAt === "tls" && nodeOf(observation, name) === undefined;
+  const asks = {
+    askAgainWith: { flag: "--gone", values: [name] },
+    ...(!nodeOf(observation, name) && { askAgainOn: name }),
+  };
+  const steps = isStalled
+    ? [doctorStep(name)]
+    : [...restart, { ...logStep(observation, name, ifGone), ...asks }];
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
