@@ -4,12 +4,12 @@
 import { appendFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { shellWords } from "../../src/base/shell.ts";
+import { LiteralOperator, type Terminal } from "../../test/framework/literal-operator.ts";
 import { describing } from "../../test/framework/member-commands.ts";
 import { runCommand, tail } from "../../test/framework/process/command.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import type { Server } from "../../test/framework/server.ts";
 import { until } from "../../test/framework/until.ts";
-import { LiteralOperator, type Terminal } from "../incidents/repair/operator.ts";
 import { readHistory } from "./history.ts";
 import { succeeds, withClient } from "./members.ts";
 

@@ -1,11 +1,11 @@
 // The accidents of data and membership: those that precede the procedures of docs/recovery.md, the states of the
 // recovery plans, and the states of a single member. Each is injected into a running cluster without keys.
 
+import type { Remedy } from "../../../test/framework/literal-operator.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { injectFault, PLANS, statesOf } from "../../cases/operations/plans.ts";
 import { ACCIDENTS, NEWEST } from "../../operator-errors/accidents.ts";
 import { dataFiles, initialCluster, type Site, succeed, wipe, write } from "../../operator-errors/site.ts";
-import type { Remedy } from "../repair/operator.ts";
 
 export type DataFault = {
   readonly name: string;

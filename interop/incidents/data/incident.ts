@@ -2,6 +2,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { shellWords } from "../../../src/base/shell.ts";
+import type { Terminal } from "../../../test/framework/literal-operator.ts";
 import { until } from "../../../test/framework/until.ts";
 import { ACCIDENTS } from "../../operator-errors/accidents.ts";
 import { withInstallation } from "../../operator-errors/installation/build.ts";
@@ -11,7 +12,6 @@ import { EXTERNAL } from "../../operator-errors/installation/layouts.ts";
 import { CAIRN, V3_7 } from "../../operator-errors/installation/versions.ts";
 import { LIMIT_MS, type Machine } from "../../operator-errors/machine.ts";
 import { type Site, succeed } from "../../operator-errors/site.ts";
-import type { Terminal } from "../repair/operator.ts";
 import { type Repair, repairAndJudge } from "../repair/outcome.ts";
 import type { DataFault } from "./faults.ts";
 

@@ -81,7 +81,7 @@ async function chain(script: Record<string, [number, ...string[]]>, isForgetful 
 
 test("the newest Next lines come first, and a refusal is followed once if it names a way on", async () => {
   assert.equal(await chain({ a: [0, "b", "c"], b: [0, "d", "c --apply"] }), "a, b, d, c --apply: done");
-  assert.equal(await chain({ a: [0, "b", "c"], b: [1] }), "a, b: refused");
+  assert.equal(await chain({ a: [0, "b", "c"], b: [1] }, true), "a, b: refused");
   assert.equal(await chain({ a: [0, "b", "c"], b: [1, "d"] }), "a, b, d, c: done");
   assert.equal(await chain({ a: [0, "b", "c"], b: [1, "d"] }, true), "a, b, d: done");
   assert.equal(await chain({ a: [1, "b"], b: [0, "a"] }), "a, b, a: the same refusal twice");

@@ -57,14 +57,14 @@ export type LineHooks<L> = {
   readonly type: (line: L) => Promise<Result | undefined>;
   /** The lines that the operator takes from a result. */
   readonly read: (result: Result, line: L) => readonly L[];
-  /** A mistake: after a refusal, the operator forgets what earlier commands have named. */
+  /** After a refusal, only what it names is typed, and no longer what earlier commands have named. */
   readonly isForgetful?: boolean;
 };
 
 /** It is "done" or "refused" by the last command that was typed. The other two are faults of the commands. */
 export type Ending = "done" | "refused" | "the same refusal twice" | "no end";
 
-/** Types the lines, and after each one those that it names. A refusal that names none is the end. */
+/** Types the lines, and after each one those that it names. */
 export async function followLines<L extends Placed>(
   first: readonly L[],
   { type, read, isForgetful = false }: LineHooks<L>,
@@ -80,7 +80,6 @@ export async function followLines<L extends Placed>(
     count++;
     const named = read(result, line);
     ending = result.code === 0 ? "done" : "refused";
-    if (result.code !== 0 && named.length === 0) break;
     if (result.code) {
       const refusal = JSON.stringify([line, /^Error: .*/m.exec(result.output)?.[0]]);
       if (refusals.has(refusal)) return "the same refusal twice";

@@ -197,6 +197,7 @@ class Trial {
   async #type(lab: Lab, first: Line, isDryRun: boolean): Promise<boolean> {
     const home = (name: string): string => memberPaths(lab.directory, name).home;
     const ending = await followLines([first], {
+      isForgetful: true,
       type: async ({ on, command }) => {
         const executed = await lab.execute(on, command);
         const failure = failureOf(executed);

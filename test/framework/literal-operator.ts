@@ -9,7 +9,7 @@ import {
   type Reported,
   type Result,
   type Step,
-} from "../../../src/tools/lab/follower.ts";
+} from "../../src/tools/lab/follower.ts";
 
 /**
  * What removes a fault by hand. It is an answer key: it follows from what is injected, and must never be adapted to the
