@@ -17,21 +17,13 @@ export type Step = {
 /** The steps under each heading that has commands, for a cluster of this size. */
 export function procedures(size: number): Map<string, Step[]> {
   return new Map(
-    [...documentedProcedures()].map(([title, block]) => [
+    [...documentedProcedures()].map(([title, lines]) => [
       title,
-      stepsOf(block).filter(({ on }) => on < size),
+      lines
+        .map(({ on, command }) => ({ command, on: Number(on.slice(2)) - 1 }))
+        .filter(({ on }) => on < size),
     ]),
   );
-}
-
-function stepsOf(block: string): Step[] {
-  return block.split(/\n(?=#)/).flatMap((part) => {
-    const [place = "", ...commands] = part.split("\n");
-    const nodes = place.startsWith("# on ") ? (place.match(/\d/g) ?? []) : [];
-    if (nodes.length === 0 || !commands.every((command) => /^cairn [\w ,:./-]+$/.test(command)))
-      throw new Error(`a recovery procedure must name a node, and then only plain commands:\n${part}`);
-    return nodes.flatMap((node) => commands.map((command) => ({ command, on: Number(node) - 1 })));
-  });
 }
 
 export function saysWhatIsLeft(output: string): boolean {

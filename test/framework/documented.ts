@@ -1,6 +1,7 @@
 // Reads commands and settings from the project's documents, so that a case runs what a reader would paste.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Line } from "../../src/tools/lab/follower.ts";
 import { projectRoot } from "./paths.ts";
 
 /** Returns the code blocks in that language between a heading of a page in docs/ and the next heading. */
@@ -32,15 +33,25 @@ const PROCEDURE_PAGES = [
   "restore-keys",
 ];
 
+function linesOf(block: string): Line[] {
+  return block.split(/\n(?=#)/).flatMap((part) => {
+    const [place = "", ...commands] = part.split("\n");
+    const nodes = place.startsWith("# on ") ? (place.match(/cp\d/g) ?? []) : [];
+    if (nodes.length === 0 || !commands.every((command) => /^cairn [\w ,:./-]+$/.test(command)))
+      throw new Error(`a recovery procedure must name a node, and then only plain commands:\n${part}`);
+    return nodes.flatMap((on) => commands.map((command) => ({ on, command })));
+  });
+}
+
 /** Returns the commands of each recovery procedure by its heading. */
-export function documentedProcedures(): Map<string, string> {
-  const found = new Map<string, string>();
+export function documentedProcedures(): Map<string, Line[]> {
+  const found = new Map<string, Line[]>();
   for (const page of PROCEDURE_PAGES) {
     for (const section of readFileSync(join(projectRoot, "docs", `${page}.md`), "utf8").split(/^## /m)) {
       const heading = section.split("\n", 1)[0]!;
       for (const [, block] of section.matchAll(/^```sh\n(.*?)\n```/gms)) {
         if (found.has(heading)) throw new Error(`docs/${page}.md has a second procedure "${heading}"`);
-        found.set(heading, block!);
+        found.set(heading, linesOf(block!));
       }
     }
   }

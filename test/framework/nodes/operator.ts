@@ -27,15 +27,11 @@ export interface Outcome extends Typed {
 
 /** Returns the commands of a recovery procedure, with each key of `values` replaced by its value. */
 export function recoveryPage(heading: string, values: Readonly<Record<string, string>> = {}): Typed[] {
-  const block = documentedProcedures().get(heading);
-  if (block === undefined) throw new Error(`no page has the procedure "${heading}"`);
-  return block.split(/\n(?=#)/).flatMap((part) => {
-    const [comment, ...commands] = Object.entries(values)
-      .reduce((text, [example, value]) => text.replaceAll(example, value), part)
-      .split("\n");
-    const names = comment!.match(/cp\d/g) as NodeName[];
-    return names.flatMap((on) => commands.map((command) => ({ on, command })));
-  });
+  const lines = documentedProcedures().get(heading);
+  if (lines === undefined) throw new Error(`no page has the procedure "${heading}"`);
+  const filled = (text: string): string =>
+    Object.entries(values).reduce((rest, [example, value]) => rest.replaceAll(example, value), text);
+  return lines.map(({ on, command }) => ({ on: filled(on) as NodeName, command: filled(command) }));
 }
 
 /** The `Next` lines that are commands, and not sentences. */
