@@ -19,7 +19,6 @@ export type Report = {
   readonly findings: readonly {
     readonly id?: string;
     readonly isShown?: boolean;
-    readonly id?: string;
     readonly title?: string;
     readonly measuredSeconds?: number;
     readonly severity: string;
@@ -31,7 +30,6 @@ export type Report = {
     readonly fix: readonly {
       readonly text?: string;
       readonly items?: readonly string[];
-      readonly text?: string;
       readonly command?: string;
       readonly caution?: string;
       readonly destructive?: boolean;
