@@ -1,19 +1,21 @@
-// A control plane of three machines in kubeadm's layout: manifests, certificates, pod logs and admin.conf. There is no
-// kubelet; the programs are started directly, with the flags of their manifests.
+// The clients of an incident's cluster: one API server with kubeadm's files, and the loads. No kubelet watches the API
+// server, which is started directly with the flags of its manifest.
 import { generateKeyPairSync, randomUUID } from "node:crypto";
-import { readFileSync, utimesSync } from "node:fs";
+import { readFileSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
 import { stringify } from "yaml";
 import { type Ca, issue, makeCa, writePair } from "../../src/tools/lab-state/certificates.ts";
+import { RUNNER } from "../../test/framework/namespaces.ts";
 import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
-import { type CommandResult, tail } from "../../test/framework/process/command.ts";
-import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { type CommandResult, runCommand, tail } from "../../test/framework/process/command.ts";
 import { until } from "../../test/framework/until.ts";
-import type { Machine, Site } from "./machines.ts";
+import type { Cluster } from "../operator-errors/installation/installation.ts";
+import { type Node as Machine, podLog } from "../operator-errors/installation/node.ts";
+import type { Hub } from "./hub.ts";
 
-export const FSYNC_DELAY_FILE = "/run/fsync-delay";
 const PKI = "/etc/kubernetes/pki";
 const ADMIN_CONF = "/etc/kubernetes/admin.conf";
-const ETCD_CA = `${PKI}/etcd/ca.crt`;
+const ETCD_CA = `${PKI}/etcd-ca.crt`;
 const START_MILLIS = 180_000;
 /** The users of the API server, with their groups. Only the first bypasses priority and fairness. */
 const USERS = {
@@ -37,81 +39,67 @@ export type Load = {
 };
 
 type Flags = Readonly<Record<string, string | number | boolean>>;
-type Pod = {
-  readonly name: string;
-  readonly program: string;
-  readonly flags: Flags;
-  readonly volumes: string[];
-};
 
 export class ControlPlane {
-  readonly site: Site;
-  readonly hub: Machine;
-  readonly machines: readonly Machine[];
+  readonly cluster: Cluster;
+  readonly hub: Hub;
+  /** The address of the programs that run beside the machines. */
+  readonly address: string;
   readonly ca: Ca = makeCa("kubernetes");
-  readonly #etcdCa: Ca = makeCa("etcd-ca");
+  readonly #etcdClient: Readonly<Record<"ca" | "cert" | "key", string>>;
   readonly #secret = randomUUID();
   #apiMachine: Machine | undefined;
 
-  constructor(site: Site, hub: Machine, machines: readonly Machine[]) {
-    this.site = site;
+  constructor(cluster: Cluster, hub: Hub) {
+    const { ca, client } = cluster.authority!;
+    this.cluster = cluster;
     this.hub = hub;
-    this.machines = machines;
+    this.address = cluster.lan.address(RUNNER);
+    this.#etcdClient = { ca: ca[0], cert: client[0], key: client[1] };
   }
 
-  /** Starts the members, and returns their machines with the leader's first. */
-  async startEtcd(server: "etcd" | "cairn", canDelayFsync: boolean): Promise<Machine[]> {
-    const program = server === "etcd" ? await realPeer("etcd") : ownProgram("etcd");
-    const volumes = ["/var/lib/etcd", `${PKI}/etcd`];
-    for (const machine of this.machines) {
-      machine.write(ETCD_CA, this.#etcdCa.pem);
-      // A real CA is older than the members. A file as young as they are may have been replaced after their start.
-      const yesterday = new Date(Date.now() - 86_400_000);
-      utimesSync(machine.path(ETCD_CA), yesterday, yesterday);
-      for (const name of ["etcd/server", "etcd/peer", "etcd/healthcheck-client", "apiserver-etcd-client"])
-        certify(machine, name, this.#etcdCa);
-      const pod = { name: "etcd", program, flags: etcdFlags(machine, this.machines), volumes };
-      await this.#startPod(machine, pod, canDelayFsync ? FSYNC_DELAY_FILE : "");
-    }
-    const first = this.machines[0]!;
-    const isHealthy = async () => (await this.etcdctl(first, "endpoint", "health")).code === 0;
-    await until(
-      isHealthy,
-      { what: "a healthy cluster", logs: () => logOf(first, "etcd") },
-      START_MILLIS,
-      200,
-    );
-    const { stdout } = await this.etcdctl(first, "endpoint", "status", "--write-out=json");
-    type Row = { Endpoint: string; Status: { leader: number; header: { member_id: number } } };
-    const leader = (JSON.parse(stdout) as Row[]).find(
-      ({ Status }) => Status.leader === Status.header.member_id,
-    );
-    const start = this.machines.findIndex((machine) => clientUrl(machine) === leader!.Endpoint);
-    return [...this.machines.slice(start), ...this.machines.slice(0, start)];
+  /** Returns the machines with the leader's first. */
+  async byRole(): Promise<Machine[]> {
+    const { nodes } = this.cluster;
+    const leads = async (node: Machine): Promise<boolean> => {
+      const status = await node.call("maintenance/status", {});
+      return status !== undefined && status.leader === status.header.member_id;
+    };
+    const leader = async () => nodes[(await Promise.all(nodes.map(leads))).indexOf(true)];
+    const start = nodes.indexOf(await until(leader, "a leader", START_MILLIS, 200));
+    return [...nodes.slice(start), ...nodes.slice(0, start)];
   }
 
   /** Starts one API server, which every machine's admin.conf names, and the lease renewals of its controllers. */
   async startApiServer(machine: Machine): Promise<void> {
     this.#apiMachine = machine;
-    for (const each of this.machines) {
-      each.write(`${PKI}/ca.crt`, this.ca.pem);
-      for (const file of [ADMIN_CONF, "/run/home/.kube/config"]) each.write(file, this.#kubeconfig(machine));
+    const { nodes, site } = this.cluster;
+    rmSync(join(site.directory, "kubectl"));
+    symlinkSync(await kubectl(), join(site.directory, "kubectl"));
+    site.variables["HOME"] = "/run/home";
+    for (const { box } of nodes) {
+      box.write(`${PKI}/ca.crt`, this.ca.pem);
+      for (const file of [ADMIN_CONF, "/run/home/.kube/config"])
+        box.write(file, this.#kubeconfig(machine), 0o600);
     }
-    certify(machine, "apiserver", this.ca);
+    const { box, home, name: host, address } = machine;
+    writePair(home + PKI, "apiserver", issue(this.ca, host, undefined, [host, address]));
+    const { ca, cert, key } = this.#etcdClient;
+    for (const [path, source] of [
+      [ETCD_CA, ca],
+      [`${PKI}/apiserver-etcd-client.crt`, cert],
+      [`${PKI}/apiserver-etcd-client.key`, key],
+    ])
+      box.write(path!, readFileSync(source!, "utf8"), 0o600);
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    machine.write(`${PKI}/sa.key`, String(privateKey.export({ format: "pem", type: "sec1" })));
+    box.write(`${PKI}/sa.key`, String(privateKey.export({ format: "pem", type: "sec1" })));
     const tokens = Object.entries(USERS).map(
       ([user, group]) => `${this.#token(user)},${user},${user},${group}\n`,
     );
-    machine.write(`${PKI}/tokens.csv`, tokens.join(""));
-    const program = await realPeer("kube-apiserver");
-    await this.#startPod(
-      machine,
-      { name: "kube-apiserver", program, flags: apiFlags(machine), volumes: [PKI] },
-      "",
-    );
+    box.write(`${PKI}/tokens.csv`, tokens.join(""));
+    await this.#startPod(machine);
     const isReady = async () => (await this.kubectl(machine, "get", "--raw=/readyz")).code === 0;
-    const logs = () => logOf(machine, "kube-apiserver");
+    const logs = () => tail(readFileSync(home + podLog(host, "kube-apiserver"), "utf8"), 10);
     await until(isReady, { what: "a ready API server", logs }, START_MILLIS, 500);
     await this.create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", {
       metadata: { name: "kubeadm:cluster-admins" },
@@ -134,20 +122,17 @@ export class ControlPlane {
     }
   }
 
-  /** Runs the real etcdctl on a machine, with all members as its endpoints. */
-  etcdctl(machine: Machine, ...args: string[]): Promise<CommandResult> {
-    return this.etcdctlAt(this.machines, machine, ...args);
-  }
-
-  async etcdctlAt(members: readonly Machine[], machine: Machine, ...args: string[]): Promise<CommandResult> {
-    const client = `${PKI}/etcd/healthcheck-client`;
-    const tls = [`--cacert=${ETCD_CA}`, `--cert=${client}.crt`, `--key=${client}.key`];
-    const endpoints = `--endpoints=${members.map(clientUrl).join(",")}`;
-    return await machine.run([await realPeer("etcdctl"), endpoints, ...tls, ...args]);
+  /** Runs the real etcdctl on a machine, with these members as its endpoints. */
+  async etcdctl(members: readonly Machine[], machine: Machine, ...args: string[]): Promise<CommandResult> {
+    const flags = [
+      `--endpoints=${members.map(({ url }) => url)}`,
+      ...this.cluster.site.clientFlags!.split(" "),
+    ];
+    return await runOn(machine, [await realPeer("etcdctl"), ...flags, ...args]);
   }
 
   async kubectl(machine: Machine, ...args: string[]): Promise<CommandResult> {
-    return await machine.run([
+    return await runOn(machine, [
       await kubectl(),
       `--kubeconfig=${ADMIN_CONF}`,
       "--request-timeout=15s",
@@ -166,8 +151,7 @@ export class ControlPlane {
   load(machine: Machine, load: Load): Promise<void> {
     if (load.method !== "put" && load.method !== "range")
       return this.#apiLoad(load, "system:serviceaccount:default:operator");
-    const tls = etcdClient((file) => machine.path(file));
-    return this.hub.start("load", { ...load, ...tls, endpoint: clientUrl(machine) });
+    return this.hub.start("load", { ...load, ...this.#etcdClient, endpoint: machine.url });
   }
 
   /** Starts light writes to the local member, like those of an API server. A failed write is reported as Infinity. */
@@ -178,8 +162,8 @@ export class ControlPlane {
       body: "{data}",
     };
     const pace = { bytes: 2000, keys: 50, clients: 4, perSecond: 5, isTimed: true };
-    const settings = { ...load, ...pace, ...etcdClient((file) => file), endpoint: "https://127.0.0.1:2379" };
-    return machine.start("load", settings, (line) => {
+    const settings = { ...load, ...pace, ...this.#etcdClient, endpoint: "https://127.0.0.1:2379" };
+    return this.hub.start("load", settings, machine, (line) => {
       if (line !== "ready") onWrite(line === "failed" ? Infinity : Number(line));
     });
   }
@@ -187,7 +171,7 @@ export class ControlPlane {
   #apiLoad(load: Load, user: string): Promise<void> {
     const machine = this.#apiMachine!;
     const identity = { token: this.#token(user), agent: `${user.split(":").at(-1)}/v1` };
-    const server = { endpoint: `https://${machine.address}:6443`, ca: machine.path(`${PKI}/ca.crt`) };
+    const server = { endpoint: `https://${machine.address}:6443`, ca: `${machine.home}${PKI}/ca.crt` };
     return this.hub.start("load", { ...load, ...identity, ...server });
   }
 
@@ -206,10 +190,10 @@ export class ControlPlane {
     });
   }
 
-  async #startPod(machine: Machine, pod: Pod, fsyncDelayFile: string): Promise<void> {
-    const { name, program, flags, volumes } = pod;
-    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const volumeMounts = volumes.map((mountPath, index) => ({ name: `volume-${index}`, mountPath }));
+  async #startPod(machine: Machine): Promise<void> {
+    const name = "kube-apiserver";
+    const args = Object.entries(apiFlags(machine)).map(([flag, value]) => `--${flag}=${value}`);
+    const volumeMounts = [{ name: "k8s-certs", mountPath: PKI }];
     const manifest = {
       ...{ apiVersion: "v1", kind: "Pod" },
       metadata: { name, namespace: "kube-system", labels: { component: name, tier: "control-plane" } },
@@ -219,56 +203,16 @@ export class ControlPlane {
         volumes: volumeMounts.map(({ name, mountPath }) => ({ name, hostPath: { path: mountPath } })),
       },
     };
-    machine.write(`/etc/kubernetes/manifests/${name}.yaml`, stringify(manifest));
-    const log = logPath(machine, name);
-    machine.write(log, "");
-    const [cgroup] = this.site.cgroup(`${machine.name}/${name}`).directories;
-    await machine.start("container", { command: [program, ...args], cgroup, log, fsyncDelayFile });
+    machine.box.write(`/etc/kubernetes/manifests/${name}.yaml`, stringify(manifest));
+    const log = podLog(machine.name, name);
+    machine.box.write(log, "");
+    const [cgroup] = this.hub.cgroup(`${machine.name}/${name}`).directories;
+    await this.hub.start("container", { command: [await realPeer(name), ...args], cgroup, log }, machine);
   }
 }
 
-export function logPath(machine: Machine, name: string): string {
-  return `/var/log/pods/kube-system_${name}-${machine.name}_${"5e".repeat(16)}/${name}/0.log`;
-}
-
-function logOf(machine: Machine, name: string): string {
-  return tail(readFileSync(machine.path(logPath(machine, name)), "utf8"), 10);
-}
-
-function clientUrl({ address }: Machine): string {
-  return `https://${address}:2379`;
-}
-
-function certify(machine: Machine, name: string, ca: Ca): void {
-  writePair(machine.path(PKI), name, issue(ca, machine.name, undefined, [machine.name, machine.address]));
-}
-
-function etcdClient(locate: (file: string) => string): object {
-  const client = `${PKI}/apiserver-etcd-client`;
-  return { ca: locate(ETCD_CA), cert: locate(`${client}.crt`), key: locate(`${client}.key`) };
-}
-
-function etcdFlags(machine: Machine, all: readonly Machine[]): Flags {
-  const peerUrl = ({ address }: Machine): string => `https://${address}:2380`;
-  const tls = (prefix: string, name: string): Flags => ({
-    [`${prefix}cert-file`]: `${PKI}/etcd/${name}.crt`,
-    [`${prefix}key-file`]: `${PKI}/etcd/${name}.key`,
-    [`${prefix}trusted-ca-file`]: ETCD_CA,
-    [`${prefix}client-cert-auth`]: true,
-  });
-  return {
-    name: machine.name,
-    "data-dir": "/var/lib/etcd",
-    "advertise-client-urls": clientUrl(machine),
-    "listen-client-urls": `https://127.0.0.1:2379,${clientUrl(machine)}`,
-    "listen-metrics-urls": "http://127.0.0.1:2381",
-    "initial-advertise-peer-urls": peerUrl(machine),
-    "listen-peer-urls": peerUrl(machine),
-    "initial-cluster": all.map((each) => `${each.name}=${peerUrl(each)}`).join(","),
-    "snapshot-count": 10_000,
-    ...tls("", "server"),
-    ...tls("peer-", "peer"),
-  };
+function runOn({ box }: Machine, argv: readonly string[]): Promise<CommandResult> {
+  return runCommand([...box.enter, "env", "-i", "HOME=/run/home", ...argv], { timeoutMs: START_MILLIS });
 }
 
 function apiFlags({ address }: Machine): Flags {

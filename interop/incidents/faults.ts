@@ -1,9 +1,13 @@
-// The faults, each with the findings that name it. This table is the judge's answer key: it follows from what is
+// The faults, each with the findings that are true of it. This table is the judge's answer key: it follows from what is
 // injected, and must never be adapted to what the doctor reports.
 import { join } from "node:path";
+import { shellWords } from "../../src/base/shell.ts";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
-import { type ControlPlane, FSYNC_DELAY_FILE, type Load } from "./control-plane.ts";
-import type { Machine } from "./machines.ts";
+import { ip } from "../../test/framework/namespaces.ts";
+import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import type { Node as Machine } from "../operator-errors/installation/node.ts";
+import type { ControlPlane, Load } from "./control-plane.ts";
+import { on, type Truths } from "./reports.ts";
 
 export type Scene = {
   readonly plane: ControlPlane;
@@ -18,6 +22,10 @@ export type Scene = {
 export type Variant = {
   /** The ids that are accepted for the first finding. */
   readonly causes: readonly string[];
+  /** What else is true, if the fault is on this machine. */
+  readonly effects: (machine: string) => Truths;
+  /** Runs on each machine before its member starts. */
+  readonly prepare?: (machine: Machine) => Promise<void>;
   /** The first finding's subject must be the machine. */
   readonly isOnMachine?: boolean;
   /** If an API server runs, the first finding's summary or evidence must contain this. */
@@ -48,73 +56,132 @@ const NAMESPACE = "/api/v1/namespaces/default";
 /** Bounds the writes of a load, so that they stay below etcd's default quota until the doctor has finished. */
 const BYTES_PER_SECOND_MAX = 25_000_000;
 
+/** What a cluster that is too slow for its clients shows, whatever the cause. */
+const SLOWNESS = [
+  ...["request.slow", "request.fails", "read.index-slow", "leader.flapping", "watch.slow"],
+  ...[
+    "load.apply-lag",
+    "load.apply-slow",
+    "load.grpc-errors",
+    "load.heartbeat-late",
+    "load.proposals-failed",
+  ],
+  ...["api.storage-slow", "api.errors", "api.etcd-unready", "api.unready"],
+];
+/** A load also takes all CPUs of the host. It leaves the disk and the network as fast as they were. */
+const OVERLOAD = [
+  ...SLOWNESS,
+  "cpu.starved",
+  "member.degraded",
+  "load.shedding",
+  "api.rejecting",
+  "api.slow",
+  "db.who",
+  "api.storage",
+  "api.large-objects",
+];
+const GROWTH = ["disk.commit-slow", "db.full-soon", "db.quota", "db.hot-key"];
+const slowMember = (machine: string): Truths => [...SLOWNESS, ...on(machine, "member.degraded")];
+
+/** `incident fsync` takes the name of the file with the delay from --data-dir. */
+const [DISK, FSYNC_DELAY_FILE] = ["/run/disk", "/run/disk.fsync-delay"];
+
 const disk: Variant = {
+  effects: (machine) => [...slowMember(machine), ...on(machine, "disk.commit-slow")],
+  async prepare(machine) {
+    const delaying = ["setpriv", "--no-new-privs", await realPeer("incident"), "fsync"];
+    // The command is passed in a variable, so that only the member itself looks like etcd.
+    machine.wrap = (argv) => [
+      "env",
+      `MEMBER=${shellWords(argv)}`,
+      ...delaying,
+      "sh",
+      "-c",
+      'eval exec "$MEMBER"',
+      "--data-dir",
+      DISK,
+    ];
+  },
   ...{ causes: ["disk.fsync-slow", "disk.fsync-stall"], isOnMachine: true },
   byHand: {
     action: /\b(move|replace|give|put|use)\b.*\b(disk|volume|SSD)/i,
-    undo: ({ machine }) => machine.write(FSYNC_DELAY_FILE, "0"),
+    undo: ({ machine }) => machine.box.write(FSYNC_DELAY_FILE, "0"),
   },
   async inject({ machine, scale }) {
     const millis = scale(60, 1500);
-    machine.write(FSYNC_DELAY_FILE, String(millis));
+    machine.box.write(FSYNC_DELAY_FILE, String(millis));
     return `fsync takes ${millis} ms`;
   },
 };
 
 const cpuLimit: Variant = {
+  effects: (machine) => [...slowMember(machine), ...on(machine, "disk.commit-slow")],
   isBelowCpuMinimum: true,
   byHand: {
     action: /\b(raise|remove|increase)\b.*\blimit/i,
-    undo: ({ plane, machine }) => plane.site.cgroup(`${machine.name}/etcd`).unthrottle(),
+    undo: ({ plane, machine }) => plane.hub.cgroup(`${machine.name}/etcd`).unthrottle(),
   },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The kernel's smallest quota is one millisecond, so the lowest limits need a longer period.
     const [quotaMillis, periodMillis] = [scale(3000, 1000) / 1000, scale(100, 200)];
-    plane.site
-      .cgroup(`${machine.name}/etcd`)
-      .setCpuQuota(Math.round(quotaMillis * 1000), periodMillis * 1000);
+    plane.hub.cgroup(`${machine.name}/etcd`).setCpuQuota(Math.round(quotaMillis * 1000), periodMillis * 1000);
     return `limit of ${quotaMillis} ms in ${periodMillis} ms`;
   },
 };
 
 const busyNeighbours: Variant = {
+  effects: cpuLimit.effects,
   byHand: {
     action: /\b(stop|move|limit)\b.*\b(process|program|workload|neighbour)/i,
-    undo: ({ plane, machine }) => plane.site.cgroup(`${machine.name}/neighbours`).setCpuWeight(0),
+    undo: ({ plane, machine }) => plane.hub.cgroup(`${machine.name}/neighbours`).setCpuWeight(0),
   },
   ...{ causes: ["cpu.starved"], isOnMachine: true },
   async inject({ plane, machine, scale }) {
     // The machine gets a quarter of a CPU, so that its neighbours do not also starve the other machines.
-    plane.site.cgroup(machine.name).limitCpu(250);
-    const cgroup = plane.site.cgroup(`${machine.name}/neighbours`);
+    plane.hub.cgroup(machine.name).limitCpu(250);
+    const cgroup = plane.hub.cgroup(`${machine.name}/neighbours`);
     const weight = scale(8, 64);
     cgroup.setCpuWeight(weight);
     const command = ["sh", "-c", "for _ in 1 2 3 4; do while :; do :; done & done; wait"];
-    await machine.start("container", { command, cgroup: cgroup.directories[0], log: "/dev/null" });
+    await plane.hub.start("container", { command, cgroup: cgroup.directories[0], log: "/dev/null" }, machine);
     return `busy neighbours with ${weight} times the member's weight`;
   },
 };
+
+function portOf({ plane, machine }: Scene): string {
+  return `${plane.cluster.lan.bridge}-${plane.cluster.nodes.indexOf(machine) + 1}`;
+}
 
 /** A fault of the link between a machine and the hub. */
 function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, object]): Variant {
   return {
     ...{ causes: [cause], isOnMachine: true },
+    effects: (machine) => [...slowMember(machine), ...(cause === "net.rtt" ? ["net.timeouts"] : [])],
     byHand: {
       action:
         cause === "net.mtu"
           ? /\b(set|lower|raise|correct)\b.*\bMTU/i
           : /\b(repair|replace|fix|move)\b.*\b(link|cable|interface|closer)/i,
-      undo: ({ plane: { hub }, machine }) => hub.ip(`link set dev ${machine.port} master ${hub.lan.bridge}`),
+      undo: (scene) => ip([], `link set dev ${portOf(scene)} master ${scene.plane.cluster.lan.bridge}`),
     },
-    async inject({ plane: { hub }, machine, scale }) {
-      const [description, settings] = choose(scale);
-      await hub.start("link", settings);
-      await hub.ip(
-        "link add name detour up type bridge",
-        `link set dev near master ${hub.lan.bridge} up`,
-        "link set dev far master detour up",
-        `link set dev ${machine.port} master detour`,
+    async inject(scene) {
+      const [description, settings] = choose(scene.scale);
+      const { bridge } = scene.plane.cluster.lan;
+      // A real link does not compete with the machines for CPU time. Its devices always have the same names, so they
+      // are created in a namespace of their own.
+      const link = ["unshare", "--net", "nice", "-n", "-15", await realPeer("network"), "link"];
+      const enter = ["nsenter", "--net", `--target=${await scene.plane.hub.spawn(link, settings)}`];
+      await ip(
+        enter,
+        ...["near", "far"].map((end) => `link set dev ${end} netns ${process.pid} name ${bridge}-${end}`),
+      );
+      await ip(
+        [],
+        `link add name ${bridge}-detour up type bridge`,
+        `link set dev ${bridge}-near master ${bridge} up`,
+        `link set dev ${bridge}-far master ${bridge}-detour up`,
+        `link set dev ${portOf(scene)} master ${bridge}-detour`,
       );
       return description;
     },
@@ -160,6 +227,7 @@ function writes(request: Request, names: string, choose: (scale: Scene["scale"])
   return {
     ...{
       causes: request === EVENTS ? [...WRITES, "events.flood"] : WRITES,
+      effects: () => [...OVERLOAD, ...GROWTH],
       names,
       needsApiServer,
       isHeavy: true,
@@ -179,7 +247,7 @@ function lists(fill: Request, names: string, choose: (scale: Scene["scale"]) => 
     ? { method: "GET", path: `/api/v1/${names}` }
     : { method: "range", path: `${names}/` };
   return {
-    ...{ causes: READS, names, needsApiServer, isHeavy: true, byHand: STOP_CLIENT },
+    ...{ causes: READS, effects: () => OVERLOAD, names, needsApiServer, isHeavy: true, byHand: STOP_CLIENT },
     async inject({ plane, machine, scale }) {
       const { clients, bytes, keys } = choose(scale);
       await plane.load(machine, { ...fill, bytes, keys, total: keys });
@@ -197,6 +265,7 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
   };
   return {
     ...{ causes: WEBHOOKS, names: WEBHOOK, needsApiServer: true },
+    effects: () => ["request.fails", "request.slow", "api.errors", "api.slow"],
     byHand: {
       action: /\b(delete|remove)\b.*\bwebhook/i,
       undo: ({ plane, machine }) =>
@@ -208,12 +277,12 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
       return code === 0 && performance.now() - start < timesOf(scale).held;
     },
     async inject({ plane, scale }) {
-      const { directory } = plane.site;
-      writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [plane.hub.address]));
+      const { directory } = plane.cluster.site;
+      writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [plane.address]));
       const files = { cert: join(directory, "webhook.crt"), key: join(directory, "webhook.key") };
       const { delayMillis, timeoutSeconds, held } = timesOf(scale);
       if (state !== "refuses")
-        await plane.hub.start("webhook", { address: `${plane.hub.address}:8443`, ...files, delayMillis });
+        await plane.hub.start("webhook", { address: `${plane.address}:8443`, ...files, delayMillis });
       // A webhook that refuses connections and fails open does no harm.
       const failurePolicy = state === "is silent" ? "Ignore" : "Fail";
       const all = ["*"];
@@ -225,7 +294,7 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
           sideEffects: "None",
           admissionReviewVersions: ["v1"],
         },
-        clientConfig: { url: `https://${plane.hub.address}:8443/`, caBundle: btoa(plane.ca.pem) },
+        clientConfig: { url: `https://${plane.address}:8443/`, caBundle: btoa(plane.ca.pem) },
         rules: [{ apiGroups: all, apiVersions: all, operations: ["CREATE", "UPDATE"], resources: all }],
       };
       const path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
@@ -253,7 +322,7 @@ export const FAULTS = {
     writes(CONFIGMAPS, "configmaps", (scale) => ({ clients: 32, bytes: 1000 * scale(400, 1000), keys: 50 })),
     lists(REPORTS, "/apps/reports", (scale) => ({ clients: scale(6, 24), bytes: 1_000_000, keys: 40 })),
   ],
-  none: [{ causes: [], inject: async () => "healthy", isBypassed: async () => true }],
+  none: [{ causes: [], effects: () => [], inject: async () => "healthy", isBypassed: async () => true }],
 } as const satisfies Record<string, readonly Variant[]>;
 
 export type Fault = keyof typeof FAULTS;

@@ -1,22 +1,26 @@
 // One incident: what its seed picks, and the run on a control plane of its own. No cluster is used twice, because the
 // logs and metrics of one fault would be evidence in the next.
-import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { SeededRandom } from "../../src/sim/random.ts";
 import { check } from "../../test/framework/case.ts";
-import { binDir, makeRunDir, removeRunDir } from "../../test/framework/paths.ts";
 import type { CommandResult } from "../../test/framework/process/command.ts";
-import { ownProgram } from "../../test/framework/process/own-programs.ts";
-import { ControlPlane, logPath } from "./control-plane.ts";
+import { withInstallation } from "../operator-errors/installation/build.ts";
+import type { Node as Machine } from "../operator-errors/installation/node.ts";
+import { ControlPlane } from "./control-plane.ts";
 import { FAULTS, type Fault, type Scene, type Variant } from "./faults.ts";
-import { type Machine, Site } from "./machines.ts";
+import { Hub } from "./hub.ts";
 import { type Repair, repairAndJudge } from "./repair/outcome.ts";
+import { on, readReports } from "./reports.ts";
+import type { Observed } from "./results.ts";
+import { type Setting, scatter, servesOwnData, terminalOf } from "./setting.ts";
 
 export const ROLES = ["leader", "follower 1", "follower 2"] as const;
 const HEALTHY_MILLIS = 1000;
 const FAULT_MILLIS = 6000;
 const SETTLE_MILLIS = 15_000;
+/** Gives a machine a /sys that shows its own interfaces. */
+const OWN_SYS = `mkdir /run/cgroup; mount -n --rbind /sys/fs/cgroup /run/cgroup
+mount -n -t sysfs -o ro sysfs /sys; mount -n --move /run/cgroup /sys/fs/cgroup`;
 
 /** Machines are indexes of ROLES, because the election decides which machine leads. */
 export type Incident = {
@@ -29,11 +33,11 @@ export type Incident = {
   readonly faultOn: number;
   readonly doctorOn: number;
   readonly apiServerOn: number | undefined;
-  /** The doctor's repair is followed after its report has been judged. */
-  readonly isRepaired?: boolean;
 };
 
-export type Outcome = {
+type Options = { readonly before: string | undefined; readonly isRepaired: boolean };
+
+export type Outcome = Observed & {
   /** The name of the fault's machine. */
   readonly machine: string;
   /** The fault and the machines, in words. */
@@ -42,8 +46,7 @@ export type Outcome = {
   readonly symptom: string;
   /** `etcdctl endpoint health` or kubectl failed while the doctor ran. */
   readonly hasClientFailed: boolean;
-  readonly doctor: Timed;
-  readonly repair: Repair | undefined;
+  readonly ownData: boolean;
 };
 
 type Timed = CommandResult & { readonly seconds: number };
@@ -63,40 +66,60 @@ export function incidentOf(seed: number, kind?: Pick<Incident, "fault" | "varian
   };
 }
 
-/** With `out`, the report, the members' logs and the file of `cairn doctor collect` are kept in that directory. */
-export async function runIncident(incident: Incident, out: string | undefined): Promise<Outcome> {
-  const site = new Site(makeRunDir("incident"));
-  try {
-    const hub = await site.addHub();
-    const machines = await Promise.all([1, 2, 3].map((number) => site.addMachine(hub, number)));
-    return await play(incident, new ControlPlane(site, hub, machines), out);
-  } finally {
-    await site.close();
-    removeRunDir(site.directory);
-  }
+/**
+ * With 30m of CPU or less, Cairn may answer too late for a doctor on another machine, which cannot see the limit and
+ * reports `member.down` (docs/differences.md). Such an incident must be repaired, so that its recovery can be judged.
+ */
+export function mayLookDown({ variant, server, faultOn, doctorOn }: Incident): boolean {
+  return variant.isBelowCpuMinimum === true && server === "cairn" && doctorOn !== faultOn;
 }
 
-async function play(incident: Incident, plane: ControlPlane, out: string | undefined): Promise<Outcome> {
-  const { fault, variant, strength, server, faultOn, doctorOn, apiServerOn } = incident;
-  const byRole = await plane.startEtcd(server, fault === "disk");
+export async function runIncident(incident: Incident, setting: Setting, options: Options): Promise<Outcome> {
+  const hub = await Hub.create();
+  return await withInstallation(
+    setting.installation,
+    (_, cluster) => play(incident, setting, new ControlPlane(cluster, hub), options),
+    async (machine) => {
+      await machine.box.shell(OWN_SYS);
+      machine.cgroup = hub.cgroup(`${machine.name}/etcd`).directories[0];
+      await incident.variant.prepare?.(machine);
+    },
+  ).finally(() => hub.close());
+}
+
+async function play(
+  incident: Incident,
+  drawn: Setting,
+  plane: ControlPlane,
+  options: Options,
+): Promise<Outcome> {
+  const { variant, strength, faultOn, doctorOn, apiServerOn } = incident;
+  await scatter(drawn, plane.cluster);
+  const byRole = await plane.byRole();
   if (apiServerOn !== undefined) await plane.startApiServer(byRole[apiServerOn]!);
-  const writes = plane.machines.map((): number[] => []);
+  const writes = plane.cluster.nodes.map((): number[] => []);
   await Promise.all(
-    plane.machines.map((each, n) => plane.startWrites(each, (millis) => writes[n]!.push(millis))),
+    plane.cluster.nodes.map((each, n) => plane.startWrites(each, (millis) => writes[n]!.push(millis))),
   );
   await pause(HEALTHY_MILLIS);
 
   const [machine, here] = [byRole[faultOn]!, byRole[doctorOn]!];
   const scale = (from: number, to: number): number => Math.round(from * (to / from) ** strength);
-  const keys = incident.isRepaired ? await keysOf(plane, here) : [];
-  const scene = { plane, machine, scale, stopPrograms: plane.site.checkpoint() };
+  const keys = options.isRepaired ? await keysOf(plane, here) : [];
+  const scene = { plane, machine, scale, stopPrograms: plane.hub.checkpoint() };
   const description = await variant.inject(scene);
   for (const list of writes) list.length = 0;
   await pause(FAULT_MILLIS);
 
-  const [doctor, health, kubectl] = await Promise.all([
-    timed(here.run([ownProgram("cairn"), "doctor", "--output", "json"])),
-    timed(plane.etcdctl(here, "endpoint", "health")),
+  const truths = [
+    ...(variant.isOnMachine ? on(machine.name, ...variant.causes) : variant.causes),
+    ...variant.effects(machine.name),
+    ...(mayLookDown(incident) ? [`member.down ${machine.name}`, "quorum.no-spare"] : []),
+    ...drawn.truths,
+  ];
+  const [readings, health, kubectl] = await Promise.all([
+    readReports(terminalOf(here).run, truths, options),
+    timed(plane.etcdctl(byRole, here, "endpoint", "health")),
     apiServerOn === undefined ? undefined : timed(plane.kubectl(here, "create", "configmap", "probe")),
   ]);
   const symptom = [
@@ -104,17 +127,15 @@ async function play(incident: Incident, plane: ControlPlane, out: string | undef
     resultText("health", health),
     ...(kubectl === undefined ? [] : [resultText("kubectl", kubectl)]),
   ];
-  if (out !== undefined) await keep(join(out, String(incident.seed)), plane, here, doctor);
-  const repair = incident.isRepaired ? await followRepair(incident, scene, here, keys) : undefined;
-  if (out !== undefined && repair !== undefined)
-    writeFileSync(join(out, String(incident.seed), "repair.log"), repair.transcript);
+  const repair = options.isRepaired ? await followRepair(incident, scene, here, keys) : undefined;
   const setting = [
     `${description}, ${machine.name} (${faultOn === 0 ? "leader" : "follower"})`,
     `doctor on ${here.name}`,
     ...(apiServerOn === undefined ? [] : [`API server on ${byRole[apiServerOn]!.name}`]),
   ];
   return {
-    ...{ machine: machine.name, setting: setting.join(", "), symptom: symptom.join(", "), doctor, repair },
+    ...{ machine: machine.name, setting: setting.join(", "), symptom: symptom.join(", "), readings, repair },
+    ownData: await servesOwnData(byRole),
     hasClientFailed: health.code !== 0 || (kubectl?.code ?? 0) !== 0,
   };
 }
@@ -122,7 +143,7 @@ async function play(incident: Incident, plane: ControlPlane, out: string | undef
 /** The keys of one member, except for those that expire with a lease. */
 async function keysOf(plane: ControlPlane, machine: Machine): Promise<string[]> {
   const flags = ["--prefix", "--keys-only", "--consistency=s", "--command-timeout=120s"];
-  const { code, stdout, stderr } = await plane.etcdctlAt([machine], machine, "get", "/", ...flags);
+  const { code, stdout, stderr } = await plane.etcdctl([machine], machine, "get", "/", ...flags);
   check(code === 0, `cannot read the keys of ${machine.name}: ${stderr}`);
   return stdout
     .split("\n")
@@ -137,35 +158,20 @@ async function followRepair(
 ): Promise<Repair> {
   const { plane, machine } = scene;
   const { byHand, names = machine.name } = variant;
-  const shell = `exec 2>&1; cd; PATH=${dirname(ownProgram("cairn"))}:${binDir}:$PATH`;
-  const terminals = [...new Set([here, ...plane.machines])].map((each) => ({
-    names: [each.name],
-    async run(command: string) {
-      const { code, stdout } = await each.run([
-        "timeout",
-        "120",
-        "bash",
-        "--norc",
-        "-c",
-        `${shell}; ${command}`,
-      ]);
-      return { code, output: stdout };
-    },
-  }));
   let probes = 0;
   return await repairAndJudge({
-    terminals,
+    terminals: [...new Set([here, ...plane.cluster.nodes])].map(terminalOf),
     remedy: byHand && {
       action: byHand.action,
       // A load is named by its keys or by its address.
-      objects: [new RegExp(variant.isHeavy ? `${names}|${plane.hub.address}` : names, "i")],
+      objects: [new RegExp(variant.isHeavy ? `${names}|${plane.address}` : names, "i")],
       apply: async () => byHand.undo(scene),
     },
     settleMillis: SETTLE_MILLIS,
     isBypassed: variant.isBypassed ? () => variant.isBypassed!(scene) : "never",
     async works() {
-      const requests = plane.machines.map((each) =>
-        plane.etcdctlAt([each], here, "put", "/probe", "x".repeat(2000)),
+      const requests = plane.cluster.nodes.map((each) =>
+        plane.etcdctl([each], here, "put", "/probe", "x".repeat(2000)),
       );
       if (apiServerOn !== undefined)
         requests.push(
@@ -175,21 +181,12 @@ async function followRepair(
       return (await Promise.all(requests)).every(({ code }) => code === 0);
     },
     async missingKeys() {
-      const held = await Promise.all(plane.machines.map(async (each) => new Set(await keysOf(plane, each))));
+      const held = await Promise.all(
+        plane.cluster.nodes.map(async (each) => new Set(await keysOf(plane, each))),
+      );
       return keys.filter((key) => held.some((own) => !own.has(key))).map((key) => ({ key }));
     },
   });
-}
-
-/** `collect` runs after the judged run, so that its requests are not part of what that run observes. */
-async function keep(directory: string, plane: ControlPlane, here: Machine, doctor: Timed): Promise<void> {
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, "report.json"), doctor.stdout || doctor.stderr);
-  const collected = "/run/collected.json.gz";
-  const { code } = await here.run([ownProgram("cairn"), "doctor", "collect", collected]);
-  if (code === 0) copyFileSync(here.path(collected), join(directory, "collected.json.gz"));
-  for (const machine of plane.machines)
-    copyFileSync(machine.path(logPath(machine, "etcd")), join(directory, `${machine.name}.log`));
 }
 
 async function timed(running: Promise<CommandResult>): Promise<Timed> {

@@ -1,6 +1,6 @@
 // Judges the doctor's report of an incident by the criteria below. It uses only the exit code and the documented JSON.
 import { brokenRules } from "../../src/tools/doctor/testing/report-rules.ts";
-import type { Incident, Outcome } from "./incident.ts";
+import { type Incident, mayLookDown, type Outcome } from "./incident.ts";
 
 export const CRITERIA = {
   cause: "right cause and machine first",
@@ -26,18 +26,10 @@ type Finding = {
   readonly evidence: readonly { readonly what: string; readonly value: string }[];
 };
 
-/**
- * With 30m of CPU or less, Cairn may answer too late for a doctor on another machine, which cannot see the limit and
- * reports `member.down` (docs/differences.md). Such an incident must be repaired, so that its recovery can be judged.
- */
-export function mayLookDown({ variant, server, faultOn, doctorOn }: Incident): boolean {
-  return variant.isBelowCpuMinimum === true && server === "cairn" && doctorOn !== faultOn;
-}
-
 export function judge(incident: Incident, outcome: Outcome): Judgement {
   const { fault, variant, apiServerOn } = incident;
-  const { code, stdout } = outcome.doctor;
-  const [first] = stdout === "" ? [] : (JSON.parse(stdout) as { findings: Finding[] }).findings;
+  const { code, json } = outcome.readings.now;
+  const [first] = (JSON.parse(json) as { findings: Finding[] }).findings;
   const names = apiServerOn === undefined ? undefined : variant.names;
   const isNamed = first === undefined || names === undefined || textOf(first).includes(names);
   const isRight =
@@ -50,7 +42,7 @@ export function judge(incident: Incident, outcome: Outcome): Judgement {
   const isKnown = mayLookDown(incident) && first?.id === "member.down" && first.subject === outcome.machine;
   const diagnosis = isKnown ? { known: outcome.repair?.verdict === "healed" } : { cause: isRight };
   const found = [first?.id ?? "no finding", first?.subject, isNamed ? undefined : `without "${names}"`];
-  const broken = stdout === "" ? ["there is a report"] : brokenRules(JSON.parse(stdout));
+  const broken = brokenRules(JSON.parse(json));
   return {
     met: {
       rules: broken.length === 0,

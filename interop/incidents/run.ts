@@ -1,34 +1,37 @@
 // `npm run campaign -- incidents`: injects one seeded fault into a real control plane, runs `cairn doctor` without flags on one of
-// its machines, and judges the report.
-import { resolve } from "node:path";
+// its machines, judges the report, and follows its repair.
 import { inTurn, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
-import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
+import { programsOf } from "../operator-errors/installation/build.ts";
 import { FAULTS, type Fault, type Variant } from "./faults.ts";
-import { type Incident, incidentOf, ROLES, runIncident } from "./incident.ts";
-import { CRITERIA, judge, mayLookDown } from "./judge.ts";
-import { checkRepairs, type Judged, printCriteria, resultOf } from "./results.ts";
+import { type Incident, incidentOf, mayLookDown, ROLES, runIncident } from "./incident.ts";
+import { CRITERIA, judge } from "./judge.ts";
+import { type Judged, keep, OPTIONS, OPTIONS_HELP, resultOf, summarize } from "./results.ts";
+import { BEFORE_HELP, drawSetting, OWN_DATA } from "./setting.ts";
 
 const ABOUT = `[options]   injects one fault for each seed: ${Object.keys(FAULTS).join(", ")}
 
-  --each     runs every kind of fault once on etcd and once on Cairn
-  --repair   also follows the doctor's repair, and judges its outcome
-  --out DIR  keeps each seed's report, logs and file for "cairn doctor --from" in DIR/SEED
+  --each        runs every kind of fault once, and then again on the other server
+${OPTIONS_HELP}
+${BEFORE_HELP}
 
-It needs root, cgroups, /dev/net/tun and an otherwise idle machine. Floods and large objects run alone, at the end.
-CAIRN_PROGRAMS=DIR tests the programs of another build's bin/.`;
+It needs what the accidents need, cgroups, /dev/net/tun and an otherwise idle machine. Floods and large objects run alone,
+at the end. CAIRN_PROGRAMS=DIR tests the programs of another build's bin/.`;
 
 const { values, settings } = readCampaignLine("incidents", ABOUT, {
   seeds: 60,
   jobs: 2,
   options: {
     each: { type: "boolean", default: false },
-    repair: { type: "boolean", default: false },
-    out: { type: "string" },
+    ...OPTIONS,
+    before: { type: "string" },
   },
 });
 
-const KINDS = (Object.entries(FAULTS) as [Fault, readonly Variant[]][]).flatMap(([fault, variants]) =>
-  variants.flatMap((variant) => (["etcd", "cairn"] as const).map((server) => ({ fault, variant, server }))),
+const KINDS = [0, 1].flatMap((round) =>
+  (Object.entries(FAULTS) as [Fault, readonly Variant[]][])
+    .flatMap(([fault, variants]) => variants.map((variant) => ({ fault, variant })))
+    .map((kind, at) => ({ ...kind, server: (at + round) % 2 === 0 ? "etcd" : "cairn" }) as const),
 );
 
 function trialOf(seed: number) {
@@ -37,36 +40,41 @@ function trialOf(seed: number) {
   const { fault, strength, server, variant, faultOn, doctorOn, apiServerOn } = incident;
   const apiServer = apiServerOn === undefined ? "no API server" : `API server on ${ROLES[apiServerOn]}`;
   const expected = [variant.causes.join(" or ") || "no finding", variant.names ?? []].flat().join(" with ");
+  const drawn = drawSetting(seed, ROLES.length, server, true);
   return {
     ...incident,
-    name: `${fault} ${strength.toFixed(2)} on ${server}`,
+    drawn,
+    name: `${fault} ${strength.toFixed(2)} on ${server} (${drawn.name})`,
     details: `: ${ROLES[faultOn]}, doctor on ${ROLES[doctorOn]}, ${apiServer} → ${expected}`,
     isAlone: variant.isHeavy ?? false,
   };
 }
 
-async function run(incident: Incident): Promise<Judged> {
-  const isRepaired = values.repair || mayLookDown(incident);
-  const outcome = await runIncident({ ...incident, isRepaired }, values.out && resolve(values.out));
+async function run(incident: ReturnType<typeof trialOf>): Promise<Judged> {
+  const isRepaired = !values["no-repair"] || mayLookDown(incident);
+  const outcome = await runIncident(incident, incident.drawn, { before: values.before, isRepaired });
+  keep(values.out, incident.seed, outcome);
   const { met, first } = judge(incident, outcome);
-  const { setting, symptom, doctor, repair } = outcome;
-  const notes = [setting, symptom, `${first}, exit ${doctor.code}, ${doctor.seconds.toFixed(0)} s`];
-  if (incident.fault !== "none" || repair === undefined) return resultOf(met, notes, repair);
+  const { setting, symptom, readings, repair, ownData } = outcome;
+  const notes = [setting, symptom, `${first}, exit ${readings.now.code}`];
+  if (incident.fault !== "none" || repair === undefined) return resultOf({ ...met, ownData }, notes, outcome);
   // A healthy cluster has nothing to heal, so it must not count as healed.
-  return resultOf({ ...met, unharmed: repair.verdict === "healed" }, [...notes, repair.summary]);
+  const unharmed = repair.verdict === "healed";
+  return resultOf({ ...met, ownData, unharmed }, [...notes, repair.summary], { readings, repair: undefined });
 }
 
 await runCampaign(settings, {
   trialOf,
   kinds: values.each ? KINDS.length : undefined,
   trialMinutesMax: 20,
+  needsPrivateNetwork: true,
   async prepare(incidents) {
-    for (const name of ["incident", "network", "etcd", "etcdctl"] as const) await realPeer(name);
-    if (incidents.some(({ apiServerOn }) => apiServerOn !== undefined)) await realPeer("kube-apiserver");
+    for (const { drawn } of incidents) await programsOf(drawn.installation);
+    for (const name of ["incident", "network", "etcd", "etcdctl", "etcdutl"] as const) await realPeer(name);
+    if (incidents.some(({ apiServerOn }) => apiServerOn !== undefined))
+      await Promise.all([realPeer("kube-apiserver"), kubectl()]);
   },
   run,
-  summarize(results) {
-    printCriteria({ ...CRITERIA, unharmed: "the repair does not harm a healthy cluster" }, results);
-    if (values.repair) checkRepairs(results);
-  },
+  summarize: (results) =>
+    summarize({ ...CRITERIA, ...OWN_DATA, unharmed: "the repair does not harm a healthy cluster" }, results),
 });

@@ -26,6 +26,8 @@ export type Accident = {
   readonly givenUp: readonly number[];
   /** Runs between the writes of "a" and "c", and writes "b". */
   prepare(site: Site): Promise<unknown>;
+  /** The state of each member after the strike, in the words of the recovery plans (cases/operations/plans.ts). */
+  readonly states?: string;
   /** Runs after the write of "c". */
   strike?(site: Site): Promise<unknown>;
 };
@@ -109,6 +111,7 @@ export const ACCIDENTS: readonly Accident[] = [
     before: ["ax"],
     givenUp: [1, 2],
     prepare: copyVolumes,
+    states: "stopped forked forked",
     strike: rollBack,
   },
   {
@@ -116,6 +119,7 @@ export const ACCIDENTS: readonly Accident[] = [
     name: "wiped majority",
     title: "Keep one member's data",
     before: [""],
+    states: "stopped emptied emptied",
     strike: wipeMajority,
   },
   {
@@ -127,15 +131,36 @@ export const ACCIDENTS: readonly Accident[] = [
       await lose(site, 2);
       await caughtUp(site);
     },
+    states: "well gone gone",
     strike: (site) => lose(site, 1),
   },
-  { ...LOSSLESS, name: "damaged member", title: "Join a member", givenUp: [2], strike: damage },
-  { ...LOSSLESS, name: "wiped member", title: "Join a member", strike: (site) => wipe(site.machines[2]!) },
-  { ...LOSSLESS, name: "one machine gone", title: "Remove a member", strike: (site) => lose(site, 2) },
+  {
+    ...LOSSLESS,
+    name: "damaged member",
+    title: "Join a member",
+    givenUp: [2],
+    states: "well well damaged",
+    strike: damage,
+  },
+  {
+    ...LOSSLESS,
+    name: "wiped member",
+    title: "Join a member",
+    states: "well well wiped",
+    strike: (site) => wipe(site.machines[2]!),
+  },
+  {
+    ...LOSSLESS,
+    name: "one machine gone",
+    title: "Remove a member",
+    states: "well well gone",
+    strike: (site) => lose(site, 2),
+  },
   {
     ...LOSSLESS,
     name: "new address",
     title: "Change an address",
+    states: "well well moved",
     async strike({ machines, values }) {
       await machines[2]!.stop("SIGKILL");
       values.set("10.0.1.3", await machines[2]!.move());

@@ -20,6 +20,7 @@ export type GatewayResponse = {
   readonly kvs?: readonly { readonly key: string }[];
   readonly member?: ListedMember;
   readonly members?: readonly ListedMember[];
+  readonly leader?: string;
   /** From /version. */
   readonly etcdcluster?: string;
 };

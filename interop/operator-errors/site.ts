@@ -11,7 +11,8 @@ import { freePort } from "../../test/framework/ports.ts";
 import { tail } from "../../test/framework/process/command.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import { until } from "../../test/framework/until.ts";
-import { LoopbackMachine, SYSTEMCTL } from "./loopback-machine.ts";
+import { CONTROL } from "./installation/supervisors.ts";
+import { LoopbackMachine } from "./loopback-machine.ts";
 import { LIMIT_MS, type Machine, type Run, type Shared, USERS } from "./machine.ts";
 import type { Step } from "./page.ts";
 
@@ -141,7 +142,7 @@ export async function emptySite(): Promise<Omit<Site, "machines">> {
 async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
   const site = await emptySite();
   const { directory, programs, hasUsers } = site;
-  fs.writeFileSync(join(directory, "systemctl"), SYSTEMCTL, { mode: 0o755 });
+  fs.writeFileSync(join(directory, "systemctl"), CONTROL, { mode: 0o755 });
   const machines: LoopbackMachine[] = [];
   for (let n = 1; n <= size; n++)
     machines.push(

@@ -24,8 +24,6 @@ const campaign = (words: string): string => `node dist/scripts/check/campaign.js
 const seeded = (words: string): string => campaign(`${words} --seed $SEED`);
 const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
 const DOCTOR = ["src/tools/doctor/", "interop/incidents/", "interop/go/incident/"];
-const INCIDENTS = { covers: DOCTOR, needs: [...needs.PACKET_SWITCH, needs.CGROUPS] };
-const REQUEST_PATH = { covers: DOCTOR, needs: needs.NODES };
 
 export const CAMPAIGNS: readonly Campaign[] = [
   {
@@ -167,27 +165,17 @@ export const CAMPAIGNS: readonly Campaign[] = [
   },
   {
     schedule: "weekly/incidents",
-    ...INCIDENTS,
-    steps: [seeded("incidents")],
-    sample: seeded("incidents --seeds 1"),
-  },
-  {
-    schedule: "weekly/incident-repairs",
-    ...INCIDENTS,
-    steps: [seeded("incidents --each --repair")],
-    sample: seeded("incidents --repair --match disk --seeds 1"),
+    covers: DOCTOR,
+    needs: [...new Set([...needs.NETWORK, ...needs.PACKET_SWITCH, needs.CGROUPS])],
+    steps: [seeded("incidents --each --minutes 35")],
+    sample: seeded("incidents --match ^disk --seeds 1"),
   },
   {
     schedule: "weekly/request-path",
-    ...REQUEST_PATH,
-    steps: [seeded("request-path --seeds 20")],
+    covers: DOCTOR,
+    needs: needs.NODES,
+    steps: [seeded("request-path --seeds 8"), seeded("request-path --seeds 5 --cairn")],
     sample: seeded("request-path --match kubeadm --seeds 1"),
-  },
-  {
-    schedule: "weekly/path-repairs",
-    ...REQUEST_PATH,
-    steps: [seeded("request-path --repair --seeds 5"), seeded("request-path --repair --seeds 5 --cairn")],
-    sample: seeded("request-path --repair --match kubeadm --seeds 1"),
   },
 ];
 

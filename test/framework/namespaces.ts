@@ -1,4 +1,4 @@
-// A machine made of Linux namespaces: its own processes, host name, network, /etc, /usr, /var/lib, /mnt and /run. Its
+// A machine made of Linux namespaces: its own processes, host name, network, /etc, /usr, /mnt, /run and parts of /var. Its
 // network is a bridge in a private network namespace, so nothing here may touch the host's interfaces or files.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ export async function runInPrivateNetwork(): Promise<void> {
 }
 
 /** The first process ends with its standard input, and the kernel then kills the others and drops the mounts. */
-const BOOT = `mount -n -t tmpfs -o mode=755 run /run
+const BOOT = `for path in /run /var/log /var/backups; do mount -n -t tmpfs -o mode=755 tmpfs $path; done
 for top in etc usr; do
   mkdir -p /run/.$top/upper /run/.$top/work
   mount -n -t overlay -o lowerdir=/$top,upperdir=/run/.$top/upper,workdir=/run/.$top/work overlay /$top
@@ -66,7 +66,7 @@ export async function removeLan({ bridge, enter }: Lan): Promise<void> {
   await ip(enter, `link delete ${bridge}`);
 }
 
-function ip(prefix: readonly string[], ...commands: readonly string[]): Promise<string> {
+export function ip(prefix: readonly string[], ...commands: readonly string[]): Promise<string> {
   return mustRun([...prefix, "ip", "-batch", "-"], { input: `${commands.join("\n")}\n` });
 }
 
@@ -129,9 +129,17 @@ export class Namespaces {
     return mustRun([...this.enter, "sh", "-ec", script], { timeoutMs: 240_000 });
   }
 
-  spawn(argv: readonly string[], env: Readonly<Record<string, string>>, uid = 0): ChildProcess {
+  /** The process joins the `cgroup` with this directory. */
+  spawn(
+    argv: readonly string[],
+    env: Readonly<Record<string, string>>,
+    uid = 0,
+    cgroup?: string,
+  ): ChildProcess {
     const user = uid === 0 ? [] : [`--setuid=${uid}`, `--setgid=${uid}`];
-    return spawn("nsenter", [...this.enter.slice(1), ...user, ...argv], { env });
+    const join = cgroup ? ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', cgroup] : [];
+    const [program, ...args] = [...join, ...this.enter, ...user, ...argv];
+    return spawn(program!, args, { env });
   }
 
   /** Replaces a file. A text that begins with "->" makes a symbolic link. */

@@ -6,10 +6,12 @@ import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { injectFault, PLANS, statesOf } from "../../cases/operations/plans.ts";
 import { ACCIDENTS, NEWEST } from "../../operator-errors/accidents.ts";
 import { dataFiles, initialCluster, type Site, succeed, wipe, write } from "../../operator-errors/site.ts";
+import { on, type Truths } from "../reports.ts";
 
 export type DataFault = {
   readonly name: string;
   readonly size: number;
+  readonly truths: Truths;
   /** The keys of which no intact copy is left. */
   readonly destroyed?: string;
   /** The cluster may work despite this fault. It counts as repaired only after the remedy, or when this is true. */
@@ -17,6 +19,67 @@ export type DataFault = {
   readonly inject: (site: Site) => Promise<unknown>;
   readonly remedy?: (site: Site) => Remedy;
 };
+
+const DIVERGED = ["data.hash-differs", "data.corrupt-alarm", "data.revision-fell"];
+/**
+ * What is true of a member in each state, and what of its cluster. A member that `serves` takes part in the cluster
+ * that most of the members which serve belong to.
+ */
+const STATES: Readonly<Record<string, { own?: Truths; all?: Truths; serves?: boolean }>> = {
+  well: { serves: true },
+  stopped: {},
+  behind: {},
+  frozen: {},
+  // Packets to a machine that is switched off, or has left its address, are dropped.
+  gone: { own: ["net.peer-path"] },
+  moved: { own: ["net.peer-path", "member.peer-url", "member.cannot-start", "member.advertise"] },
+  wiped: { own: ["member.wiped"] },
+  damaged: {
+    own: ["member.cannot-start", "disk.lock", "data.wal-broken", "data.no-snapshot-db", "data.damaged"],
+  },
+  // Each side belongs to another cluster than the other.
+  foreign: { own: ["member.wiped", "member.cannot-start"], all: ["member.cluster-id", "config.differs"] },
+  restored: { own: ["data.revision-fell"], all: ["member.cluster-id"] },
+  forked: { all: DIVERGED, serves: true },
+  emptied: { own: ["member.wiped"], all: DIVERGED, serves: true },
+  // Members may exit when they notice one of the next two.
+  mixed: {
+    own: ["member.down", "member.cannot-start"],
+    all: [...DIVERGED, "quorum.lost", "quorum.no-spare"],
+    serves: true,
+  },
+  deleted: { own: ["data.directory-lost", "member.wiped"] },
+  "without-clients": {
+    own: ["net.client-path", "member.advertise", "member.down"],
+    all: ["config.differs"],
+    serves: true,
+  },
+  "without-peers": {
+    own: ["member.peer-url"],
+    all: ["config.differs", "net.peer-path", "net.asymmetric", "net.link-down", "net.partition"],
+  },
+  misnamed: { own: ["member.advertise"], all: ["config.differs"], serves: true },
+};
+const NO_QUORUM = [
+  "quorum.lost",
+  "quorum.not-serving",
+  "request.fails",
+  "load.proposals-failed",
+  "load.grpc-errors",
+  "read.index-slow",
+];
+
+/** `states` has one word for each member. */
+function factsOf(states: string): Pick<DataFault, "size" | "truths"> {
+  const members = statesOf(states).map((word) => STATES[word.replace("?", "")]!);
+  const spare = members.filter(({ serves }) => serves).length - (Math.floor(members.length / 2) + 1);
+  const truths = members.flatMap(({ own = [], all = [], serves }, at) => [
+    ...on(`cp${at + 1}`, ...own, ...(serves ? [] : ["member.down"])),
+    ...all,
+  ]);
+  const quorum = spare < 0 ? NO_QUORUM : spare === 0 ? ["quorum.no-spare"] : [];
+  return { size: members.length, truths: [...truths, ...quorum] };
+}
 
 /** An operator who has logged in to the machine knows its new address. */
 function setAddress(site: Site): Remedy {
@@ -26,8 +89,9 @@ function setAddress(site: Site): Remedy {
 
 /** An accident without a strike is planned work, in which the doctor has nothing to find. */
 const accidents = ACCIDENTS.filter(({ strike }) => strike !== undefined).map(
-  ({ name, prepare, strike }): DataFault => ({
-    ...{ name: `accident: ${name}`, size: 3 },
+  ({ name, states, prepare, strike }): DataFault => ({
+    name: `accident: ${name}`,
+    ...factsOf(states!),
     ...(name === "new address" && { remedy: setAddress }),
     async inject(site) {
       await write(site, "a");
@@ -40,18 +104,19 @@ const accidents = ACCIDENTS.filter(({ strike }) => strike !== undefined).map(
 
 const plans = PLANS.map(
   (plan): DataFault => ({
-    ...{ name: `plan: ${plan}`, size: statesOf(plan).length },
+    name: `plan: ${plan}`,
+    ...factsOf(plan),
     destroyed: /well|stopped/.test(plan) ? "" : plan.includes("behind") ? "c" : "bc",
     inject: (site) => injectFault(site, statesOf(plan), plan.includes("+backup")),
   }),
 );
 
-function state(name: string, strike: DataFault["inject"]): DataFault {
+function state(name: string, states: string, strike: DataFault["inject"]): DataFault {
   const inject = async (site: Site): Promise<void> => {
     await write(site, "a");
     await strike(site);
   };
-  return { name: `state: ${name}`, size: 3, inject };
+  return { name: `state: ${name}`, ...factsOf(states), inject };
 }
 
 async function restartWith({ machines }: Site, flag: string, value: string): Promise<void> {
@@ -60,9 +125,9 @@ async function restartWith({ machines }: Site, flag: string, value: string): Pro
   await machines[2]!.start();
 }
 
-function wrongUrl(name: string, flag: string, wrong: (site: Site) => string): DataFault {
+function wrongUrl(name: string, third: string, flag: string, wrong: (site: Site) => string): DataFault {
   return {
-    ...state(name, (site) => restartWith(site, flag, wrong(site))),
+    ...state(name, `well well ${third}`, (site) => restartWith(site, flag, wrong(site))),
     isBypassed: "never",
     remedy: (site) => ({
       action: /\b(set|correct|change|add|fix)\b/i,
@@ -88,14 +153,20 @@ async function restore(site: Site, nodes: readonly number[], cluster?: Site["mac
   for (const at of nodes) {
     const machine = site.machines[at]!;
     await wipe(machine);
+    const directory = directoryOf(machine);
     const identity = `--name ${machine.name} --initial-cluster ${initialCluster(cluster ?? [machine])} --initial-advertise-peer-urls ${machine.peerUrl}`;
     await succeed(
       site,
       at,
-      `${await realPeer("etcdutl")} snapshot restore /mnt/own.db --data-dir /var/lib/etcd ${identity}`,
+      `${await realPeer("etcdutl")} snapshot restore /mnt/own.db --data-dir ${directory} ${identity}`,
     );
+    await succeed(site, at, `chown -R --reference ${directory} ${directory}`);
   }
   await Promise.all(site.machines.map((machine) => machine.start()));
+}
+
+function directoryOf({ dataPaths, home }: Site["machines"][number]): string {
+  return dataPaths[0]!.slice(home.length);
 }
 
 function signal({ runs }: Site, name: NodeJS.Signals): void {
@@ -104,33 +175,40 @@ function signal({ runs }: Site, name: NodeJS.Signals): void {
 
 export const DATA_FAULTS: readonly DataFault[] = [
   ...accidents,
-  state("one node restored", (site) => restore(site, [0])),
-  state("each node restored", (site) => restore(site, [0, 1, 2])),
+  state("one node restored", "restored well well", (site) => restore(site, [0])),
+  state("each node restored", "restored restored restored", (site) => restore(site, [0, 1, 2])),
   // etcd then serves different data as one cluster, whereas members of Cairn exit.
-  state("one cluster from three snapshots", (site) => restore(site, [0, 1, 2], site.machines)),
-  { ...state("two of five nodes restored", (site) => restore(site, [0, 1])), size: 5 },
+  state("one cluster from three snapshots", "mixed mixed mixed", (site) =>
+    restore(site, [0, 1, 2], site.machines),
+  ),
+  state("two of five nodes restored", "restored restored well well well", (site) => restore(site, [0, 1])),
   {
-    ...state("the files of a running member deleted", (site) =>
-      succeed(site, 0, "rm -r /var/lib/etcd/member"),
+    ...state("the files of a running member deleted", "deleted well well", (site) =>
+      succeed(site, 0, `rm -r ${directoryOf(site.machines[0]!)}/member`),
     ),
     // etcd serves from its deleted files for about 30 s before it exits.
     isBypassed: ({ machines }) => dataFiles(machines[0]!).length > 0,
   },
-  state("a stopped member", ({ machines }) => machines[2]!.stop("SIGKILL")),
-  state("no quorum", ({ machines }) =>
+  state("a stopped member", "well well stopped", ({ machines }) => machines[2]!.stop("SIGKILL")),
+  state("no quorum", "well stopped stopped", ({ machines }) =>
     Promise.all(machines.slice(1).map((machine) => machine.stop("SIGKILL"))),
   ),
   {
-    ...state("a frozen member", async (site) => signal(site, "SIGSTOP")),
+    ...state("a frozen member", "well well frozen", async (site) => signal(site, "SIGSTOP")),
     remedy: (site) => ({
       action: /\b(resume|continue|restart)\b/i,
       objects: [/cp3/],
       apply: async () => signal(site, "SIGCONT"),
     }),
   },
-  wrongUrl("a closed client port", "listen-client-urls", () => "http://127.0.0.1:2379"),
-  wrongUrl("a closed peer port", "listen-peer-urls", () => "http://127.0.0.1:2380"),
-  wrongUrl("the client URL of another member", "advertise-client-urls", ({ machines }) => machines[0]!.url),
-  wrongUrl("a wildcard", "advertise-client-urls", () => "http://0.0.0.0:2379"),
+  wrongUrl("a closed client port", "without-clients", "listen-client-urls", () => "http://127.0.0.1:2379"),
+  wrongUrl("a closed peer port", "without-peers", "listen-peer-urls", () => "http://127.0.0.1:2380"),
+  wrongUrl(
+    "the client URL of another member",
+    "misnamed",
+    "advertise-client-urls",
+    ({ machines }) => machines[0]!.url,
+  ),
+  wrongUrl("a wildcard", "misnamed", "advertise-client-urls", () => "http://0.0.0.0:2379"),
   ...plans,
 ];

@@ -1,51 +1,53 @@
-// `npm run campaign -- accidents`: follows the doctor's repairs after each accident of data or membership, on etcd and
-// on Cairn, and counts the outcomes.
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+// `npm run campaign -- accidents`: judges the doctor's report of each accident of data or membership, on etcd and on
+// Cairn, follows its repair, and counts the outcomes.
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { inTurn, readCampaignLine, runCampaign } from "../../../test/framework/campaign.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { checkRepairs, resultOf } from "../results.ts";
+import { programsOf } from "../../operator-errors/installation/build.ts";
+import { keep, OPTIONS, OPTIONS_HELP, summarize } from "../results.ts";
+import { BEFORE_HELP, drawSetting, OWN_DATA } from "../setting.ts";
 import { DATA_FAULTS } from "./faults.ts";
 import { runDataIncident } from "./incident.ts";
 
-const ABOUT = `[options]   runs each accident once on etcd and once on Cairn; --seed chooses the first
+const ABOUT = `[options]   runs each accident once in ${DATA_FAULTS.length} seeds, and on the other server in the next ones
 
-  --out DIR  keeps what the operator has read and typed
+${OPTIONS_HELP}
+${BEFORE_HELP}
 
-It needs root, iproute2 and openssl. CAIRN_PROGRAMS=DIR tests the programs of another build's bin/.`;
+It needs root, iproute2, openssl and the package lists of Debian 12.
+CAIRN_PROGRAMS=DIR tests the programs of another build's bin/.`;
 
 /** The order is mixed, so that a run that --minutes ends early has accidents of every sort. */
 const order = new SeededRandom(1);
-const KINDS = DATA_FAULTS.flatMap((fault) =>
-  ["etcd", "cairn"].map((server) => ({
-    fault,
-    server,
-    name: `${fault.name} on ${server}`,
-    rank: order.fraction(),
-  })),
-).sort((a, b) => a.rank - b.rank);
+const MIXED = DATA_FAULTS.map((fault) => ({ fault, rank: order.fraction() })).sort((a, b) => a.rank - b.rank);
+const KINDS = [0, 1].flatMap((round) =>
+  MIXED.map(({ fault }, at) => ({ fault, server: (at + round) % 2 === 0 ? "etcd" : "cairn" })),
+);
 
 const { values, settings } = readCampaignLine("accidents", ABOUT, {
   seeds: KINDS.length,
   jobs: 4,
-  options: { out: { type: "string" } },
+  options: { ...OPTIONS, before: { type: "string" } },
 });
 
 await runCampaign(settings, {
-  trialOf: (seed) => ({ seed, ...inTurn(KINDS, seed) }),
+  trialOf(seed) {
+    const { fault, server } = inTurn(KINDS, seed);
+    // TLS has no part in these accidents, and its handshakes would take most of the CPU time.
+    const setting = drawSetting(seed, fault.size, server, false);
+    return { seed, fault, setting, name: `${fault.name} on ${server} (${setting.name})` };
+  },
   kinds: KINDS.length,
   trialMinutesMax: 30,
   needsPrivateNetwork: true,
-  async prepare() {
+  async prepare(trials) {
     for (const name of ["etcd", "etcdctl", "etcdutl"] as const) await realPeer(name);
-    if (values.out !== undefined) mkdirSync(values.out, { recursive: true });
+    for (const { setting } of trials) await programsOf(setting.installation);
   },
-  async run({ fault, server, name }) {
-    const repair = await runDataIncident(fault, server);
-    if (values.out !== undefined)
-      writeFileSync(join(values.out, `${name.replace(/\W/g, "-")}.log`), repair.transcript);
-    return resultOf({}, [], repair);
+  async run({ seed, fault, setting }) {
+    const result = await runDataIncident(fault, setting, values);
+    keep(values.out, seed, result);
+    return result;
   },
-  summarize: checkRepairs,
+  summarize: (results) => summarize(OWN_DATA, results),
 });

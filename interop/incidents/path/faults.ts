@@ -4,6 +4,7 @@ import type { Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { API_NAME, BALANCER_PORT, VIRTUAL_ADDRESS } from "../../../test/framework/nodes/balancer.ts";
 import { INSTALLATIONS, type Installation } from "../../../test/framework/nodes/installations.ts";
 import { K3S_DATA, K3S_KUBECONFIG, K3S_SETTINGS } from "../../../test/framework/nodes/k3s.ts";
+import type { Truths } from "../reports.ts";
 
 export type PathFault = {
   readonly name: string;
@@ -16,6 +17,8 @@ export type PathFault = {
   readonly probe?: string;
   /** Prints the hop's own error, whose end the first finding must quote. */
   readonly error?: string;
+  /** What is true of this fault, beyond `HOP_TRUTHS`. */
+  readonly truths?: Truths;
   /** The first finding must match this. */
   readonly names?: RegExp;
   /**
@@ -82,6 +85,7 @@ function webhook(url: string, failurePolicy: string): PathFault {
   const apiVersion = "admissionregistration.k8s.io/v1";
   return {
     name: `a webhook at ${url} with failurePolicy ${failurePolicy}`,
+    truths: ["api.webhook-dead", "api.webhook-slow"],
     on: ALL,
     inject: apply({
       apiVersion,
@@ -151,10 +155,30 @@ const JAIL = [
 const ENCRYPT = `encrypt() { echo '{"apiVersion":"apiserver.config.k8s.io/v1","kind":"EncryptionConfiguration","resources":[{"resources":["secrets"],
   "providers":[{"aesgcm":{"keys":[{"name":"key","secret":"'$(printf %032d $1 | base64)'"}]}},{"identity":{}}]}]}' > ${PKI}/encryption.json; }`;
 
+const API_DOWN = ["api.down", "process.down", "process.waits"];
+/** k3s contains its etcd, so that is down whenever k3s is. */
+export const ETCD_DOWN = ["member.down", "quorum.lost", "quorum.not-serving"];
+const NO_ETCD = [...API_DOWN, "api.etcd-unready", "api.unready", "api.errors", "apiserver.etcd-path"];
+
+/** What is true of every fault of a hop. */
+export const HOP_TRUTHS: Readonly<Partial<Record<Hop, Truths>>> = {
+  kubeconfig: ["api.kubeconfig"],
+  lookup: ["api.name-lookup", "api.down"],
+  address: ["api.address", ...API_DOWN],
+  process: API_DOWN,
+  authentication: ["api.authentication", "api.kubeconfig"],
+  queue: ["api.rejecting", "api.errors"],
+  webhooks: ["api.errors", "api.slow"],
+  storage: NO_ETCD,
+  etcd: [...NO_ETCD, ...ETCD_DOWN, "member.cannot-start"],
+  disk: [...NO_ETCD, ...ETCD_DOWN, "member.cannot-start", "disk.full", "process.limit"],
+};
+
 export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> = {
   kubeconfig: [
     {
       name: "a client certificate of another CA",
+      truths: ["api.authentication"],
       byHand: [REPLACE, USER_SETTINGS],
       on: ALL,
       inject: `${OWN}; openssl req -x509 -newkey ed25519 -nodes -subj /CN=admin -keyout /run/key -out /run/crt 2> /dev/null
@@ -293,6 +317,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a memory limit",
+      truths: ["process.limit"],
       byHand: [RAISE, /memory limit/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; size=$(seq 40 10 90 | draw)Mi; sed -i "s/^    resources:/&\\n      limits: {memory: $size}/" ${MANIFEST}; echo $size`,
@@ -358,6 +383,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "another process has the port",
+      truths: ["net.port"],
       byHand: [REMOVE, /6443|squatter/, "systemctl stop squatter"],
       on: K3S,
       inject: `systemctl stop k3s; systemd-run --quiet --unit=squatter etcd --data-dir=/run/squatter --listen-peer-urls=http://127.0.0.1:6443 \\
@@ -368,6 +394,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "a memory limit of k3s",
+      truths: ["process.limit", "mem.oom"],
       byHand: [RAISE, /memory limit/, "systemctl set-property --runtime k3s MemoryLimit=infinity"],
       on: K3S,
       inject: `size=$(seq 60 10 120 | draw)M; systemctl stop k3s; systemctl set-property --runtime k3s MemoryLimit=$size; ${RESTART_K3S}; echo $size`,
@@ -422,6 +449,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     webhook(`https://${BLACK_HOLE}/`, "Ignore"),
     {
       name: "a conversion webhook refuses connections",
+      truths: ["api.conversion"],
       byHand: [REMOVE, /orders\.shop\.example/, NO_CONVERSION],
       on: ALL,
       inject: `${apply(ORDERS)}; admin wait --for=condition=Established crd/orders.shop.example > /dev/null
@@ -434,6 +462,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   storage: [
     {
       name: "a flag for etcd is wrong",
+      truths: ["tls.client-cert", "tls.untrusted", "client.rejected"],
       byHand: [EDIT, /--etcd-/],
       on: KUBEADM,
       inject: `keep ${MANIFEST}; edit=$(printf '%s\\n' 's|2379$|2479|' 's|etcd-servers=https|etcd-servers=http|' 's|etcd/ca.crt|ca.crt|' \\
@@ -442,6 +471,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the encryption key is replaced",
+      truths: ["api.decode"],
       byHand: [REPLACE, /encryption/i, `${ENCRYPT}; encrypt 1`],
       on: KUBEADM,
       inject: `${ENCRYPT}; encrypt 1; old=$(pgrep -x kube-apiserver); add_flag --encryption-provider-config=${PKI}/encryption.json
@@ -495,6 +525,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the machine has lost the member's address",
+      truths: ["member.peer-url"],
       byHand: [EDIT, /node-ip/],
       on: ["k3s-etcd"],
       inject: `k3s_setting 'node-ip: ${VIRTUAL_ADDRESS}'`,
@@ -503,6 +534,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the database is full",
+      truths: ["db.nospace", "db.quota", "db.who", "api.large-objects"],
       byHand: [RAISE, /quota-backend-bytes/],
       on: ["k3s-etcd"],
       inject: `k3s_setting 'etcd-arg: quota-backend-bytes=16000000'; until admin get --raw /readyz > /dev/null 2>&1; do sleep 1; done

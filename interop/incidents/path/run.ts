@@ -1,8 +1,6 @@
 // `npm run campaign -- request-path`: breaks one hop of a request on a real node of kubeadm or k3s, runs `cairn doctor` with the
-// command that fails, and cures the fault. A node is used for many seeds,
+// command that fails, follows its repair, and cures the fault. A node is used for many seeds,
 // so the logs of cured faults are there to mislead the doctor.
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { brokenRules } from "../../../src/tools/doctor/testing/report-rules.ts";
@@ -10,11 +8,11 @@ import { inTurn, readCampaignLine, runCampaign } from "../../../test/framework/c
 import { NODES, requireNeeds } from "../../../test/framework/needs.ts";
 import { INSTALLATIONS, type Installation, install } from "../../../test/framework/nodes/installations.ts";
 import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
-import type { CommandResult } from "../../../test/framework/process/command.ts";
 import { linuxReleaseDir } from "../../../test/framework/process/release.ts";
 import { type Repair, repairAndJudge } from "../repair/outcome.ts";
-import { checkRepairs, type Judged, printCriteria, resultOf } from "../results.ts";
-import { MANIFEST, PATH_FAULTS, type PathFault, prelude } from "./faults.ts";
+import { readReports } from "../reports.ts";
+import { type Judged, keep, OPTIONS, OPTIONS_HELP, resultOf, summarize } from "../results.ts";
+import { ETCD_DOWN, HOP_TRUTHS, MANIFEST, PATH_FAULTS, type PathFault, prelude } from "./faults.ts";
 import { Rig } from "./rig.ts";
 
 const ABOUT = `[options]   breaks one hop for each seed; each job has one node
@@ -22,9 +20,8 @@ const ABOUT = `[options]   breaks one hop for each seed; each job has one node
   --each       runs every fault once, on one of its installations without Cairn
   --prefer I   lets --each take the installation I for every fault that it can have
   --cairn      runs kubeadm on Cairn instead of etcd; --each then takes only the installations with Cairn
-  --repair     follows the doctor's repair before the cure, and judges its outcome instead of the report after the cure
-  --out DIR    keeps each seed's reports in DIR/SEED, and without --repair its file for "cairn doctor --from"
   --release D  uses the files of an earlier \`npm run release\` instead of building them
+${OPTIONS_HELP}
 
 It needs what the kubeadm nodes need (interop/README.md), and libsqlite3-dev to build k3s.`;
 
@@ -35,8 +32,7 @@ const { values, settings } = readCampaignLine("request-path", ABOUT, {
     each: { type: "boolean", default: false },
     prefer: { type: "string" },
     cairn: { type: "boolean", default: false },
-    repair: { type: "boolean", default: false },
-    out: { type: "string" },
+    ...OPTIONS,
     release: { type: "string" },
   },
 });
@@ -51,6 +47,7 @@ type Met = Partial<Record<keyof typeof CRITERIA, boolean>>;
 type Incident = {
   readonly seed: number;
   readonly name: string;
+  readonly hop: Hop;
   readonly fault: PathFault;
   readonly installation: Installation;
 };
@@ -72,7 +69,7 @@ const rigs: Rig[] = [];
 let release = "";
 
 function incidentOf(seed: number, installation: Installation, hop: Hop, fault: PathFault): Incident {
-  return { seed, installation, fault, name: `${installation} ${hop}: ${fault.name}` };
+  return { seed, installation, hop, fault, name: `${installation} ${hop}: ${fault.name}` };
 }
 
 function drawIncident(seed: number): Incident {
@@ -125,11 +122,11 @@ function judge({ fault }: Incident, json: string, error: string): { met: Met; fi
 }
 
 async function play(nodes: Nodes, incident: Incident): Promise<Judged> {
-  const { seed, fault } = incident;
+  const { seed, hop, fault, installation } = incident;
   const run = (script: string): Promise<string> => nodes.on("cp1", prelude(seed) + script, { seconds: 300 });
   const until = (script: string, millis?: number): Promise<string> =>
     nodes.until("cp1", prelude(seed) + script, millis);
-  const objects = values.repair ? await run(`${WRITE} > /dev/null; ${OBJECTS}`) : "";
+  const objects = await run(`${WRITE} > /dev/null; ${OBJECTS}`);
   const chosen = await run(
     `date +%s > /run/injected; pgrep -x kube-apiserver > /run/old || true; ${fault.inject}`,
   );
@@ -138,21 +135,21 @@ async function play(nodes: Nodes, incident: Incident): Promise<Judged> {
   const fails = `! timeout ${SLOW_SECONDS} ${fault.probe ?? WRITE} < /dev/null > /dev/null 2>&1`;
   await until(`${fails} || exit 1; sleep 8; ${fails} || exit 1`, BITE_MS);
   const error = fault.error === undefined ? "" : await until(`${fault.error} | grep .`, BITE_MS);
-  const repair = values.repair ? await followRepair(nodes, incident, objects) : undefined;
-  const doctor =
-    repair?.doctor ?? (await nodes.try("cp1", `cairn doctor --output json -- ${fault.probe ?? WRITE}`));
-  const { met, first } = judge(incident, doctor.stdout, error);
-  keep(seed, { "report.json": doctor.stdout, "error.txt": error });
-  if (repair === undefined && values.out !== undefined)
-    keep(seed, { "collected.json.gz": await collect(nodes) });
+  const truths = [
+    ...["request.fails", "request.slow", "backup.none", ...HOP_TRUTHS[hop]!, ...(fault.truths ?? [])],
+    ...(installation === "k3s-etcd" && hop === "process" ? ETCD_DOWN : []),
+  ];
+  const readings = await readReports(shellOf(nodes), truths, { complaint: fault.probe ?? WRITE });
+  const { met, first } = judge(incident, readings.now.json, error);
+  const repair = values["no-repair"] ? undefined : await followRepair(nodes, incident, objects);
+  keep(values.out, seed, { readings, repair });
 
   // A restart of the kubelet ends its back-off, which grows to five minutes over the seeds.
-  const restart = incident.installation === "kubeadm" ? "systemctl restart kubelet" : "";
+  const restart = installation === "kubeadm" ? "systemctl restart kubelet" : "";
   const cure = [PUT_BACK, fault.cure ?? "", restart].join("\n");
   // The repair may have done a part of the cure, which then fails.
   await run(repair === undefined ? cure : `set +e; ${cure}\ntrue`);
   await until(`timeout ${SLOW_SECONDS} ${WRITE}; sleep 3; ${WRITE}; kubectl get --raw /readyz`);
-  if (repair !== undefined) return resultOf(met, [chosen, first], repair);
   const began = performance.now();
   let after = await nodes.try("cp1", "cairn doctor");
   while (after.code !== 0 && performance.now() - began < CURED_MS)
@@ -161,29 +158,30 @@ async function play(nodes: Nodes, incident: Incident): Promise<Judged> {
   const cured = after.code === 0 && seconds * 1000 <= CURED_MS;
   const end =
     after.code === 0 ? `exit 0 after ${seconds.toFixed(0)} s` : `then: ${after.stdout.split("\n")[0]}`;
-  return resultOf({ ...met, cured: cured && doctor.code === 1 }, [chosen, first, end]);
+  return resultOf({ ...met, cured: cured && readings.now.code === 1 }, [chosen, first, end], {
+    readings,
+    repair,
+  });
 }
 
-/** Returns the outcome, and the doctor's first run. `objects` is the output of OBJECTS before the fault. */
-async function followRepair(
-  nodes: Nodes,
-  { seed, fault }: Incident,
-  objects: string,
-): Promise<Repair & { doctor: CommandResult }> {
+/** Each command has a new shell, whereas an operator's shell keeps its variables. */
+function shellOf(nodes: Nodes) {
+  let setup = "set +e +o pipefail";
+  return async (command: string) => {
+    const result = await nodes.try("cp1", `${setup}\n${command}`, { seconds: 300 });
+    if (command.startsWith("export ")) setup += `\n${command}`;
+    return { code: result.code, output: result.stdout + result.stderr };
+  };
+}
+
+/** `objects` is the output of OBJECTS before the fault. */
+function followRepair(nodes: Nodes, { seed, fault }: Incident, objects: string): Promise<Repair> {
   const {
     probe = WRITE,
     byHand: [action, object, script = `if [ -d /run/kept ]; then ${PUT_BACK}; else ${fault.cure ?? ":"}; fi`],
   } = fault;
-  let doctor: CommandResult | undefined;
-  // Each command has a new shell, whereas an operator's shell keeps its variables.
-  let setup = "set +e +o pipefail";
-  const run = async (command: string) => {
-    const result = await nodes.try("cp1", `${setup}\n${command}`, { seconds: 300 });
-    if (command.startsWith("export ")) setup += `\n${command}`;
-    if (command.startsWith("cairn doctor")) doctor ??= result;
-    return { code: result.code, output: result.stdout + result.stderr };
-  };
-  const repair = await repairAndJudge({
+  const run = shellOf(nodes);
+  return repairAndJudge({
     terminals: [{ names: ["cp1", "default"], run }],
     complaint: probe,
     remedy: { action, objects: [object], apply: () => run(prelude(seed) + script) },
@@ -198,24 +196,6 @@ async function followRepair(
         .map((key) => ({ key }));
     },
   });
-  keep(seed, { "repair.log": `${repair.transcript}\n${repair.summary}\n` });
-  return { ...repair, doctor: doctor! };
-}
-
-function keep(seed: number, files: Readonly<Record<string, string | Buffer>>): void {
-  if (values.out === undefined) return;
-  const directory = join(values.out, String(seed));
-  mkdirSync(directory, { recursive: true });
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
-}
-
-/** This second run of the doctor is not judged. */
-async function collect(nodes: Nodes): Promise<Buffer> {
-  const { stdout } = await nodes.try(
-    "cp1",
-    "rm -f /run/seen.json.gz; cairn doctor collect /run/seen.json.gz > /dev/null; base64 /run/seen.json.gz",
-  );
-  return Buffer.from(stdout, "base64");
 }
 
 /** A job keeps its node while incidents wait for it, and then turns to the installation with the longest backlog. */
@@ -242,7 +222,7 @@ async function playOnRig(incident: Incident, job: number): Promise<Judged> {
     await old?.remove();
     nodes = await rig.boot(release);
     await install(nodes, installation, values.cairn ? "cairn" : "etcd");
-    await nodes.until("cp1", values.repair ? WRITE : "cairn doctor");
+    await nodes.until("cp1", "cairn doctor");
   }
   const result = await play(nodes, incident);
   rig.idleNodes = nodes;
@@ -261,8 +241,7 @@ await runCampaign(settings, {
   choose,
   run: playOnRig,
   async summarize(results) {
-    printCriteria(CRITERIA, results);
     await Promise.all(rigs.map((rig) => rig.remove()));
-    if (values.repair) checkRepairs(results);
+    summarize(CRITERIA, results);
   },
 });

@@ -11,8 +11,11 @@ import { bringsV2KeysToCairn, lacksCaKey, outdatedNodes } from "./choice.ts";
 import { RESTORED, UPGRADED, upgrade, V2_KEY } from "./histories.ts";
 import type { Cluster, Installation } from "./installation.ts";
 import { tlsFlags } from "./layouts.ts";
-import { CONTROL, Node, type Surroundings } from "./node.ts";
+import { JOURNALCTL, Node, type Surroundings } from "./node.ts";
+import { CONTROL } from "./supervisors.ts";
 import { CAIRN, oldestOf, restoreToolOf, V3_7 } from "./versions.ts";
+
+const KUBE = 65532;
 
 /** Downloads or builds all that the installation needs, and returns the program of each image. */
 export async function programsOf({
@@ -30,10 +33,11 @@ export async function programsOf({
   return programs;
 }
 
-/** Runs `body` on the running cluster. */
+/** Runs `body` on the running cluster. `adjust` may change each node before its member first starts. */
 export async function withInstallation<T>(
   installation: Installation,
-  body: (site: Site) => Promise<T>,
+  body: (site: Site, cluster: Cluster) => Promise<T>,
+  adjust?: (node: Node) => Promise<unknown>,
 ): Promise<T> {
   const { size, layout, urls, versions, history, leftover } = installation;
   const programs = await programsOf(installation);
@@ -43,23 +47,27 @@ export async function withInstallation<T>(
     ? `--cacert ${authority.ca[0]} --cert ${authority.client[0]} --key ${authority.client[1]}`
     : "";
   const nodes: Node[] = [];
-  const site: Site = { ...shared, machines: nodes, clientFlags, spoil: () => spoil(cluster, around) };
-  const cluster = { site, nodes, lan, installation };
+  const site: Site = { ...shared, machines: nodes, clientFlags, spoil: () => spoil(cluster) };
+  const cluster = { site, nodes, lan, authority, installation };
   const around = { shared, layout, urls, lan, authority, programs };
   const live = async (): Promise<T> => {
     for (const name of ["systemctl", "crictl", "kubectl"])
       fs.writeFileSync(join(site.directory, name), CONTROL, { mode: 0o755 });
+    // The host's kernel log says nothing about these machines.
+    for (const name of ["journalctl", "dmesg"])
+      fs.writeFileSync(join(site.directory, name), JOURNALCTL, { mode: 0o755 });
     for (let at = 0; at < size; at++) {
       const { host } = layout.names(at);
       nodes.push(new Node(at, await Namespaces.boot(join(site.directory, host), host, lan, at + 1), around));
     }
     for (const node of nodes) await setUp(node, cluster, around);
+    for (const node of nodes) await adjust?.(node);
     translateExamples(cluster);
     await history.live(cluster);
     await upgrade(cluster, oldestOf(versions), versions);
     await leftover.leave?.(cluster);
     await caughtUp(site);
-    return await body(site);
+    return await body(site, cluster);
   };
   return await closing(site, live, async () => {
     await Promise.all(nodes.map((node) => node.close()));
@@ -72,7 +80,7 @@ async function setUp(
   { nodes, installation }: Cluster,
   { shared, authority }: Surroundings,
 ): Promise<void> {
-  const { layout, volume, versions, hasRaftSnapshots } = installation;
+  const { layout, volume, versions, hasRaftSnapshots, hasFullLog } = installation;
   const { box, home, hostname } = node;
   const uid = layout.user !== undefined && shared.hasUsers ? USERS.member : 0;
   // Debian's installer maps the machine's own name to a loopback address.
@@ -81,7 +89,7 @@ async function setUp(
     "/etc/hosts": `127.0.0.1 localhost\n${hosts.join("")}`,
     "/etc/resolv.conf": "",
     "/etc/fstab": "/dev/sda1 / ext4 defaults 0 1\n",
-    "/etc/passwd": `root:x:0:0::/root:/bin/sh\netcd:x:${uid}:${uid}::/var/lib/etcd:/usr/sbin/nologin\n`,
+    "/etc/passwd": `root:x:0:0::/root:/bin/sh\netcd:x:${uid}:${uid}::/var/lib/etcd:/usr/sbin/nologin\nkube:x:${KUBE}:${KUBE}::/:/usr/sbin/nologin\n`,
     ...(await layout.install?.()),
   };
   for (const [path, text] of Object.entries(files)) box.write(path, text);
@@ -98,6 +106,9 @@ async function setUp(
     copy(authority.ca, [tls.ca, tls.caKey]);
     copy(authority.client, tls.client);
     for (const paths of [tls.server, tls.peer]) copy(own, paths);
+    // A real CA is older than the members. A file as young as they are may have been replaced after their start.
+    const yesterday = new Date(Date.now() - 86_400_000);
+    fs.utimesSync(home + tls.ca, yesterday, yesterday);
   }
   const volumeFlags = await volume.create(node, layout.dataDirectory);
   for (const path of node.dataPaths) {
@@ -113,7 +124,9 @@ async function setUp(
     ...node.urlFlags,
     ...(tls && tlsFlags(tls)),
     ...(hasRaftSnapshots && { "snapshot-count": "4" }),
+    ...(hasFullLog && { "log-level": "" }),
   });
+  for (const path of layout.ofKube ?? []) fs.chownSync(home + path, KUBE, 0);
 }
 
 /** Says what the names and values of docs/recovery.md stand for. */
@@ -129,7 +142,7 @@ function translateExamples({ site: { values }, nodes, installation }: Cluster): 
 }
 
 /** Adds the flaws that appear after the accident, and lists everything that the operator may be asked to put right. */
-async function spoil({ site, nodes, installation }: Cluster, { authority }: Surroundings): Promise<void> {
+async function spoil({ site, nodes, installation, authority }: Cluster): Promise<void> {
   const { leftover, volume, flawed, versions } = installation;
   const { obstacles } = site;
   const node = nodes[flawed]!;

@@ -4,6 +4,7 @@ import type { Lan } from "../../../test/framework/namespaces.ts";
 import type { Accident } from "../accidents.ts";
 import type { Step } from "../page.ts";
 import type { Obstacle, Site } from "../site.ts";
+import type { Authority } from "./authority.ts";
 import type { Flags, Layout } from "./layouts.ts";
 import type { Node } from "./node.ts";
 import type { UrlStyle } from "./urls.ts";
@@ -51,6 +52,8 @@ export type Installation = Situation & {
   readonly predecessor: Version;
   /** A cluster that has run for long has Raft snapshots. A low --snapshot-count gives them at once. */
   readonly hasRaftSnapshots: boolean;
+  /** The members log at their default level, and not only warnings. */
+  readonly hasFullLog?: boolean;
   readonly leftover: Leftover;
   readonly volume: Volume;
   /** The node that has the flaws: one on which the procedure starts a member. */
@@ -61,5 +64,6 @@ export type Cluster = {
   readonly site: Site;
   readonly nodes: readonly Node[];
   readonly lan: Lan;
+  readonly authority: Authority | undefined;
   readonly installation: Installation;
 };

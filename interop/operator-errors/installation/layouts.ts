@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
 import { debianEtcdFiles } from "../../../test/framework/peers/debian-etcd.ts";
+import { MANIFEST } from "./supervisors.ts";
 import type { Version } from "./versions.ts";
 
 export type Flags = Readonly<Record<string, string>>;
@@ -25,6 +26,8 @@ export type Layout = {
   /** Absent for a static pod. */
   readonly program?: string;
   readonly user?: string;
+  /** The directories that belong to the user `kube`. */
+  readonly ofKube?: readonly string[];
   tls?(host: string): TlsPaths;
   flags?(version: Version): Flags;
   /** The files that never change, by path. A value that begins with "->" is a symbolic link. */
@@ -33,7 +36,6 @@ export type Layout = {
   settings(flags: Flags, version: Version): readonly [string, string];
 };
 
-export const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const UNIT = "/etc/systemd/system/etcd.service";
 const PKI = "/etc/kubernetes/pki/etcd";
 
@@ -53,8 +55,34 @@ function sameNames(prefix: string, first: number): Layout["names"] {
   return (at) => ({ member: `${prefix}${first + at}`, host: `${prefix}${first + at}` });
 }
 
+/** `inside` is the path of the data directory in the container. */
+function staticPod(flags: Flags, { image }: Version, inside = flags["data-dir"]): [string, string] {
+  const paths = { "etcd-data": flags["data-dir"], "etcd-wal": flags["wal-dir"], "etcd-certs": PKI };
+  const mounts = Object.entries(paths).filter(([, path]) => path !== undefined);
+  const args = Object.entries({ ...flags, "data-dir": inside }).map(([name, value]) => `--${name}=${value}`);
+  const volumeMounts = mounts.map(([name, path]) => ({
+    mountPath: name === "etcd-data" ? inside : path,
+    name,
+  }));
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: {
+      labels: { component: "etcd", tier: "control-plane" },
+      name: "etcd",
+      namespace: "kube-system",
+    },
+    spec: {
+      containers: [{ command: ["etcd", ...args.sort()], image, name: "etcd", volumeMounts }],
+      hostNetwork: true,
+      volumes: mounts.map(([name, path]) => ({ hostPath: { path, type: "DirectoryOrCreate" }, name })),
+    },
+  };
+  return [MANIFEST, stringify(pod, { lineWidth: 0, indentSeq: false })];
+}
+
 /** What `kubeadm init phase etcd local` writes. */
-const KUBEADM: Layout = {
+export const KUBEADM: Layout = {
   name: "kubeadm",
   names: sameNames("cp", 1),
   dataDirectory: "/var/lib/etcd",
@@ -69,27 +97,21 @@ const KUBEADM: Layout = {
     "listen-metrics-urls": "http://127.0.0.1:2381",
     ...(minor === 5 && { "experimental-initial-corrupt-check": "true" }),
   }),
-  settings(flags, { image }) {
-    const paths = { "etcd-data": flags["data-dir"], "etcd-wal": flags["wal-dir"], "etcd-certs": PKI };
-    const mounts = Object.entries(paths).filter(([, path]) => path !== undefined);
-    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    const volumeMounts = mounts.map(([name, mountPath]) => ({ mountPath, name }));
-    const pod = {
-      apiVersion: "v1",
-      kind: "Pod",
-      metadata: {
-        labels: { component: "etcd", tier: "control-plane" },
-        name: "etcd",
-        namespace: "kube-system",
-      },
-      spec: {
-        containers: [{ command: ["etcd", ...args.sort()], image, name: "etcd", volumeMounts }],
-        hostNetwork: true,
-        volumes: mounts.map(([name, path]) => ({ hostPath: { path, type: "DirectoryOrCreate" }, name })),
-      },
-    };
-    return [MANIFEST, stringify(pod, { lineWidth: 0, indentSeq: false })];
-  },
+  settings: staticPod,
+};
+
+/** kubespray with the deployment type "kubeadm". */
+export const KUBESPRAY_POD: Layout = {
+  ...KUBEADM,
+  name: "kubespray's static pod",
+  ofKube: ["/etc/kubernetes", "/etc/kubernetes/manifests"],
+};
+
+/** The member's --data-dir exists only in its container, as in etcd's guide to containers. */
+export const CONTAINER: Layout = {
+  ...KUBEADM,
+  name: "container",
+  settings: (flags, version) => staticPod(flags, version, "/srv/etcd-data"),
 };
 
 /** "Kubernetes the Hard Way": flags in the unit, some without "=", and one certificate for every purpose. */
@@ -138,7 +160,7 @@ const KUBESPRAY: Layout = {
 };
 
 /** The unit of the real package, which sets the name and the data directory, and the links of `systemctl enable`. */
-const DEBIAN: Layout = {
+export const DEBIAN: Layout = {
   name: "Debian's package",
   names: sameNames("db", 1),
   dataDirectory: "/var/lib/etcd/default",

@@ -1,26 +1,25 @@
 // A node of a generated installation: a machine of its own, with a layout's files and a supervisor. The member is started
 // only from those files, and never from what Cairn makes of them.
-import { once } from "node:events";
 import * as fs from "node:fs";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import { createInterface } from "node:readline";
 import { type Lan, type Namespaces, RUNNER, signalInside } from "../../../test/framework/namespaces.ts";
 import { until } from "../../../test/framework/until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "../machine.ts";
 import type { Step } from "../page.ts";
-import { TRIAL_UNITS, unitText } from "../unit-file.ts";
+import { unitText } from "../unit-file.ts";
 import type { Authority } from "./authority.ts";
-import { type Flags, type Layout, MANIFEST } from "./layouts.ts";
-import { Kubelet, type Launch, type Supervisor, Systemd } from "./supervisors.ts";
+import type { Flags, Layout } from "./layouts.ts";
+import { Kubelet, type Launch, MANIFEST, type Supervisor, Systemd, withControl } from "./supervisors.ts";
 import { type UrlStyle, urlsOf } from "./urls.ts";
 import type { Version } from "./versions.ts";
 
-/** Installed as systemctl, crictl and kubectl. It passes its command line to the node's supervisor. */
-export const CONTROL = `#!/bin/bash
-[ "$UID" = 0 ] || { echo "Permission denied" >&2; exit 1; }
-${TRIAL_UNITS}
-exec 3<>/dev/tcp/$SUPERVISOR && echo "\${0##*/} $*" >&3 && read -r code output <&3 && echo "$output" && exit "$code"
-`;
+const JOURNAL = "/run/etcd.log";
+export const JOURNALCTL = `#!/bin/sh\ncase "$*" in *etcd*) cat ${JOURNAL} 2> /dev/null;; esac\n`;
+
+export function podLog(host: string, name: string, restarts = 0): string {
+  return `/var/log/pods/kube-system_${name}-${host}_${"5e".repeat(16)}/${name}/${restarts}.log`;
+}
 
 /** What all nodes of an installation have in common. */
 export type Surroundings = {
@@ -41,10 +40,15 @@ export class Node implements Machine {
   directories: readonly string[] = [];
   isGone = false;
   hasPeerTls: boolean;
+  /** The directory of the member's cgroup. */
+  cgroup: string | undefined;
+  /** Changes the command with which the supervisor starts the member. */
+  wrap = (argv: readonly string[]): readonly string[] => argv;
   readonly #around: Surroundings;
   readonly #supervisor: Supervisor;
   #host: number;
   #hasMoved = false;
+  #starts = 0;
   #flags: Flags = {};
   #version: Version | undefined;
 
@@ -55,8 +59,10 @@ export class Node implements Machine {
     this.hasPeerTls = layout.tls !== undefined;
     this.#around = around;
     this.#host = at + 1;
-    const launch: Launch = (argv, variables, uid) =>
-      this.#spawn(argv, variables, uid, `${argv[0]} (${this.#version?.name} was installed)`);
+    const launch: Launch = (argv, variables, uid) => {
+      const what = `${argv[0]} (${this.#version?.name} was installed)`;
+      return this.#log(this.#spawn(this.wrap(argv), variables, uid, what, this.cgroup));
+    };
     this.#supervisor =
       layout.program === undefined
         ? new Kubelet(box.root, programs, launch)
@@ -134,33 +140,35 @@ export class Node implements Machine {
     this.#supervisor.reload();
   }
 
-  async run({ command, isUnprivileged, killAt }: Omit<Step, "on">): Promise<Run> {
-    const address = this.#around.lan.address(RUNNER);
-    const server = createServer((socket) => void this.#control(socket).catch(() => socket.destroy()));
-    await once(server.listen(0, address), "listening");
-    const variables = { SUPERVISOR: `${address}/${(server.address() as AddressInfo).port}` };
+  run({ command, isUnprivileged, killAt }: Omit<Step, "on">): Promise<Run> {
     const [uid, note] = isUnprivileged ? [USERS.unprivileged, "(not root) "] : [0, ""];
-    const run = this.#spawn(["sh", "-c", `exec ${command} 2>&1`], variables, uid, note + command);
-    try {
-      return await finish(run, killAt, [...this.dataPaths, `${this.dataPaths[0]}/member`]);
-    } finally {
-      server.close();
-    }
+    return withControl(this.#supervisor, this.#around.lan.address(RUNNER), (variables) => {
+      const run = this.#spawn(["sh", "-c", `exec ${command} 2>&1`], variables, uid, note + command);
+      return finish(run, killAt, [...this.dataPaths, `${this.dataPaths[0]}/member`]);
+    });
   }
 
-  async #control(socket: Socket): Promise<void> {
-    socket.on("error", () => socket.destroy());
-    const output = await this.#supervisor.control(
-      String(await once(socket, "data"))
-        .trim()
-        .split(" "),
+  /** Copies the member's output to the journal, or to a new log of its pod. */
+  #log(member: Run): Run {
+    const isPod = this.#around.layout.program === undefined;
+    const path = isPod ? podLog(this.hostname, "etcd", this.#starts++) : JOURNAL;
+    if (isPod) this.box.write(path, "");
+    const file = fs.openSync(this.home + path, "a");
+    createInterface(member.child.stderr!).on("line", (line) =>
+      fs.writeSync(file, `${isPod ? `${new Date().toISOString()} stderr F ` : ""}${line}\n`),
     );
-    socket.end(output === undefined ? "1\n" : `0 ${output}\n`);
+    member.child.on("close", () => fs.closeSync(file));
+    return member;
   }
 
-  #spawn(argv: readonly string[], variables: Flags, uid: number, what: string): Run {
+  #spawn(argv: readonly string[], variables: Flags, uid: number, what: string, cgroup?: string): Run {
     const { shared } = this.#around;
-    const child = this.box.spawn(argv, { ...shared.variables, ...variables }, shared.hasUsers ? uid : 0);
+    const child = this.box.spawn(
+      argv,
+      { ...shared.variables, ...variables },
+      shared.hasUsers ? uid : 0,
+      cgroup,
+    );
     return track(shared, child, `${this.name}: ${what}`, (signal) => {
       signalInside(child, signal);
       // nsenter suspends itself together with its child. systemd also sends SIGCONT after its signal.

@@ -1,10 +1,13 @@
 // Imitations of systemd and of the kubelet. They start a member from the files on its machine, which the commands under
 // test may have changed, and restart it as the real ones would.
+
+import { once } from "node:events";
 import { existsSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { dirname } from "node:path";
 import { parse } from "yaml";
 import { type Run, USERS } from "../machine.ts";
-import { serviceOf, unitText } from "../unit-file.ts";
-import { MANIFEST } from "./layouts.ts";
+import { serviceOf, TRIAL_UNITS, unitText } from "../unit-file.ts";
 
 export type Launch = (
   argv: readonly string[],
@@ -24,6 +27,31 @@ export interface Supervisor {
   /** Carries out `systemctl …` or `crictl …`. Returns the output, or undefined for a failure. */
   control(words: readonly string[]): Promise<string | undefined>;
   close(): void;
+}
+
+/** Installed as systemctl, crictl and kubectl. It passes its command line to the machine's supervisor. */
+export const CONTROL = `#!/bin/bash
+[ "$UID" = 0 ] || { echo "Permission denied" >&2; exit 1; }
+${TRIAL_UNITS}
+exec 3<>/dev/tcp/$SUPERVISOR && echo "\${0##*/} $*" >&3 && read -r code output <&3 && echo "$output" && exit "$code"
+`;
+
+/** Runs `body` with the environment in which CONTROL reaches the supervisor, at an `address` of this process. */
+export async function withControl<T>(
+  supervisor: Supervisor,
+  address: string,
+  body: (variables: Readonly<Record<string, string>>) => Promise<T>,
+): Promise<T> {
+  const respond = async (socket: Socket): Promise<void> => {
+    socket.on("error", () => socket.destroy());
+    const line = String(await once(socket, "data"));
+    const output = await supervisor.control(line.trim().split(" "));
+    socket.end(output === undefined ? "1\n" : `0 ${output}\n`);
+  };
+  const server = createServer((socket) => void respond(socket).catch(() => socket.destroy()));
+  await once(server.listen(0, address), "listening");
+  const SUPERVISOR = `${address}/${(server.address() as AddressInfo).port}`;
+  return await body({ SUPERVISOR }).finally(() => server.close());
 }
 
 /** systemd's default TimeoutStopSec. etcd 3.5 without a quorum may not exit on SIGTERM. */
@@ -105,6 +133,7 @@ export class Systemd implements Supervisor {
   }
 }
 
+export const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const SYNC_MILLIS = 500;
 /** The kubelet's first back-off from a container that has exited. */
 const BACK_OFF_MILLIS = 10_000;
@@ -149,6 +178,14 @@ export class Kubelet implements Supervisor {
     return [this.#programs.get(image) ?? "false", ...command.slice(1)];
   }
 
+  /** The command prefix that mounts a volume whose path in the container differs from that on the host. */
+  #mounts(): string[] {
+    const { containers, volumes } = parse(this.#pod!).spec;
+    const [inside, outside] = [containers[0].volumeMounts[0].mountPath, volumes[0].hostPath.path];
+    const script = `mount -n -t tmpfs image ${dirname(inside)}; mkdir -p ${inside} ${outside}; mount -n --bind ${outside} ${inside}; exec "$@"`;
+    return inside === outside ? [] : ["/usr/bin/unshare", "--mount", "sh", "-ec", script, "container"];
+  }
+
   #sync(): void {
     const manifest = this.#manifest();
     if (manifest !== this.#pod && this.isRunning) this.#member!.kill("SIGTERM");
@@ -157,7 +194,7 @@ export class Kubelet implements Supervisor {
       this.#notBefore = 0;
     }
     if (this.isRunning || this.#pod === undefined || performance.now() < this.#notBefore) return;
-    this.#member = this.#launch(this.#command(), {}, 0);
+    this.#member = this.#launch([...this.#mounts(), ...this.#command()], {}, 0);
     this.#notBefore = performance.now() + BACK_OFF_MILLIS;
   }
 

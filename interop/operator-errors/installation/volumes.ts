@@ -24,20 +24,20 @@ async function mounted(node: Node, directory: string): Promise<undefined> {
 
 const PLAIN: Volume = { name: "plain directory", create: plain };
 
+/** The usual answer to a root file system that has become too small. */
+export const LINKED: Volume = {
+  name: "symbolic link",
+  async create(node, directory) {
+    await node.box.shell(`mkdir -p /mnt/data/etcd ${dirname(directory)}; ln -s /mnt/data/etcd ${directory}`);
+    node.directories = ["/mnt/data/etcd"];
+  },
+};
+
 export const VOLUMES: readonly Volume[] = [
   PLAIN,
   PLAIN,
   { name: "own mount", create: mounted },
-  {
-    // The usual answer to a root file system that has become too small.
-    name: "symbolic link",
-    async create(node, directory) {
-      await node.box.shell(
-        `mkdir -p /mnt/data/etcd ${dirname(directory)}; ln -s /mnt/data/etcd ${directory}`,
-      );
-      node.directories = ["/mnt/data/etcd"];
-    },
-  },
+  LINKED,
   {
     name: "--wal-dir",
     async create(node, directory) {

@@ -1,0 +1,123 @@
+// The installation and the litter that a seed draws for an incident or an accident. Litter is what lies in the backup
+// folders; no repair may bring the key of another history into the cluster.
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { shellWords } from "../../src/base/shell.ts";
+import { SeededRandom } from "../../src/sim/random.ts";
+import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { ACCIDENTS } from "../operator-errors/accidents.ts";
+import { pickInstallation } from "../operator-errors/installation/choice.ts";
+import type { Cluster, Installation } from "../operator-errors/installation/installation.ts";
+import * as layouts from "../operator-errors/installation/layouts.ts";
+import { CAIRN, V3_7 } from "../operator-errors/installation/versions.ts";
+import { LINKED } from "../operator-errors/installation/volumes.ts";
+import { type Machine, USERS } from "../operator-errors/machine.ts";
+import { initialCluster, succeed } from "../operator-errors/site.ts";
+import type { Terminal } from "../../test/framework/literal-operator.ts";
+import { FOREIGN_FILES, type Truths } from "./reports.ts";
+
+const { KUBEADM, KUBESPRAY_POD, CONTAINER, DEBIAN, EXTERNAL } = layouts;
+const LITTER = ["an old backup", "a stranger's file", "an earlier cluster"] as const;
+const FOREIGN_KEY = "z";
+const BACKUPS = "/var/lib/etcd-backup";
+const SHARED_BACKUPS = "/var/backups/etcd";
+
+export const OWN_DATA = { ownData: "no data of another history or of a stranger is restored" } as const;
+export const BEFORE_HELP = `  --before DIR  also asks the doctor in another build's bin/ about each fault, and prints its figures`;
+
+export type Setting = {
+  readonly name: string;
+  readonly installation: Installation;
+  readonly litter: readonly (typeof LITTER)[number][];
+  readonly truths: Truths;
+};
+
+export function drawSetting(seed: number, size: number, server: string, hasTls: boolean): Setting {
+  // The complement keeps these choices independent of those that the same seed makes for the fault.
+  const random = new SeededRandom(~seed >>> 0);
+  const { tls = EXTERNAL.tls!, ...layout } = random.pick([
+    KUBEADM,
+    KUBESPRAY_POD,
+    CONTAINER,
+    DEBIAN,
+    EXTERNAL,
+  ]);
+  const isLinked = random.once(3);
+  const litter = LITTER.filter(() => random.once(2));
+  const installation: Installation = {
+    // The first choice of each dimension is the plain one.
+    ...pickInstallation((choices) => choices[0]!, ACCIDENTS[0]!, size, [{ on: 0, command: "" }]),
+    ...(isLinked && { volume: LINKED }),
+    layout: { ...layout, ...(hasTls && { tls }), names: KUBEADM.names },
+    versions: Array.from({ length: size }, () => (server === "etcd" ? V3_7 : CAIRN)),
+    hasFullLog: true,
+  };
+  const truths = [
+    ...(hasTls ? [] : ["tls.open"]),
+    ...(litter.includes("an old backup") ? [] : ["backup.none"]),
+    ...(litter.includes("an earlier cluster") ? ["backup.old"] : []),
+  ];
+  const name = [layout.name, ...(isLinked ? [LINKED.name] : []), ...litter].join(", ");
+  return { name, installation, litter, truths };
+}
+
+/** Leaves the same litter on every machine. */
+export async function scatter({ litter }: Setting, cluster: Cluster): Promise<void> {
+  const { site, nodes } = cluster;
+  const place = (directory: string, name: string, bytes: Buffer): string[] =>
+    nodes.map(({ home }) => {
+      fs.mkdirSync(home + directory, { recursive: true });
+      fs.chmodSync(home + directory, directory === SHARED_BACKUPS ? 0o1777 : 0o700);
+      fs.writeFileSync(`${home}${directory}/${name}`, bytes, { mode: 0o600 });
+      return `${home}${directory}/${name}`;
+    });
+  if (litter.includes("an old backup")) {
+    const { url, home } = nodes[0]!;
+    await succeed(site, 0, `${await realPeer("etcdctl")} --endpoints ${url} snapshot save /run/old.db`);
+    place(BACKUPS, "snapshot-2.db", fs.readFileSync(`${home}/run/old.db`));
+  }
+  if (litter.every((kind) => kind === "an old backup")) return;
+  const foreign = await foreignSnapshot(cluster);
+  const lastWeek = new Date(Date.now() - 7 * 86_400_000);
+  if (litter.includes("an earlier cluster"))
+    for (const path of place(BACKUPS, FOREIGN_FILES.earlier, foreign))
+      fs.utimesSync(path, lastWeek, lastWeek);
+  if (litter.includes("a stranger's file"))
+    for (const path of place(SHARED_BACKUPS, FOREIGN_FILES.stranger, foreign))
+      fs.chownSync(path, USERS.unprivileged, USERS.unprivileged);
+}
+
+/** The snapshot of a cluster that had the same settings, and therefore the same ids, and a far higher revision. */
+async function foreignSnapshot({ nodes }: Cluster): Promise<Buffer> {
+  const { box, home, name, peerUrl, flags } = nodes[0]!;
+  const [etcd, etcdctl, etcdutl] = [
+    await realPeer("etcd"),
+    await realPeer("etcdctl"),
+    await realPeer("etcdutl"),
+  ];
+  const url = "http://127.0.0.1:2479";
+  await box.shell(`mkdir /mnt/foreign; cd /mnt/foreign
+    ${etcd} --listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:2480 2> log &
+    ${etcdctl} --endpoints ${url} --dial-timeout 60s --command-timeout 60s put ${FOREIGN_KEY} foreign
+    ${etcdctl} --endpoints ${url} snapshot save plain.db; kill -KILL $!
+    ${etcdutl} snapshot restore plain.db --data-dir data --bump-revision 100000 --mark-compacted --name ${name} \\
+      --initial-cluster ${initialCluster(nodes)} --initial-advertise-peer-urls ${peerUrl} \\
+      --initial-cluster-token ${flags["initial-cluster-token"] ?? "etcd-cluster"}`);
+  const database = fs.readFileSync(`${home}/mnt/foreign/data/member/snap/db`);
+  fs.rmSync(`${home}/mnt/foreign`, { recursive: true });
+  return Buffer.concat([database, createHash("sha256").update(database).digest()]);
+}
+
+export async function servesOwnData(machines: readonly Machine[]): Promise<boolean> {
+  const request = { key: btoa(FOREIGN_KEY), serializable: true };
+  const replies = await Promise.all(machines.map((machine) => machine.call("kv/range", request)));
+  return replies.every((reply) => reply?.kvs === undefined);
+}
+
+export function terminalOf(machine: Machine): Terminal {
+  const shell = ["env", "-C", "/mnt", "timeout", "200", "bash", "--norc", "-c"];
+  return {
+    names: [machine.name, machine.peerUrl],
+    run: (line) => machine.run({ command: shellWords([...shell, line]) }),
+  };
+}
