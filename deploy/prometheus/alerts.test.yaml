@@ -375,9 +375,10 @@ tests:
         values: 100x60
     alert_rule_test:
       - { eval_time: 9m, alertname: CairnPrefixGrows, exp_alerts: [] }
+      - { eval_time: 20m, alertname: CairnPrefixFillsQuota, exp_alerts: [] }
     promql_expr_test:
       - eval_time: 20m
-        expr: sum without (alertname, alertstate) (ALERTS{alertname=~"CairnPrefix.*", alertstate="firing"})
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnPrefixGrows", alertstate="firing"})
         exp_samples:
           - { labels: '{job="cairn", prefix="/registry/configmaps/", severity="warning"}', value: 1 }
 

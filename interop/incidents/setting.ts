@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { shellWords } from "../../src/base/shell.ts";
 import { SeededRandom } from "../../src/sim/random.ts";
+import type { Terminal } from "../../test/framework/literal-operator.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
 import { ACCIDENTS } from "../operator-errors/accidents.ts";
 import { pickInstallation } from "../operator-errors/installation/choice.ts";
@@ -13,7 +14,6 @@ import { CAIRN, V3_7 } from "../operator-errors/installation/versions.ts";
 import { LINKED } from "../operator-errors/installation/volumes.ts";
 import { type Machine, USERS } from "../operator-errors/machine.ts";
 import { initialCluster, succeed } from "../operator-errors/site.ts";
-import type { Terminal } from "../../test/framework/literal-operator.ts";
 import { FOREIGN_FILES, type Truths } from "./reports.ts";
 
 const { KUBEADM, KUBESPRAY_POD, CONTAINER, DEBIAN, EXTERNAL } = layouts;
