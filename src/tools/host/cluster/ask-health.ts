@@ -4,7 +4,7 @@
 import { PEER_HEADERS } from "../../../base/peer-headers.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../../member/health/conditions.ts";
-import { type Access, metricsAt, networkOf, orProblem, withClient } from "./ask.ts";
+import { type Access, metricsAt, orProblem, peerPage, withClient } from "./ask.ts";
 import { failureOf } from "./failure.ts";
 import { nameOf, type Peer } from "./peer.ts";
 
@@ -45,11 +45,7 @@ export async function testLearner(learner: Peer, via: Peer, access: Access): Pro
   if (failure !== undefined) return `${nameOf(via)} did not complete a test write (${failure.text})`;
   for (const url of learner.peerUrls) {
     const responds = async (path: string): Promise<boolean> => {
-      const page = await networkOf(access).httpGet(
-        `${url.replace(/\/$/, "")}${path}`,
-        access.timeoutMillis,
-        access.peerTls,
-      );
+      const page = await peerPage(url, path, access);
       return page.ok && page.code < 500;
     };
     if (!(await responds("/members"))) continue;
@@ -66,11 +62,7 @@ export async function conditionsAtPeerPort(
 ): Promise<string[] | undefined> {
   if (!peerPort?.isOpen || (peerPort.failure?.kind ?? "error") !== "error") return undefined;
   for (const url of peerUrls) {
-    const page = await networkOf(access).httpGet(
-      `${url.replace(/\/$/, "")}/version`,
-      access.timeoutMillis,
-      access.peerTls,
-    );
+    const page = await peerPage(url, "/version", access);
     if (page.ok && page.code === 200)
       return `${page.headers[PEER_HEADERS.conditions.name] ?? ""}`.split(" ").filter(Boolean);
   }

@@ -116,11 +116,7 @@ async function ask(calls: Calls): Promise<Omit<ClientAnswer, "isOpen">> {
 export async function askPeerPort(url: string, access: Access): Promise<PeerAnswer> {
   const failure = await whyClosed(url, access);
   if (failure !== undefined) return { isOpen: false, failure };
-  const page = await networkOf(access).httpGet(
-    `${url.replace(/\/$/, "")}/members`,
-    access.timeoutMillis,
-    access.peerTls,
-  );
+  const page = await peerPage(url, "/members", access);
   try {
     if (!page.ok || page.code !== 200) throw new Error(page.ok ? `HTTP status ${page.code}` : page.error);
     const members = parseBigJson(page.body);
@@ -129,6 +125,11 @@ export async function askPeerPort(url: string, access: Access): Promise<PeerAnsw
   } catch (error) {
     return { isOpen: true, failure: failureOf(error) };
   }
+}
+
+/** Reads a page of a peer port, with the member's own peer certificate. */
+export function peerPage(url: string, path: string, access: Access): ReturnType<typeof httpGet> {
+  return networkOf(access).httpGet(url.replace(/\/$/, "") + path, access.timeoutMillis, access.peerTls);
 }
 
 /** Resolves to undefined if the port accepts a connection. */
@@ -160,7 +161,7 @@ export async function releaseOf(access: Access, peer: Peer): Promise<string | un
   const page = endpoint === undefined ? "" : await metricsAt(endpoint, access);
   if (page !== "") return /^cairn_/m.test(page) ? `Cairn ${releaseIn(page)}` : etcd;
   for (const url of peerUrls) {
-    const answer = await networkOf(access).httpGet(`${url}/version`, access.timeoutMillis, access.peerTls);
+    const answer = await peerPage(url, "/version", access);
     if (!answer.ok || answer.code !== 200) continue;
     return PEER_HEADERS.version.name in answer.headers
       ? `Cairn ${answer.headers[PEER_HEADERS.version.name]}`

@@ -12,6 +12,7 @@ import { refuseOtherFormats } from "../../../member/open/formats.ts";
 import { refuseTwoHistories } from "../../../member/snapshot/etcd-claim.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import { EtcdDataError } from "../../../storage/etcdfile/import.ts";
 import { isDiskErrorCode, LogOpenError } from "../../../storage/log/errors.ts";
@@ -62,11 +63,7 @@ export async function inspectDirectory(
 }
 
 function databaseStats({ dataDirectory }: MemberDirectories): BigIntStats | undefined {
-  try {
-    return statSync(`${dataDirectory}/${DATABASE}`, { bigint: true });
-  } catch {
-    return undefined;
-  }
+  return unlessRefused(() => statSync(`${dataDirectory}/${DATABASE}`, { bigint: true }));
 }
 
 /**

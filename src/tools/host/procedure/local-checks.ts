@@ -7,6 +7,7 @@ import type { FlagSet } from "../../../cli/flag-set.ts";
 import { isRoot } from "../../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { deletedFileOf, useOf } from "../data-directory/use.ts";
 import { isOwnDirectory } from "../settings/chosen-paths.ts";
 import { startBlockersOf } from "../settings/hazards.ts";
@@ -66,16 +67,10 @@ export function checkedLines(next: readonly Next[], state: NodeState, here: Call
 
 /** The parts of the data directory that an operator has moved to another volume, and replaced with a symbolic link. */
 export function linksIn({ dataDirectory }: Pick<LocalMember, "dataDirectory">): string[] {
+  // The inspection of the directory reports a part that is missing or unreadable.
   return ["member", "member/wal", "member/snap"]
     .map((part) => join(dataDirectory, part))
-    .filter((path) => {
-      try {
-        return lstatSync(path).isSymbolicLink();
-      } catch {
-        // The inspection of the directory reports a part that is missing or unreadable.
-        return false;
-      }
-    });
+    .filter((path) => unlessRefused(() => lstatSync(path).isSymbolicLink()));
 }
 
 /** A member whose files were moved or whose --data-dir was edited would come back with other data than it serves. */

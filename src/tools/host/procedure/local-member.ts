@@ -10,6 +10,7 @@ import type { FlagSpec } from "../../../cli/flag.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { string } from "../../../cli/specs.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readText } from "../../../node/read-text.ts";
 import type { MemberDirectories } from "../data-directory/facts.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
@@ -105,12 +106,8 @@ export async function findLocalMember(
 /** A path that leads through a process's working or root directory disappears when a command stops that process. */
 function lastingPath({ kind }: MemberSettings, path: string, typed: string): string {
   if (kind !== "process" || !existsSync(path)) return path;
-  let real = "";
-  try {
-    real = realpathSync.native(path);
-  } catch {
-    // The path exists only in the process's container.
-  }
+  // The path may exist only in the process's container.
+  const real = unlessRefused(() => realpathSync.native(path)) ?? "";
   return [typed, real].find((each) => each !== "" && isSamePath(each, path)) ?? path;
 }
 
