@@ -20,15 +20,16 @@ import type { MemberView, NodeView, Observation } from "./observation.ts";
 export type Judgement = Occurrence | undefined | string;
 
 /** Judges every member that responds. Members that are down are reported by other findings. */
-export function eachMember(observation: Observation, judge: (member: MemberView) => Judgement): Verdict {
-  const up = observation.members.filter(({ reachable }) => reachable);
-  return verdictOf(up.length === 0 ? [NO_MEMBER] : up.map(judge));
+export function eachMember(judge: (seen: Observation, member: MemberView) => Judgement): Finding["check"] {
+  return judged((seen) => {
+    const up = seen.members.filter(({ reachable }) => reachable);
+    return up.length === 0 ? NO_MEMBER : up.map((member) => judge(seen, member));
+  });
 }
 
 /** The check of a finding that judges each member by its metrics. */
 export function withMetrics(judge: (seen: Observation, member: MemberView) => Judgement): Finding["check"] {
-  return (seen) =>
-    eachMember(seen, (one) => (one.metrics ? judge(seen, one) : `no metrics of ${nameOf(one)}`));
+  return eachMember((seen, one) => (one.metrics ? judge(seen, one) : `no metrics of ${nameOf(one)}`));
 }
 
 /** The check of a finding that makes one judgement or several. */
@@ -54,13 +55,12 @@ export type LogHit = {
 };
 
 /** Looks for a signature of logs/signatures.ts in the log of the member on this machine. */
-export function inLog(
-  observation: Observation,
-  pattern: string,
-  judge: (hit: LogHit) => Occurrence | undefined,
-): Verdict {
-  const hit = logHit(observation, pattern);
-  return verdictOf(hit?.count === 0 ? [] : [hit ? judge(hit) : NO_LOG]);
+export function inLog(id: string, judge: (seen: Observation, hit: LogHit) => Judgement): Finding["check"] {
+  return judged((seen) => {
+    const hit = logHit(seen, id);
+    if (hit === undefined) return NO_LOG;
+    return hit.count === 0 ? undefined : judge(seen, hit);
+  });
 }
 
 export const NO_LOG = "no member's log: run the doctor on a member's machine";

@@ -61,10 +61,7 @@ export class MemberCalls {
     const elapsed = ownClock.stopwatch();
     const members = (serializable: boolean) =>
       this.#ask((client, options) => client.cluster.memberList({ ...options, serializable }));
-    const calls = [
-      this.#ask((client, options) => client.maintenance.status(options)),
-      members(true),
-    ] as const;
+    const calls = [this.#status(), members(true)] as const;
     const [status, list] = await Promise.allSettled(calls);
     const millis = Math.round(elapsed());
     const header = status.status === "fulfilled" ? status.value.header : undefined;
@@ -104,9 +101,7 @@ export class MemberCalls {
 
   /** Reads the alarms again, because one may have been raised since the identity was read. */
   async alarms(): Promise<Pick<MemberView, "alarms">> {
-    const status = await this.#ask((client, options) => client.maintenance.status(options)).catch(
-      () => undefined,
-    );
+    const status = await this.#status().catch(() => undefined);
     return status === undefined ? {} : { alarms: alarmsIn(status.errors) };
   }
 
@@ -120,6 +115,10 @@ export class MemberCalls {
       this.#gaps.push(gapOf(`hash of ${this.#endpoint}`, error));
       return undefined;
     }
+  }
+
+  #status(): Promise<StatusResponse> {
+    return this.#ask((client, options) => client.maintenance.status(options));
   }
 
   async #ask<T>(call: (client: ServiceClient, options: CallOptions) => Promise<T>): Promise<T> {

@@ -156,9 +156,6 @@ function credentials({ ca, cert, key }: Files, root: string): Credentials {
   const read = (path: string | undefined): Buffer | undefined =>
     path ? readRegularFile(root + path).bytes : undefined;
   const tls = known<TlsOptions>({ ca: read(ca), cert: read(cert), key: read(key) });
-  try {
-    return { tls, certificate: certificateView(tls.cert ?? "", cert ?? "") };
-  } catch {
-    return { tls }; // There is no certificate, or the probe reports that it is damaged.
-  }
+  // There may be no certificate. If it is damaged, the probe reports that.
+  return { tls, certificate: unlessRefused(() => certificateView(tls.cert ?? "", cert ?? "")) };
 }

@@ -1,5 +1,6 @@
 // What fills the database, and which client wrote it: from the sample of the keys or, without one, from the API
 // server's estimates. A client is blamed only for a prefix that is known to have grown, never for the largest one.
+
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import { type GrownRow, standingOut } from "../../../wire/load.ts";
@@ -7,6 +8,7 @@ import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
 import type { Evidence, Step } from "../finding.ts";
 import type { KeysView, Observation } from "../observation.ts";
 import { storedResources } from "./api-load.ts";
+import { apiMetrics } from "./api-view.ts";
 import { etcdctl } from "./cluster-facts.ts";
 import { fullest, isAllCairn } from "./space-facts.ts";
 
@@ -38,19 +40,17 @@ export type Content = {
 
 /** Largest first. */
 export function contentOf(observation: Observation): Content[] {
-  const { keys, kubernetes } = observation;
+  const { keys } = observation;
   if (keys !== undefined)
     return keys.prefixes
       .map((one) => prefixContent(one, keys, writerOf(one.prefix, observation)))
       .sort((a, b) => b.bytes - a.bytes);
-  return storedResources(kubernetes?.replicas.flatMap(({ metrics }) => metrics ?? []) ?? []).map(
-    ({ resource: name, bytes }) => ({
-      name,
-      bytes,
-      text: `${name} take about ${bytesText(bytes)}`,
-      evidence: evidence(`size of ${name}, as the API server estimates it`, bytesText(bytes)),
-    }),
-  );
+  return storedResources(apiMetrics(observation)).map(({ resource: name, bytes }) => ({
+    name,
+    bytes,
+    text: `${name} take about ${bytesText(bytes)}`,
+    evidence: evidence(`size of ${name}, as the API server estimates it`, bytesText(bytes)),
+  }));
 }
 
 function prefixContent(

@@ -42,9 +42,8 @@ function rowsOf(reading: Series, name: string, labels: Labels): readonly Row[] {
     const rows = new Map<string, Row[]>();
     for (const [series, value] of Object.entries(reading)) {
       const key = series.split("{", 1)[0]!;
-      const same = rows.get(key);
-      if (same === undefined) rows.set(key, [{ series, value }]);
-      else same.push({ series, value });
+      if (!rows.has(key)) rows.set(key, []);
+      rows.get(key)!.push({ series, value });
     }
     index = rows;
     indexes.set(reading, index);

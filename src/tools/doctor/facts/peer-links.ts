@@ -4,7 +4,7 @@
 import { isCairn } from "../judge.ts";
 import type { MemberView, MetricsView, Observation } from "../observation.ts";
 import { cluster, nameOf } from "./cluster-facts.ts";
-import { gauge, gaugeBefore, increase, rate } from "./metrics-view.ts";
+import { gauge, gaugeBefore, increase, rate, valuesOfLabel } from "./metrics-view.ts";
 import { connectionsWith, kernelRoundTrip, localMember, lossTo } from "./network-facts.ts";
 import { slowTimes } from "./slow-times.ts";
 
@@ -88,8 +88,7 @@ function missEachOther(a: MemberView, b: MemberView, all: readonly MemberView[])
 /** An overloaded member may serve metrics but not answer calls. Its id is also in the metrics. */
 function identified(member: MemberView): MemberView {
   if (member.id !== "") return member;
-  const series = Object.keys(member.metrics?.last ?? {}).find((name) => name.startsWith("etcd_server_id{"));
-  return { ...member, id: /server_id="([^"]+)"/.exec(series ?? "")?.[1] ?? "" };
+  return { ...member, id: valuesOfLabel(member.metrics, "etcd_server_id", "server_id")[0] ?? "" };
 }
 
 /**
@@ -112,6 +111,10 @@ export function isBroken({ fromA, fromB }: Link): boolean {
   return fromA !== "up" && fromB !== "up" && (fromA === "down" || fromB === "down");
 }
 
+function otherEnd({ a, b }: Pair, end: MemberView | undefined): MemberView | undefined {
+  return a === end ? b : b === end ? a : undefined;
+}
+
 export function pairName({ a, b }: Pair): string {
   return `${nameOf(a)} and ${nameOf(b)}`;
 }
@@ -129,7 +132,7 @@ export function groups(observation: Observation): (readonly MemberView[])[] {
     left.delete(start);
     for (const member of group)
       for (const link of all) {
-        const other = link.a === member ? link.b : link.b === member ? link.a : undefined;
+        const other = otherEnd(link, member);
         if (other === undefined || !left.has(other) || isBroken(link)) continue;
         left.delete(other);
         group.push(other);
@@ -158,8 +161,7 @@ export const SLOW_SECONDS = 0.025;
 
 /** The kernel's measurement is used if it shows a delay, or if it comes from the peer connections themselves. */
 export function roundTrip(observation: Observation, link: Pair): RoundTrip | undefined {
-  const local = localMember(observation);
-  const other = link.a === local ? link.b : link.b === local ? link.a : undefined;
+  const other = otherEnd(link, localMember(observation));
   const seen = other && connectionsWith(observation, other);
   const bound = kernelRoundTrip(observation, link.a, link.b);
   const ofKernel = (seconds: number): RoundTrip => ({
@@ -188,8 +190,7 @@ function ofMembers(observation: Observation, link: Pair): RoundTrip | undefined 
   if (trip === undefined || trip.fastestSeconds < SLOW_SECONDS) return estimated(observation, link) ?? trip;
   // A read through a follower includes a round trip to the leader. If the read was faster than the members' figure,
   // that figure only measures their wait for a CPU.
-  const { leader } = cluster(observation);
-  const follower = link.a === leader ? link.b : link.b === leader ? link.a : undefined;
+  const follower = otherEnd(link, cluster(observation).leader);
   const most = (follower?.readMillis ?? Number.POSITIVE_INFINITY) / 1000;
   return trip.fastestSeconds <= most ? trip : estimated(observation, link);
 }
@@ -199,10 +200,9 @@ function ofMembers(observation: Observation, link: Pair): RoundTrip | undefined 
  * etcd measures round trips only every 30 seconds, so this is often all that a short diagnosis has. Undefined if
  * anything else may delay the reads.
  */
-function estimated(observation: Observation, { a, b }: Pair): RoundTrip | undefined {
+function estimated(observation: Observation, link: Pair): RoundTrip | undefined {
   const { leader } = cluster(observation);
-  const follower = a === leader ? b : b === leader ? a : undefined;
-  const [near, far] = [leader, follower].map((member) => waitOf(member));
+  const [near, far] = [leader, otherEnd(link, leader)].map((member) => waitOf(member));
   if (near === undefined || far === undefined || isHeldUp(leader!, near / 1000)) return undefined;
   // No follower is closer to the leader than the nearest one. A Cairn member contacts the leader and the other members
   // in parallel, so the difference alone may be too small.

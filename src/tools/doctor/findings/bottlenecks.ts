@@ -201,7 +201,7 @@ const writesFlood: Finding = {
     "Writes are slow and the disks seem slow, although they store thousands of writes or many MB per second.",
   cause: "A client writes in a tight loop, or writes large values such as reports, logs or files.",
   check: (observation) => {
-    const verdict = eachMember(observation, (member) => flood(observation, member));
+    const verdict = eachMember(flood)(observation);
     // All members store the same writes.
     return { ...verdict, occurrences: worstFirst(verdict.occurrences).slice(0, 1) };
   },
@@ -267,7 +267,7 @@ const readBig: Finding = {
   symptom: "Memory use has peaks, and other requests wait meanwhile.",
   cause:
     'A client lists everything without pages, such as `etcdctl get "" --prefix` or a controller without a cache.',
-  check: (observation) => eachMember(observation, (member) => largeReads(observation, member)),
+  check: eachMember(largeReads),
 };
 
 function largeReads(observation: Observation, member: MemberView): Judgement {

@@ -15,7 +15,7 @@ import {
   sqlDatastore,
 } from "../facts/route-facts.ts";
 import type { Evidence, Finding, Occurrence, Step } from "../finding.ts";
-import { type Judgement, verdictOf } from "../judge.ts";
+import { type Judgement, judged } from "../judge.ts";
 import { ABOUT_TIMEOUT } from "../logs/lines.ts";
 import type { Observation, ProcessView } from "../observation.ts";
 import { apiSymptoms } from "../symptoms/api-symptoms.ts";
@@ -60,12 +60,8 @@ export const processFindings: readonly Finding[] = [
 ];
 
 function eachProcess(judge: (observation: Observation, process: ProcessView) => Judgement): Finding["check"] {
-  return (observation) =>
-    verdictOf(
-      observation.processes?.map((one) => judge(observation, one)) ?? [
-        "no programs of a control-plane node were examined",
-      ],
-    );
+  const unseen = "no programs of a control-plane node were examined";
+  return judged((observation) => observation.processes?.map((one) => judge(observation, one)) ?? unseen);
 }
 
 function down(observation: Observation, process: ProcessView): Occurrence | undefined {

@@ -44,24 +44,17 @@ export function isFalseDamage(signature: string, line: string): boolean {
   return isDamage && /^(space|device|permission|locked|descriptors|memory)$/.test(reasonIn(line) ?? "");
 }
 
+/** The findings journal.* word these reasons, and give their advice. */
+function ofJournal(texts: RegExp): Reason {
+  return { says: "it cannot use its database", kind: "journal", texts };
+}
+
 /** The first match counts. Operating system errors come first: "failed to open WAL: permission denied" is not damage. */
 export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   // These quote PostgreSQL, whose disk and permissions are not this machine's.
-  "journal-stopped": {
-    says: "the database has lost rows",
-    kind: "journal",
-    texts: /the journal contradicts/,
-  },
-  "journal-durability": {
-    says: "the database is not durable",
-    kind: "journal",
-    texts: /cannot use the journal.{0,1000}(fsync|primary key|UNLOGGED)/,
-  },
-  "journal-format": {
-    says: "the journal is of another version",
-    kind: "journal",
-    texts: /cannot use the journal.{0,1000}the journal has/,
-  },
+  "journal-stopped": ofJournal(/the journal contradicts/),
+  "journal-durability": ofJournal(/cannot use the journal.{0,1000}(fsync|primary key|UNLOGGED)/),
+  "journal-format": ofJournal(/cannot use the journal.{0,1000}the journal has/),
   "other-format": {
     says: "another version of Cairn wrote its data",
     remedy: "start the version that last ran here. The data is not damaged: leave it as it is.",
@@ -73,31 +66,15 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
       "run `cairn member switch cairn` with Cairn's --program or --image. The data is not damaged: leave it as it is. To go back to etcd, switch once all members serve again.",
     texts: /snap\/\.touch: is a directory/,
   },
-  "journal-denied": {
-    says: "the database refuses it",
-    kind: "journal",
-    texts: /cannot use the journal(?!.{0,1000}--wal-dir)/,
-  },
-  "journal-full": {
-    says: "the database is full",
-    kind: "journal",
-    texts: /(waiting for the journal|journal is unavailable).{0,1000}No space left/,
-  },
-  "journal-standby": {
-    says: "the database has no synchronous standby",
-    kind: "journal",
-    texts: /(waiting for the journal|journal is unavailable).{0,1000}synchronous_standby_names/,
-  },
-  "journal-timeout": {
-    says: "the database confirms nothing",
-    kind: "journal",
-    texts: /(waiting for the journal|journal is unavailable).{0,1000}no response within 5 s/,
-  },
-  "journal-unreachable": {
-    says: "it waits for the database",
-    kind: "journal",
-    texts: /waiting for the journal|the journal is unavailable/,
-  },
+  "journal-denied": ofJournal(/cannot use the journal(?!.{0,1000}--wal-dir)/),
+  "journal-full": ofJournal(/(waiting for the journal|journal is unavailable).{0,1000}No space left/),
+  "journal-standby": ofJournal(
+    /(waiting for the journal|journal is unavailable).{0,1000}synchronous_standby_names/,
+  ),
+  "journal-timeout": ofJournal(
+    /(waiting for the journal|journal is unavailable).{0,1000}no response within 5 s/,
+  ),
+  "journal-unreachable": ofJournal(/waiting for the journal|the journal is unavailable/),
   "replica-url": {
     says: "its --journal-url cannot be used",
     remedy: "correct that setting.",

@@ -9,9 +9,7 @@ const LISTED_MAX = { afterFirst: 5, alone: 8 } as const;
 const IMPLIED_BY: Readonly<Record<string, readonly string[]>> = {
   "member.down": ["quorum.lost"],
   "quorum.no-spare": ["member.down"],
-  "db.quota": ["db.nospace"],
   "db.quota-default": ["db.nospace"],
-  "db.full-soon": ["db.nospace"],
 };
 
 export type Selection = {

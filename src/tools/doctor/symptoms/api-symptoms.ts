@@ -3,7 +3,7 @@
 import { listFloods, writeFloods } from "../facts/api-load.ts";
 import { apiMetrics } from "../facts/api-view.ts";
 import type { KubernetesView, Observation } from "../observation.ts";
-import { apiTroubles, failedEtcdChecks, type Trouble } from "./api-time.ts";
+import { apiTroubles, failedEtcdChecks, failing, type Trouble } from "./api-time.ts";
 import { routeTroubles } from "./route-symptoms.ts";
 import { type Symptom, totalSeconds } from "./symptom.ts";
 
@@ -24,15 +24,7 @@ export function apiSymptoms(observation: Observation): Symptom[] {
 
 function unlisted(api: KubernetesView | undefined): Trouble[] {
   const list = api?.testedLists?.find(({ error }) => error !== undefined);
-  if (list === undefined) return [];
-  return [
-    {
-      kind: "failed",
-      summary: `a list of ${list.resource} fails: ${list.error}`,
-      aspects: ["objects"],
-      portions: [],
-    },
-  ];
+  return list === undefined ? [] : [failing(`a list of ${list.resource} fails: ${list.error}`, "objects")];
 }
 
 /** What the health pages show, which can often be read without credentials. */
@@ -40,8 +32,7 @@ function unhealthy(api: KubernetesView): Trouble[] {
   const { requests = [] } = api;
   // The check allows etcd 2 s. If requests succeed all the same, they are slow and do not fail.
   if (requests.length > 0 || failedEtcdChecks(api).length === 0) return [];
-  const summary = "the API server reports that it cannot reach etcd";
-  return [{ kind: "failed", summary, aspects: ["etcd", "outage"], portions: [] }];
+  return [failing("the API server reports that it cannot reach etcd", "etcd", "outage")];
 }
 
 function ownerOf({ aspects, portions }: Trouble, observation: Observation): string {

@@ -244,7 +244,7 @@ function failedWrites(replicas: Replicas): Trouble[] {
         ? ["etcd", "outage", "space"]
         : ["api-outage"];
   const summary = `${failed} of the clients' ${all} writes through the API server failed with HTTP 5xx`;
-  return [{ kind: "failed", summary, aspects, portions: [] }];
+  return [failing(summary, ...aspects)];
 }
 
 function rejections(replicas: Replicas): Trouble[] {
@@ -255,9 +255,14 @@ function rejections(replicas: Replicas): Trouble[] {
   );
   if (count < REJECTED_MIN) return [];
   const summary = `the API server rejected ${count} requests of the priority level ${level} with HTTP 429`;
-  return [{ kind: "failed", summary, aspects: ["queue"], portions: [] }];
+  return [failing(summary, "queue")];
 }
 
-function slow(summary: string, portions: readonly Portion[]): Trouble {
+export function slow(summary: string, portions: readonly Portion[]): Trouble {
   return { kind: "slow", summary, aspects: [], portions };
+}
+
+/** A request that fails without having been slow. */
+export function failing(summary: string, ...aspects: readonly Aspect[]): Trouble {
+  return { kind: "failed", summary, aspects, portions: [] };
 }

@@ -1,7 +1,9 @@
 // Whether the doctor's own requests show the effect of a finding. A fault must never count as a cause only because it
 // exists at the same time as a symptom.
+
 import type { Complaint } from "../complaint.ts";
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
+import { answers } from "../facts/path-facts.ts";
 import type { Occurrence } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import { API_SERVER } from "./api-symptoms.ts";
@@ -98,13 +100,12 @@ export function makesTimeOut(
   // The other members do not wait for a follower that the quorum can do without.
   const isSpare =
     leader !== undefined && up.length > quorum && areOtherMembers(observation, subject, nameOf(leader));
-  const responds = (name = ""): boolean =>
-    observation.members.some((one) => one.reachable && nameOf(one) === name);
+
   return symptoms.some(
     (symptom) =>
       symptom.kind === "failed" &&
       parts.some((part) => ETCD_PARTS.includes(part) && symptom.aspects.includes(part)) &&
-      (symptom.subject === subject || (!isSpare && responds(symptom.subject))),
+      (symptom.subject === subject || (!isSpare && answers(observation, symptom.subject ?? ""))),
   );
 }
 

@@ -1,10 +1,12 @@
 // The symptoms of etcd's members: requests that fail or are slow, and members that disagree.
+
 import { compareHashes } from "../corrupt-member.ts";
 import { secondsText } from "../evidence.ts";
 import { cluster, failureAt, nameOf } from "../facts/cluster-facts.ts";
-import { gauge, gaugeBefore, increase } from "../facts/metrics-view.ts";
+import { increase, lasting } from "../facts/metrics-view.ts";
 import { networkTime } from "../facts/network-time.ts";
 import type { MemberView, Observation } from "../observation.ts";
+import { slow } from "./api-time.ts";
 import {
   clientWrites,
   fsyncSeconds,
@@ -63,7 +65,7 @@ function failure(observation: Observation, member: MemberView): Symptom | undefi
     const { alarm } = alarms[0];
     return failed(member, `${name} reports the alarm ${alarm}`, [alarm === "NOSPACE" ? "space" : "split"]);
   }
-  const waiting = metrics && Math.min(gaugeBefore(metrics, PENDING) ?? 0, gauge(metrics, PENDING) ?? 0);
+  const waiting = metrics && lasting(metrics, PENDING);
   if (waiting && metrics.seconds > 1 && increase(metrics, "etcd_server_proposals_applied_total") === 0)
     return failed(member, `no write to ${name} has completed in ${secondsText(metrics.seconds)}`, parts);
   // The doctor's reads need a user if authentication is on, but this page does not.
@@ -90,13 +92,7 @@ function slowWrites(observation: Observation, member: MemberView): Symptom | und
   if (seconds < SLOW_WRITE_SECONDS) return undefined;
   const subject = nameOf(member);
   const summary = `writes to ${subject} take ${isTimed ? "" : "at least "}${secondsText(seconds)}`;
-  return {
-    kind: "slow",
-    subject,
-    summary,
-    aspects: [],
-    portions: quorumPortions(observation, member, seconds),
-  };
+  return { ...slow(summary, quorumPortions(observation, member, seconds)), subject };
 }
 
 /** One symptom is enough, because the slower kinds of reads include the time of the faster ones. */
@@ -116,13 +112,7 @@ function slowRead(observation: Observation, member: MemberView): Symptom | undef
     const subject = nameOf(member);
     const summary = `${name} from ${subject} take ${secondsText(seconds)}`;
     const way = Math.min(seconds, toMemberSeconds - distance);
-    return {
-      kind: "slow",
-      subject,
-      summary,
-      aspects: [],
-      portions: portions(observation, member, seconds, way),
-    };
+    return { ...slow(summary, portions(observation, member, seconds, way)), subject };
   }
   return undefined;
 }

@@ -1,11 +1,13 @@
 // Splits the time of a request to a member into network, CPU, fsync, apply and waiting. Each part has a measurement of
 // its own; the remainder counts as waiting. docs/doctor.md describes the method.
+
 import { cluster, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import { durabilityOf } from "../facts/journal-facts.ts";
+import type { Metric } from "../facts/metric-catalog.ts";
 import { gauge, increase, meanOf, quantile } from "../facts/metrics-view.ts";
 import { lossTo } from "../facts/network-facts.ts";
 import { networkTime } from "../facts/network-time.ts";
-import { nodesOf } from "../facts/node-facts.ts";
+import { nodeOf } from "../facts/node-facts.ts";
 import { isCairn } from "../judge.ts";
 import type { MemberView, Observation, Timed } from "../observation.ts";
 import type { Portion } from "./symptom.ts";
@@ -137,15 +139,12 @@ function workPart(observation: Observation, member: MemberView): "apply" | "cpu"
 }
 
 export function isStarved(observation: Observation, member: MemberView): boolean {
-  const { cpu } = nodesOf(observation).find(({ memberName }) => memberName === nameOf(member)) ?? {};
+  const { cpu } = nodeOf(observation, nameOf(member)) ?? {};
   const isQueued = cpu !== undefined && cpu.waiting > Math.max(STARVED.threads, STARVED.ratio * cpu.running);
   return isQueued || cpuWaitSeconds(observation, member) > STARVED.seconds;
 }
 
-function meanSeconds(
-  { metrics }: MemberView,
-  name: typeof FSYNC | typeof JOURNAL_COMMIT | typeof COMMIT | typeof APPLY,
-): number {
+function meanSeconds({ metrics }: MemberView, name: Metric): number {
   return meanOf(metrics, name) ?? 0;
 }
 

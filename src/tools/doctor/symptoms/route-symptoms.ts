@@ -13,7 +13,7 @@ import {
   slowOwnKubeconfig,
 } from "../facts/route-facts.ts";
 import type { Observation } from "../observation.ts";
-import type { Trouble } from "./api-time.ts";
+import { failing, slow, type Trouble } from "./api-time.ts";
 import type { Aspect, Part } from "./symptom.ts";
 
 export function routeTroubles(observation: Observation): Trouble[] {
@@ -22,9 +22,9 @@ export function routeTroubles(observation: Observation): Trouble[] {
     lookup && !lookup.error && lookup.millis >= SLOW_LOOKUP_MILLIS ? lookup.millis : undefined;
   return [
     ...failures(observation).slice(0, 1),
-    ...slow("kubeconfig", "a request with your kubeconfig takes", slowOwnKubeconfig(observation)?.millis),
-    ...slow("lookup", `the DNS lookup of ${lookup?.name} takes`, slowLookup),
-    ...slow("address", "a connection to the API server takes up to", slowConnectionMillis(observation)),
+    ...slowHop("kubeconfig", "a request with your kubeconfig takes", slowOwnKubeconfig(observation)?.millis),
+    ...slowHop("lookup", `the DNS lookup of ${lookup?.name} takes`, slowLookup),
+    ...slowHop("address", "a connection to the API server takes up to", slowConnectionMillis(observation)),
   ];
 }
 
@@ -35,8 +35,7 @@ function failures(observation: Observation): Trouble[] {
   const lost = failedConnections(observation);
   const local = localResponse(observation);
   const found: Trouble[] = [];
-  const add = (summary: string, ...aspects: Aspect[]): void =>
-    void found.push({ kind: "failed", summary, aspects, portions: [] });
+  const add = (summary: string, ...aspects: Aspect[]): void => void found.push(failing(summary, ...aspects));
   if (own !== undefined) add(`a request with ${own.path} fails: ${own.error}`, hopOfOwn(observation)!);
   if (only?.failedAt === "file" || only?.failedAt === "login")
     add(`${only.path} cannot be used`, "kubeconfig");
@@ -65,10 +64,8 @@ function failures(observation: Observation): Trouble[] {
   return found;
 }
 
-function slow(part: Part, what: string, millis: number | undefined): Trouble[] {
+function slowHop(part: Part, what: string, millis: number | undefined): Trouble[] {
   if (millis === undefined) return [];
   const seconds = millis / 1000;
-  return [
-    { kind: "slow", summary: `${what} ${secondsText(seconds)}`, aspects: [], portions: [{ part, seconds }] },
-  ];
+  return [slow(`${what} ${secondsText(seconds)}`, [{ part, seconds }])];
 }

@@ -137,15 +137,12 @@ export function leadsElsewhere(source: KubeSource, from: KubeSource): boolean {
 
 /** The contexts that name a cluster. */
 export function readContexts(source: KubeSource): KubeAccess[] {
-  try {
-    const merged = mergeFiles(source);
-    return [...merged.contexts.keys()].flatMap((context) => {
-      const read = unlessRefused(() => accessOf(merged, { ...source, context }));
-      return read !== undefined && "access" in read ? [read.access] : [];
-    });
-  } catch {
-    return []; // Reading the chosen context reports the reason.
-  }
+  const merged = unlessRefused(() => mergeFiles(source));
+  // Reading the chosen context reports the reason.
+  if (merged === undefined) return [];
+  return [...merged.contexts.keys()].flatMap(
+    (context) => unlessRefused(() => accessOf(merged, { ...source, context }).access) ?? [],
+  );
 }
 
 class KubeconfigError extends Error {
@@ -203,7 +200,7 @@ function addEntries(
   }
 }
 
-function accessOf(merged: Merged, source: KubeSource): KubeconfigRead {
+function accessOf(merged: Merged, source: KubeSource): Exclude<KubeconfigRead, { problem: Gap }> {
   const contexts = [...merged.contexts.keys()];
   const context = source.context || merged.current || (contexts.length === 1 ? contexts[0]! : "");
   const listed = contexts.slice(0, 20).join(", ");
@@ -247,14 +244,10 @@ function kubectlOf({ kubectlFlag }: KubeSource, context: string): string {
 }
 
 function notesOf({ context, contexts }: KubeAccess, { context: asked }: KubeSource): Gap[] {
-  const notes: Gap[] = [];
-  if (contexts.length > 1 && asked === "")
-    notes.push({
-      what: `other contexts of the kubeconfig (${contexts.length - 1})`,
-      why: `only the current one was looked at, "${context}"`,
-      advice: "choose another one with --context NAME",
-    });
-  return notes;
+  if (contexts.length < 2 || asked !== "") return [];
+  const what = `other contexts of the kubeconfig (${contexts.length - 1})`;
+  const why = `only the current one was looked at, "${context}"`;
+  return [{ what, why, advice: "choose another one with --context NAME" }];
 }
 
 function tlsOf(cluster: Entry, user: Entry): KubeTls {

@@ -278,18 +278,16 @@ function slowPart(
     const isEtcdSlow = part === "apiserver" && felt.some(({ etcd }) => etcd > CAUSE_SHARE);
     if (slow === undefined || isEtcdSlow) return ofRates(() => undefined)(observation);
     const share = percentText(slow[part]);
-    return [
-      {
-        severity: part === "etcd" && slow.seconds > 10 * SLOW_SECONDS ? "critical" : "warning",
-        summary: `${slow.what}, and ${name} is ${share} of it`,
-        evidence: [
-          evidence("duration", secondsText(slow.seconds)),
-          evidence(`share of ${name}`, share, `below ${percentText(CAUSE_SHARE)}`),
-        ],
-        fix: fix(observation),
-        verify: timeWrite(observation),
-      },
-    ];
+    return {
+      severity: part === "etcd" && slow.seconds > 10 * SLOW_SECONDS ? "critical" : "warning",
+      summary: `${slow.what}, and ${name} is ${share} of it`,
+      evidence: [
+        evidence("duration", secondsText(slow.seconds)),
+        evidence(`share of ${name}`, share, `below ${percentText(CAUSE_SHARE)}`),
+      ],
+      fix: fix(observation),
+      verify: timeWrite(observation),
+    };
   });
 }
 

@@ -127,19 +127,18 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
       verify: OWN_CHECK,
     };
   const slow = slowOwnKubeconfig(observation);
-  return (
-    slow && {
-      severity: "warning",
-      summary: `a request with ${slow.path} takes ${secondsText(slow.millis! / 1000)}, and with ${used!.path} only ${secondsText(used!.millis! / 1000)}`,
-      evidence: addresses(slow, used!),
-      fix: [
-        {
-          text: "time its credential plugin, and compare its address and proxy with those of the other file.",
-        },
-      ],
-      verify: sh`time ${[OWN_CHECK]}`,
-    }
-  );
+  if (slow === undefined) return undefined;
+  return {
+    severity: "warning",
+    summary: `a request with ${slow.path} takes ${secondsText(slow.millis! / 1000)}, and with ${used!.path} only ${secondsText(used!.millis! / 1000)}`,
+    evidence: addresses(slow, used!),
+    fix: [
+      {
+        text: "time its credential plugin, and compare its address and proxy with those of the other file.",
+      },
+    ],
+    verify: sh`time ${[OWN_CHECK]}`,
+  };
 }
 
 /**
@@ -399,28 +398,23 @@ function rejection(observation: Observation): Occurrence | undefined {
 
 function slowFilter(observation: Observation): Occurrence | undefined {
   const [filter] = slowFilters(apiMetrics(observation));
-  return (
-    filter && {
-      severity: "warning",
-      summary: `each request waits ${secondsText(filter.seconds)} for ${filter.subject}, which usually means a webhook for it that is slow or down`,
-      evidence: [
-        evidence(
-          `mean time in the request filter ${filter.subject}`,
-          secondsText(filter.seconds),
-          "a few ms",
-        ),
-      ],
-      fix: [
-        onControlPlane(
-          "repair the server that its configuration names.",
-          sh`grep -E '(${filter.subject}|oidc)-' ${apiServerSettings(observation)}`,
-        ),
-        {
-          text: "only if it cannot be repaired, remove that setting.",
-          caution: "The logins, access rules or audit records that this server provides then end.",
-        },
-      ],
-      verify: sh`time ${[kubectl(observation, sh`get --raw /api`)]}`,
-    }
-  );
+  if (filter === undefined) return undefined;
+  return {
+    severity: "warning",
+    summary: `each request waits ${secondsText(filter.seconds)} for ${filter.subject}, which usually means a webhook for it that is slow or down`,
+    evidence: [
+      evidence(`mean time in the request filter ${filter.subject}`, secondsText(filter.seconds), "a few ms"),
+    ],
+    fix: [
+      onControlPlane(
+        "repair the server that its configuration names.",
+        sh`grep -E '(${filter.subject}|oidc)-' ${apiServerSettings(observation)}`,
+      ),
+      {
+        text: "only if it cannot be repaired, remove that setting.",
+        caution: "The logins, access rules or audit records that this server provides then end.",
+      },
+    ],
+    verify: sh`time ${[kubectl(observation, sh`get --raw /api`)]}`,
+  };
 }

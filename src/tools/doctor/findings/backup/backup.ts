@@ -23,22 +23,21 @@ export const backupFindings: readonly Finding[] = [
       if (snapshots === undefined) return NO_SNAPSHOTS;
       const broken = snapshots.filter(({ intact }) => intact === false);
       const [first] = broken;
+      if (first === undefined) return undefined;
       const good = snapshots.find(({ intact }) => intact !== false);
       const isNewest = first === snapshots[0];
-      return (
-        first && {
-          severity: !isNewest ? "info" : good === undefined ? "critical" : "warning",
-          summary: `${first.path} is damaged or incomplete${isNewest ? ", and it is the newest backup" : ""}`,
-          evidence: broken
-            .slice(0, 5)
-            .map(({ path, bytes }) => evidence(path, `${bytes} bytes, without a valid hash`, "a valid hash")),
-          fix: [
-            saveStep(observation),
-            ...(good && !good.distrust ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
-          ],
-          verify: sh`etcdutl snapshot status ${first.path} -w table`,
-        }
-      );
+      return {
+        severity: !isNewest ? "info" : good === undefined ? "critical" : "warning",
+        summary: `${first.path} is damaged or incomplete${isNewest ? ", and it is the newest backup" : ""}`,
+        evidence: broken
+          .slice(0, 5)
+          .map(({ path, bytes }) => evidence(path, `${bytes} bytes, without a valid hash`, "a valid hash")),
+        fix: [
+          saveStep(observation),
+          ...(good && !good.distrust ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
+        ],
+        verify: sh`etcdutl snapshot status ${first.path} -w table`,
+      };
     }),
   },
   {

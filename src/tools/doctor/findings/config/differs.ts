@@ -7,6 +7,7 @@ import { KUBEADM_MANIFEST } from "../../../host/settings/static-pods.ts";
 import { restartComponentStep } from "../../advice/control-plane-steps.ts";
 import { bytesText, evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { answers } from "../../facts/path-facts.ts";
 import { quotaOf, spaceOf } from "../../facts/space-facts.ts";
 import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
 import { releaseOf, uptimeSeconds, verdictOf } from "../../judge.ts";
@@ -178,8 +179,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
   const { memberName: on, obstacles = [] } = node;
   const fault = obstacles.find(({ reason }) => reason === "volume");
   // member.cannot-start reports a member that does not run.
-  if (fault === undefined || !observation.members.some((one) => one.reachable && nameOf(one) === on))
-    return undefined;
+  if (fault === undefined || !answers(observation, on)) return undefined;
   const isData = /^--(data|wal)-dir/.test(fault.text);
   const text = isData
     ? "let mountPath and hostPath of the data volume name that directory. The host's data is untouched, so restore and grant nothing; what was written to the container is given up."

@@ -61,7 +61,7 @@ export const damageFindings: readonly Finding[] = [
     title: "A running member has lost its data directory",
     symptom: "On Cairn, writes time out with `files of this member were deleted, moved or replaced`.",
     cause: "The directory was emptied, moved or replaced while the member ran. etcd fails only later.",
-    check: (observation) => eachMember(observation, (member) => directoryLost(observation, member)),
+    check: eachMember(directoryLost),
   },
 ];
 

@@ -1,13 +1,15 @@
 // Findings about the integrity of the data: members that differ, a store that was emptied, a revision that went back,
 // and risky settings.
+
 import { sh } from "../../../../base/shell.ts";
 import { leadOf, propose } from "../../../host/copies/choice.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
+import { apiMetrics, highestBy } from "../../facts/api-view.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
-import { gauge, rate } from "../../facts/metrics-view.ts";
+import { gauge, historySeries, rate } from "../../facts/metrics-view.ts";
 import { isNewStore } from "../../facts/node-facts.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
@@ -98,27 +100,26 @@ export const dataFindings: readonly Finding[] = [
     symptom: "Nothing.",
     cause: "The checks are off by default in etcd.",
     isAdvisory: true,
-    check: (observation) =>
-      eachMember(observation, (member) => {
-        const name = nameOf(member);
-        // Cairn always compares the members' data.
-        const isOn = isCairn(member) || gauge(member.metrics, FEATURES, { name: "CompactHashCheck" });
-        if (isOn === undefined) return `feature gates of ${name} (etcd 3.6 and later show them)`;
-        if (isOn) return undefined;
-        return {
-          severity: "info",
-          subject: name,
-          summary: `${name} does not compare its data with the others'`,
-          evidence: [evidence("feature CompactHashCheck", "off", "on")],
-          fix: [
-            {
-              text: "add --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true at its next restart.",
-              on: name,
-            },
-          ],
-          verify: sh`${[showMetric(observation, member, FEATURES)]} | grep CompactHashCheck`,
-        };
-      }),
+    check: eachMember((observation, member) => {
+      const name = nameOf(member);
+      // Cairn always compares the members' data.
+      const isOn = isCairn(member) || gauge(member.metrics, FEATURES, { name: "CompactHashCheck" });
+      if (isOn === undefined) return `feature gates of ${name} (etcd 3.6 and later show them)`;
+      if (isOn) return undefined;
+      return {
+        severity: "info",
+        subject: name,
+        summary: `${name} does not compare its data with the others'`,
+        evidence: [evidence("feature CompactHashCheck", "off", "on")],
+        fix: [
+          {
+            text: "add --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true at its next restart.",
+            on: name,
+          },
+        ],
+        verify: sh`${[showMetric(observation, member, FEATURES)]} | grep CompactHashCheck`,
+      };
+    }),
   },
 ];
 
@@ -217,7 +218,7 @@ function emptiedStore(observation: Observation): Judgement {
 }
 
 function loweredRevision(observation: Observation): Judgement {
-  const { members, kubernetes, history, node } = observation;
+  const { members, history, node } = observation;
   // If the store was emptied, a revision bump would only make it look like the right one.
   if (node?.hasKubeadmObjects === false) return undefined;
   const revision = highest(members.flatMap(({ status }) => status?.revision ?? []));
@@ -237,17 +238,9 @@ function loweredRevision(observation: Observation): Judgement {
     ),
   });
   // The API server has a series for each resource.
-  const cached = highest(
-    (kubernetes?.replicas ?? []).flatMap(({ metrics }) => valuesOf(metrics?.last, CACHE_REVISION)),
-  );
-  const seen = Math.max(
-    cached,
-    highest(
-      valuesOf(history?.series, REVISION)
-        .flat()
-        .map(([, value]) => value),
-    ),
-  );
+  const cached = highest([...highestBy(apiMetrics(observation), CACHE_REVISION, undefined).values()]);
+  const recorded = historySeries(history, REVISION).flatMap((points) => points.map(([, value]) => value));
+  const seen = Math.max(cached, highest(recorded));
   const growth = highest(members.map(({ metrics }) => rate(metrics, REVISION) ?? 0));
   if (seen > revision + SLACK_REVISIONS + growth * APART_SECONDS)
     return found(
@@ -282,10 +275,6 @@ function loweredRevision(observation: Observation): Judgement {
       "clients that never saw the cluster before the restore are not affected",
     );
   return seen > 0 ? undefined : "no earlier revision: metrics of the API server, or --prometheus";
-}
-
-function valuesOf<T>(series: Readonly<Record<string, T>> | undefined, metric: string): T[] {
-  return Object.entries(series ?? {}).flatMap(([name, value]) => (name.startsWith(metric) ? [value] : []));
 }
 
 function highest(values: readonly number[]): number {

@@ -201,7 +201,7 @@ export const quotaFindings: readonly Finding[] = [
     symptom: "Nothing yet; later, `mvcc: database space exceeded` although the database is below its quota.",
     cause:
       "Cairn keeps an index of all keys, revisions and leases in memory. If the values are small, it outgrows this member's memory before the database reaches --quota-backend-bytes.",
-    check: (observation) => eachMember(observation, (member) => judgeMemory(observation, member)),
+    check: eachMember(judgeMemory),
   },
   {
     id: "mem.out",
@@ -210,7 +210,7 @@ export const quotaFindings: readonly Finding[] = [
       "One member refuses all clients with `this member is out of memory` or `there is no connection available`.",
     cause:
       "The index of all keys, revisions and leases has outgrown this member's memory limit. The others have more.",
-    check: (observation) => eachMember(observation, (member) => judgeShortage(observation, member)),
+    check: eachMember(judgeShortage),
   },
   {
     id: "db.who",

@@ -101,22 +101,21 @@ export const upkeepFindings: readonly Finding[] = [
         ({ dbSize, dbSizeInUse }) => dbSize > FILE_BYTES_MIN && dbSizeInUse < dbSize / 2,
       );
       const [worst] = empty.toSorted((a, b) => b.dbSize - a.dbSize);
-      return (
-        worst && {
-          severity: "warning",
-          ...(empty.length === 1 && { subject: worst.name }),
-          summary: `only ${bytesText(worst.dbSizeInUse)} of the ${bytesText(worst.dbSize)} in the database of ${empty.map(({ name }) => name).join(", ")} hold data`,
-          evidence: empty.map(({ name, dbSize, dbSizeInUse }) =>
-            evidence(
-              `in use on ${name}`,
-              `${percentText(dbSizeInUse / dbSize)} of ${bytesText(dbSize)}`,
-              "≥ 50 %",
-            ),
+      if (worst === undefined) return undefined;
+      return {
+        severity: "warning",
+        ...(empty.length === 1 && { subject: worst.name }),
+        summary: `only ${bytesText(worst.dbSizeInUse)} of the ${bytesText(worst.dbSize)} in the database of ${empty.map(({ name }) => name).join(", ")} hold data`,
+        evidence: empty.map(({ name, dbSize, dbSizeInUse }) =>
+          evidence(
+            `in use on ${name}`,
+            `${percentText(dbSizeInUse / dbSize)} of ${bytesText(dbSize)}`,
+            "≥ 50 %",
           ),
-          fix: defragSteps(observation, (one) => empty.some(({ member }) => member === one)),
-          verify: etcdctl(observation, STATUS),
-        }
-      );
+        ),
+        fix: defragSteps(observation, (one) => empty.some(({ member }) => member === one)),
+        verify: etcdctl(observation, STATUS),
+      };
     }),
   },
 ];

@@ -21,39 +21,38 @@ export const diskFsyncSlow: Finding = {
   title: "The disk is slow",
   symptom: "On etcd, writes are slow, kubectl hangs now and then, and the leader changes without a reason.",
   cause: "The disk under etcd is slow, throttled, or shared with something busy.",
-  check: (observation) =>
-    eachMember(observation, (member) => {
-      const slow = slowTimes(member.metrics, FSYNC);
-      if (slow === undefined) return `no ${FSYNC} of ${nameOf(member)}`;
-      const severity = slowSeverity(slow, FSYNC_LIMITS);
-      if (severity === undefined) return undefined;
-      const name = nameOf(member);
-      return {
-        severity,
-        subject: name,
-        measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
-        summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
-        evidence: [
-          evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
-        ],
-        fix: [
-          {
-            text: "see what else uses the disk, with pidstat (package sysstat).",
-            command: sh`pidstat -d 1 5`,
-            look: { at: "top disk users" },
-            on: name,
-          },
-          {
-            text: "move other workloads off this disk, or give the member a dedicated one, such as a local SSD or a volume with more IOPS.",
-            on: name,
-          },
-          moveDataStep(observation, name),
-          // A slow disk never causes an election on Cairn.
-          ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
-        ],
-        verify: sh`cairn doctor`,
-      };
-    }),
+  check: eachMember((observation, member) => {
+    const slow = slowTimes(member.metrics, FSYNC);
+    if (slow === undefined) return `no ${FSYNC} of ${nameOf(member)}`;
+    const severity = slowSeverity(slow, FSYNC_LIMITS);
+    if (severity === undefined) return undefined;
+    const name = nameOf(member);
+    return {
+      severity,
+      subject: name,
+      measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
+      summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
+      evidence: [
+        evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
+      ],
+      fix: [
+        {
+          text: "see what else uses the disk, with pidstat (package sysstat).",
+          command: sh`pidstat -d 1 5`,
+          look: { at: "top disk users" },
+          on: name,
+        },
+        {
+          text: "move other workloads off this disk, or give the member a dedicated one, such as a local SSD or a volume with more IOPS.",
+          on: name,
+        },
+        moveDataStep(observation, name),
+        // A slow disk never causes an election on Cairn.
+        ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
+      ],
+      verify: sh`cairn doctor`,
+    };
+  }),
 };
 
 /** Buckets double in size, so a percentile can be twice the real time. The mean is exact, but hides rare slow fsyncs. */

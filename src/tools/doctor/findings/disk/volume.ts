@@ -150,30 +150,26 @@ export const volumeFindings: readonly Finding[] = [
     check: judged((observation) => {
       const { node, target } = observation;
       if (node?.filesystem === undefined) return NO_VOLUME;
-      const {
-        memberName,
-        dataDirectory,
-        filesystem: { type, mountPoint },
-      } = node;
+      const { memberName, dataDirectory } = node;
+      const { type, mountPoint } = node.filesystem;
       const [, severity, why] = UNSUITABLE.find(([pattern]) => pattern.test(type)) ?? [];
-      return (
-        severity && {
-          // A lab's data is disposable.
-          severity: target.supervisor.kind === "lab" ? "info" : severity,
-          subject: memberName,
-          summary: `the data in ${dataDirectory} is on ${type}; ${why}`,
-          evidence: [evidence(`file system of ${mountPoint}`, type, "ext4 or xfs")],
-          fix: [
-            {
-              text: "see whether a mount is missing.",
-              command: sh`findmnt --verify; findmnt -T ${dataDirectory}`,
-              on: memberName,
-            },
-            moveDataStep(observation, memberName),
-          ],
-          verify: sh`findmnt -T ${dataDirectory}`,
-        }
-      );
+      if (severity === undefined) return undefined;
+      return {
+        // A lab's data is disposable.
+        severity: target.supervisor.kind === "lab" ? "info" : severity,
+        subject: memberName,
+        summary: `the data in ${dataDirectory} is on ${type}; ${why}`,
+        evidence: [evidence(`file system of ${mountPoint}`, type, "ext4 or xfs")],
+        fix: [
+          {
+            text: "see whether a mount is missing.",
+            command: sh`findmnt --verify; findmnt -T ${dataDirectory}`,
+            on: memberName,
+          },
+          moveDataStep(observation, memberName),
+        ],
+        verify: sh`findmnt -T ${dataDirectory}`,
+      };
     }),
   },
   {
@@ -184,12 +180,8 @@ export const volumeFindings: readonly Finding[] = [
     check: judged((observation) => {
       if (observation.node?.files === undefined)
         return "the members' files: run the doctor on their machines";
-      const {
-        memberName: name,
-        dataDirectory,
-        flags,
-        files: { walFiles, walBytes, snapBytes },
-      } = observation.node;
+      const { memberName: name, dataDirectory, flags } = observation.node;
+      const { walFiles, walBytes, snapBytes } = observation.node.files;
       const member = memberHere(observation);
       // Cairn deletes its files as soon as they are no longer needed.
       if (member !== undefined && isCairn(member)) return undefined;

@@ -16,7 +16,7 @@ import { gauge, gaugeBefore, lasting, quantile } from "../../facts/metrics-view.
 import { nodesOf } from "../../facts/node-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
-import { verdictOf, withMetrics } from "../../judge.ts";
+import { judged, verdictOf, withMetrics } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
@@ -78,7 +78,7 @@ export const journalFindings: readonly Finding[] = [
     title: "A replica does not respond",
     symptom: "Connections to one replica are refused or hang.",
     cause: "Its process has exited, its machine is off, or it was taken out of service.",
-    check: (observation) => verdictOf(absentReplicas(observation)),
+    check: judged(absentReplicas),
   },
   {
     id: "journal.cut-off",

@@ -65,9 +65,9 @@ export const identityFindings: readonly Finding[] = [
   },
 ];
 
-function otherClusters(observation: Observation): Judgement[] {
+function otherClusters(observation: Observation): Judgement | Judgement[] {
   const views = observation.members.filter(({ status }) => status !== undefined);
-  if (views.length === 0) return [NO_MEMBER];
+  if (views.length === 0) return NO_MEMBER;
   const size = ({ memberList = [] }: MemberView): number => memberList.length;
   // A restore raises the revision, so revisions cannot rank the clusters. They only show whether a cluster has any data.
   const weight = ({ status: own }: MemberView): number =>
@@ -98,31 +98,27 @@ function otherClusters(observation: Observation): Judgement[] {
   // The planner cannot tell servers with one member id apart, so the operator chooses.
   const twins = views.filter(({ id }) => views.filter((other) => other.id === id).length > 1);
   if (twins.length > 0)
-    return [
-      {
-        severity: "critical",
-        summary: `${twins.map(({ endpoint }) => endpoint).join(", ")} are separate clusters with the same ids, and each accepts its own writes`,
-        evidence: twins.map(({ endpoint, id, status }) =>
-          evidence(`member at ${endpoint}`, `id ${id}, revision ${status!.revision}`),
-        ),
-        against: ["the endpoints may name several clusters on purpose"],
-        fix: SEPARATE_CLUSTERS,
-        verify: etcdctl(observation, sh`endpoint status -w table   # another ID for each member`),
-      },
-    ];
+    return {
+      severity: "critical",
+      summary: `${twins.map(({ endpoint }) => endpoint).join(", ")} are separate clusters with the same ids, and each accepts its own writes`,
+      evidence: twins.map(({ endpoint, id, status }) =>
+        evidence(`member at ${endpoint}`, `id ${id}, revision ${status!.revision}`),
+      ),
+      against: ["the endpoints may name several clusters on purpose"],
+      fix: SEPARATE_CLUSTERS,
+      verify: etcdctl(observation, sh`endpoint status -w table   # another ID for each member`),
+    };
   const hit = logHit(observation, "cluster-id-mismatch");
-  if (!hit?.count) return [];
-  return [
-    {
-      severity: "warning",
-      subject: hit.name,
-      summary: `${hit.name} exchanges messages with a member of another cluster`,
-      evidence: [hit.evidence],
-      against: ["all members that were reached have the same cluster ID: it may be over"],
-      fix: recoverySteps(observation, { kind: "split" }),
-      verify: etcdctl(observation, ONE_CLUSTER),
-    },
-  ];
+  if (!hit?.count) return undefined;
+  return {
+    severity: "warning",
+    subject: hit.name,
+    summary: `${hit.name} exchanges messages with a member of another cluster`,
+    evidence: [hit.evidence],
+    against: ["all members that were reached have the same cluster ID: it may be over"],
+    fix: recoverySteps(observation, { kind: "split" }),
+    verify: etcdctl(observation, ONE_CLUSTER),
+  };
 }
 
 /**

@@ -106,36 +106,35 @@ export const machineFindings: readonly Finding[] = [
         oomKills > 0 && !isPast
           ? "critical"
           : (grade(share, { info: 0.75, warning: 0.9 }) ?? (isPast ? "info" : undefined));
-      return (
-        severity && {
-          severity,
-          isPast,
-          subject: name,
-          title: oomKills > 0 ? undefined : "The member is near its memory limit",
-          summary:
-            oomKills > 0
-              ? `${name} was killed ${oomKills === 1 ? "once" : `${oomKills} times`} because it ran out of memory`
-              : `${name} uses ${percentText(share)} of its memory limit`,
-          evidence: [
-            evidence("OOM kills", `${oomKills}`, "0", "since its cgroup was created"),
-            evidence(
-              "memory in use",
-              bytesText(memoryBytes),
-              memoryMax === 0 ? undefined : `below 75 % of ${bytesText(memoryMax)}`,
-            ),
-          ],
-          fix: [
-            { text: memoryMax === 0 ? MORE_MEMORY : HIGHER_LIMIT, on: name },
-            ...(member?.reachable ? [] : [startStep(observation, name)]),
-            logStep(
-              observation,
-              name,
-              "then find the client that reads so much: look for slow requests with a large size.",
-            ),
-          ],
-          verify: sh`grep oom_kill /proc/vmstat   # no longer grows`,
-        }
-      );
+      if (severity === undefined) return undefined;
+      return {
+        severity,
+        isPast,
+        subject: name,
+        title: oomKills > 0 ? undefined : "The member is near its memory limit",
+        summary:
+          oomKills > 0
+            ? `${name} was killed ${oomKills === 1 ? "once" : `${oomKills} times`} because it ran out of memory`
+            : `${name} uses ${percentText(share)} of its memory limit`,
+        evidence: [
+          evidence("OOM kills", `${oomKills}`, "0", "since its cgroup was created"),
+          evidence(
+            "memory in use",
+            bytesText(memoryBytes),
+            memoryMax === 0 ? undefined : `below 75 % of ${bytesText(memoryMax)}`,
+          ),
+        ],
+        fix: [
+          { text: memoryMax === 0 ? MORE_MEMORY : HIGHER_LIMIT, on: name },
+          ...(member?.reachable ? [] : [startStep(observation, name)]),
+          logStep(
+            observation,
+            name,
+            "then find the client that reads so much: look for slow requests with a large size.",
+          ),
+        ],
+        verify: sh`grep oom_kill /proc/vmstat   # no longer grows`,
+      };
     }),
   },
   {
@@ -217,7 +216,7 @@ export const machineFindings: readonly Finding[] = [
     symptom: "Requests hang for seconds, and then complete. The log says `slow fdatasync`.",
     cause:
       "The disk or its host hangs now and then: a full write cache, a snapshot of the virtual machine, a failing device.",
-    check: (observation) => eachMember(observation, (member) => fsyncStall(observation, member)),
+    check: eachMember(fsyncStall),
   },
   {
     id: "member.degraded",

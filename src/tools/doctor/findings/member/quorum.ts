@@ -23,7 +23,7 @@ import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
-import { inLog, type Judgement, judged, uptimeSeconds, verdictOf } from "../../judge.ts";
+import { inLog, type Judgement, judged, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
@@ -47,12 +47,12 @@ function readyIndex(leaderIndex: number): number {
 
 /** A check that needs the member list. */
 export function withList(
-  judge: (observation: Observation, facts: ClusterFacts) => readonly Judgement[],
+  judge: (observation: Observation, facts: ClusterFacts) => Judgement | readonly Judgement[],
 ): Finding["check"] {
-  return (observation) => {
+  return judged((observation) => {
     const facts = cluster(observation);
-    return verdictOf(facts.voters.length === 0 ? [NO_LIST] : judge(observation, facts));
-  };
+    return facts.voters.length === 0 ? NO_LIST : judge(observation, facts);
+  });
 }
 
 export const quorumFindings: readonly Finding[] = [
@@ -95,20 +95,18 @@ export const quorumFindings: readonly Finding[] = [
     cause: "A member was lost, and the others are just enough for a quorum.",
     check: withList((observation, facts) => {
       const { voters, up, quorum } = facts;
-      if (voters.length < 3 || up.length !== quorum) return [];
-      return [
-        {
-          severity: "warning",
-          summary: `${up.length} of ${voters.length} members answer, and all of them are needed`,
-          evidence: [evidence("members that answer", `${up.length}`, `more than ${quorum}`)],
-          fix: [
-            {
-              text: `fix or replace ${downVoters(facts).join(", ")} first; restart none of ${up.map(nameOf).join(", ")} until then.`,
-            },
-          ],
-          verify: etcdctl(observation, HEALTH),
-        },
-      ];
+      if (voters.length < 3 || up.length !== quorum) return undefined;
+      return {
+        severity: "warning",
+        summary: `${up.length} of ${voters.length} members answer, and all of them are needed`,
+        evidence: [evidence("members that answer", `${up.length}`, `more than ${quorum}`)],
+        fix: [
+          {
+            text: `fix or replace ${downVoters(facts).join(", ")} first; restart none of ${up.map(nameOf).join(", ")} until then.`,
+          },
+        ],
+        verify: etcdctl(observation, HEALTH),
+      };
     }),
   },
   {
@@ -117,20 +115,18 @@ export const quorumFindings: readonly Finding[] = [
     symptom: "Nothing.",
     cause: "A member was removed and not replaced, or one too many was added.",
     check: withList((observation, { voters: { length } }) => {
-      if (length % 2 === 1) return [];
-      return [
-        {
-          severity: length === 2 ? "warning" : "info",
-          summary: `the cluster has ${length} voting members and tolerates ${failures(length)}`,
-          evidence: [evidence("voting members", `${length}`, "3 or 5")],
-          fix: [
-            {
-              text: `add a member, so that there are ${length + 1}: run \`cairn member join\` on the new node.`,
-            },
-          ],
-          verify: etcdctl(observation, LIST),
-        },
-      ];
+      if (length % 2 === 1) return undefined;
+      return {
+        severity: length === 2 ? "warning" : "info",
+        summary: `the cluster has ${length} voting members and tolerates ${failures(length)}`,
+        evidence: [evidence("voting members", `${length}`, "3 or 5")],
+        fix: [
+          {
+            text: `add a member, so that there are ${length + 1}: run \`cairn member join\` on the new node.`,
+          },
+        ],
+        verify: etcdctl(observation, LIST),
+      };
     }),
   },
   {
@@ -163,27 +159,26 @@ export const quorumFindings: readonly Finding[] = [
     title: "A membership change was refused",
     symptom: "`re-configuration failed due to not enough started members`, or `unhealthy cluster`.",
     cause: "A member is down, is stalled or has just connected, and the change could have cost the quorum.",
-    check: (observation) =>
-      inLog(observation, "change-refused", (hit) => {
-        // In a saved log, the log signature already reports this.
-        if (observation.node?.isLogOnly) return undefined;
-        const facts = cluster(observation);
-        const down = downVoters(facts).filter((name) => facts.voters.some((one) => one.name === name));
-        return {
-          severity: "info",
-          summary: "the cluster refused to add or remove a member, because that could have cost the quorum",
-          evidence: [hit.evidence],
-          fix: [
-            ...down.map((name) =>
-              startStep(observation, name, `start ${name}, or remove it first if it is gone for good.`),
-            ),
-            {
-              text: "repeat the change once all members respond. Do not switch --strict-reconfig-check off.",
-            },
-          ],
-          verify: etcdctl(observation, HEALTH),
-        };
-      }),
+    check: inLog("change-refused", (observation, hit) => {
+      // In a saved log, the log signature already reports this.
+      if (observation.node?.isLogOnly) return undefined;
+      const facts = cluster(observation);
+      const down = downVoters(facts).filter((name) => facts.voters.some((one) => one.name === name));
+      return {
+        severity: "info",
+        summary: "the cluster refused to add or remove a member, because that could have cost the quorum",
+        evidence: [hit.evidence],
+        fix: [
+          ...down.map((name) =>
+            startStep(observation, name, `start ${name}, or remove it first if it is gone for good.`),
+          ),
+          {
+            text: "repeat the change once all members respond. Do not switch --strict-reconfig-check off.",
+          },
+        ],
+        verify: etcdctl(observation, HEALTH),
+      };
+    }),
   },
   {
     id: "learner.behind",

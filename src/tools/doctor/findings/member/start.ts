@@ -99,22 +99,21 @@ export const startFindings: readonly Finding[] = [
 
 /** The check for a log signature after which the member has to be replaced. `what` follows its name. */
 function unusable(signature: string, what: string, alternative?: string): Finding["check"] {
-  return (observation) =>
-    inLog(observation, signature, ({ name, evidence: proof }) => {
-      // The member runs, so these log lines are old.
-      if (memberHere(observation)?.reachable) return undefined;
-      return {
-        severity: "critical",
-        subject: name,
-        summary: `${name} ${what}`,
-        evidence: [proof],
-        fix: [
-          ...(alternative ? [{ text: alternative, on: name }] : []),
-          ...recoverySteps(observation, { kind: "unusable", member: name }),
-        ],
-        verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
-      };
-    });
+  return inLog(signature, (observation, { name, evidence: proof }) => {
+    // The member runs, so these log lines are old.
+    if (memberHere(observation)?.reachable) return undefined;
+    return {
+      severity: "critical",
+      subject: name,
+      summary: `${name} ${what}`,
+      evidence: [proof],
+      fix: [
+        ...(alternative ? [{ text: alternative, on: name }] : []),
+        ...recoverySteps(observation, { kind: "unusable", member: name }),
+      ],
+      verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
+    };
+  });
 }
 
 /** A cause and a mere symptom are separate findings, because order.ts ranks them differently. */

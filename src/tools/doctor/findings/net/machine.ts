@@ -23,68 +23,66 @@ export const hostNetworkFindings: readonly Finding[] = [
     title: "A member's name cannot be resolved",
     symptom: "The log says `no such host`, and the member does not find the others.",
     cause: "The name server is down, or runs on the cluster that needs this etcd.",
-    check: (observation) =>
-      inLog(observation, "no-such-host", ({ name, evidence }) => {
-        const { voters, learners, up } = cluster(observation);
-        const { log, flags } = observation.node!;
-        const host = /(?:lookup|ENOTFOUND) ([\w.-]+)/.exec(log!.samples["no-such-host"] ?? "")?.[1] ?? "";
-        // A member that serves also resolves other names, such as that of its backup store.
-        if (
-          answers(observation, name) &&
-          !JSON.stringify([voters, learners, flags["initial-cluster"]]).includes(host)
-        )
-          return undefined;
-        const isWhole = voters.length > 0 && up.length === voters.length;
-        return {
-          severity: isWhole ? "warning" : "critical",
-          subject: name,
-          summary: `${name} cannot resolve the name of another member`,
-          evidence: [evidence],
-          fix: [
-            {
-              text: "write the members' names and addresses into /etc/hosts on every member's machine.",
-              on: name,
-            },
-            { text: "in the long run, use IP addresses in the peer URLs." },
-          ],
-          verify: etcdctl(observation, sh`endpoint health --cluster`),
-        };
-      }),
+    check: inLog("no-such-host", (observation, { name, evidence }) => {
+      const { voters, learners, up } = cluster(observation);
+      const { log, flags } = observation.node!;
+      const host = /(?:lookup|ENOTFOUND) ([\w.-]+)/.exec(log!.samples["no-such-host"] ?? "")?.[1] ?? "";
+      // A member that serves also resolves other names, such as that of its backup store.
+      if (
+        answers(observation, name) &&
+        !JSON.stringify([voters, learners, flags["initial-cluster"]]).includes(host)
+      )
+        return undefined;
+      const isWhole = voters.length > 0 && up.length === voters.length;
+      return {
+        severity: isWhole ? "warning" : "critical",
+        subject: name,
+        summary: `${name} cannot resolve the name of another member`,
+        evidence: [evidence],
+        fix: [
+          {
+            text: "write the members' names and addresses into /etc/hosts on every member's machine.",
+            on: name,
+          },
+          { text: "in the long run, use IP addresses in the peer URLs." },
+        ],
+        verify: etcdctl(observation, sh`endpoint health --cluster`),
+      };
+    }),
   },
   {
     id: "net.port",
     title: "Another process has the member's port",
     symptom: "The member exits at each start: `address already in use`.",
     cause: "An old process of the member still runs, or another program uses the port.",
-    check: (observation) =>
-      inLog(observation, "address-in-use", ({ name, evidence }) => {
-        const { flags = {} } = observation.node ?? {};
-        const urls = `${flags["listen-client-urls"] ?? ""},${flags["listen-peer-urls"] ?? ""}`;
-        const ports = [...new Set([...urls.matchAll(/:(\d+)(?=,|\/|$)/g)].map(([, port]) => port))].join("|");
-        const isUp = answers(observation, name);
-        return {
-          severity: isUp ? "warning" : "critical",
-          subject: name,
-          summary: isUp
-            ? `${name} responds, but its log shows a start that failed because the port was taken`
-            : `${name} cannot start: another process has its port`,
-          evidence: [evidence],
-          fix: [
-            {
-              text: "see which process has the port.",
-              command: sh`ss -ltnp | grep -E ':(${ports || "2379|2380"}) '`,
-              on: name,
-              look: { at: "processes at its ports", of: ports || "2379|2380" },
-            },
-            {
-              text: "stop the process that has the port. If a systemd unit starts it, such as a package's etcd.service, disable that unit.",
-              on: name,
-            },
-            startStep(observation, name),
-          ],
-          verify: etcdctl(observation, sh`endpoint health --cluster`),
-        };
-      }),
+    check: inLog("address-in-use", (observation, { name, evidence }) => {
+      const { flags = {} } = observation.node ?? {};
+      const urls = `${flags["listen-client-urls"] ?? ""},${flags["listen-peer-urls"] ?? ""}`;
+      const ports = [...new Set([...urls.matchAll(/:(\d+)(?=,|\/|$)/g)].map(([, port]) => port))].join("|");
+      const isUp = answers(observation, name);
+      return {
+        severity: isUp ? "warning" : "critical",
+        subject: name,
+        summary: isUp
+          ? `${name} responds, but its log shows a start that failed because the port was taken`
+          : `${name} cannot start: another process has its port`,
+        evidence: [evidence],
+        fix: [
+          {
+            text: "see which process has the port.",
+            command: sh`ss -ltnp | grep -E ':(${ports || "2379|2380"}) '`,
+            on: name,
+            look: { at: "processes at its ports", of: ports || "2379|2380" },
+          },
+          {
+            text: "stop the process that has the port. If a systemd unit starts it, such as a package's etcd.service, disable that unit.",
+            on: name,
+          },
+          startStep(observation, name),
+        ],
+        verify: etcdctl(observation, sh`endpoint health --cluster`),
+      };
+    }),
   },
 ];
 

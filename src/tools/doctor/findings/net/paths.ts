@@ -131,15 +131,13 @@ function blockedClients(observation: Observation): Judgement | Judgement[] {
   const blocked = blockedPaths(observation, pathsOf(observation, "client")).filter(
     ({ to, failure }) => !answers(observation, to) && ["name", "route", "port"].includes(failure.layer),
   );
-  return blocked.flatMap((path): Occurrence[] => {
+  return blocked.map((path): Judgement => {
     const peer = peers.find(({ to, failure }) => to === path.to && failure === undefined);
-    if (peer === undefined) return [];
+    if (peer === undefined) return undefined;
     const summary = `${path.to} runs, but clients cannot reach it: ${pathReason(path)}`;
-    const [evidence, fix] = [
-      [path, peer].map(pathEvidence),
-      [{ text: pathAdvice(path) }, ...firewallSteps(path)],
-    ];
-    return [{ severity: "warning", subject: path.to, summary, evidence, fix, verify }];
+    const evidence = [path, peer].map(pathEvidence);
+    const fix = [{ text: pathAdvice(path) }, ...firewallSteps(path)];
+    return { severity: "warning", subject: path.to, summary, evidence, fix, verify };
   });
 }
 
@@ -211,36 +209,34 @@ function stuckClients(observation: Observation): Judgement | Judgement[] {
     return "no connections of clients: run the doctor on the clients' machine";
   const stuck = stuckConnections.filter(({ retransmits }) => retransmits >= RETRANSMITS_MIN);
   const { voters } = cluster(observation);
-  return [...new Set(stuck.map(({ remote }) => remote))].flatMap((remote): Occurrence[] => {
+  return [...new Set(stuck.map(({ remote }) => remote))].map((remote): Judgement => {
     const those = stuck.filter((one) => one.remote === remote);
     const name =
       voters.find(({ clientUrls }) => clientUrls.some((url) => url.includes(remote)))?.name ?? remote;
     // A machine that answers the doctor's probes is not gone: its network loses the packets.
     if (observation.members.some((one) => one.name === name && one.network?.roundTripMillis !== undefined))
-      return [];
+      return undefined;
     const retransmits = Math.max(...those.map((one) => one.retransmits));
-    return [
-      {
-        severity: "warning",
-        subject: name,
-        summary: `${those.length === 1 ? "a client" : `${those.length} clients`} on ${hostname} still ${those.length === 1 ? "waits" : "wait"} for ${name}, which does not respond`,
-        evidence: [
-          evidence(`connections to ${remote} without a response`, String(those.length), "0"),
-          evidence("retransmissions", String(retransmits), undefined, "since the last response"),
-        ],
-        fix: [
-          {
-            text: "close these connections, so that the clients continue with another member.",
-            command: sh`ss -K dst ${hostOf(remote)} dport = ${portOf(remote)}`,
-            on: hostname,
-            destructive: true,
-          },
-          {
-            text: "turn on the clients' keepalive (clientv3: DialKeepAliveTime 10 s, DialKeepAliveTimeout 5 s).",
-          },
-        ],
-        verify: etcdctl(observation, sh`endpoint health`),
-      },
-    ];
+    return {
+      severity: "warning",
+      subject: name,
+      summary: `${those.length === 1 ? "a client" : `${those.length} clients`} on ${hostname} still ${those.length === 1 ? "waits" : "wait"} for ${name}, which does not respond`,
+      evidence: [
+        evidence(`connections to ${remote} without a response`, String(those.length), "0"),
+        evidence("retransmissions", String(retransmits), undefined, "since the last response"),
+      ],
+      fix: [
+        {
+          text: "close these connections, so that the clients continue with another member.",
+          command: sh`ss -K dst ${hostOf(remote)} dport = ${portOf(remote)}`,
+          on: hostname,
+          destructive: true,
+        },
+        {
+          text: "turn on the clients' keepalive (clientv3: DialKeepAliveTime 10 s, DialKeepAliveTimeout 5 s).",
+        },
+      ],
+      verify: etcdctl(observation, sh`endpoint health`),
+    };
   });
 }

@@ -74,7 +74,7 @@ export const trustFindings: readonly Finding[] = [
     symptom: "Nothing.",
     cause: "The client port asks for neither a certificate nor a password.",
     isAdvisory: true,
-    check: (observation) => eachMember(observation, (member) => openPort(observation, member)),
+    check: eachMember(openPort),
   },
 ];
 

@@ -6,7 +6,7 @@ import { evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, valuesOfLabel } from "../../facts/metrics-view.ts";
 import type { Finding, Severity } from "../../finding.ts";
-import { isCairn, judged, verdictOf, withMetrics } from "../../judge.ts";
+import { isCairn, judged, withMetrics } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 
 const INTERNAL_MISSING = "cairn_node_internal_missing";
@@ -131,34 +131,29 @@ function namesOf(versions: readonly Version[]): string {
 function outdated(
   judge: (version: Version, members: readonly MemberView[]) => Objection | undefined,
 ): Finding["check"] {
-  return (observation) => {
+  return judged((observation) => {
     const all = versionsOf(observation);
-    if (all.length === 0) return verdictOf([NO_VERSIONS]);
+    if (all.length === 0) return NO_VERSIONS;
     const etcd = all.filter(({ member }) => !isCairn(member));
-    return verdictOf(
-      [...new Set(etcd.map(({ text }) => text))].map((text) => {
-        const same = etcd.filter((one) => one.text === text);
-        const [severity, why, wanted] =
-          judge(
-            same[0]!,
-            same.map(({ member }) => member),
-          ) ?? [];
-        return (
-          severity && {
-            severity,
-            ...(same.length === 1 && { subject: namesOf(same) }),
-            summary: `etcd ${text} ${why}`,
-            evidence: [evidence(`version of ${namesOf(same)}`, text, wanted)],
-            fix: [
-              {
-                text: `upgrade to ${wanted}; save a snapshot first, then one member at a time, the leader last.`,
-                command: etcdctl(observation, sh`snapshot save before-upgrade.db`, same[0]!.member),
-              },
-            ],
-            verify: etcdctl(observation, STATUS),
-          }
-        );
-      }),
-    );
-  };
+    return [...new Set(etcd.map(({ text }) => text))].map((text) => {
+      const same = etcd.filter((one) => one.text === text);
+      const members = same.map(({ member }) => member);
+      const objection = judge(same[0]!, members);
+      if (objection === undefined) return undefined;
+      const [severity, why, wanted] = objection;
+      return {
+        severity,
+        ...(same.length === 1 && { subject: namesOf(same) }),
+        summary: `etcd ${text} ${why}`,
+        evidence: [evidence(`version of ${namesOf(same)}`, text, wanted)],
+        fix: [
+          {
+            text: `upgrade to ${wanted}; save a snapshot first, then one member at a time, the leader last.`,
+            command: etcdctl(observation, sh`snapshot save before-upgrade.db`, members[0]),
+          },
+        ],
+        verify: etcdctl(observation, STATUS),
+      };
+    });
+  });
 }
