@@ -1,5 +1,6 @@
 // Goal: the first sentence claims no more than was seen, and names the present fault. Method: all findings judge
 // observations that are designed to mislead them.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "./diagnose.ts";
@@ -11,11 +12,13 @@ import type { Observation, ReasonId } from "./observation.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
 import { sentence } from "./report/text.ts";
+import { reportOf } from "./testing/finding-cases.ts";
 import {
   healthy,
   TAKEN_AT,
   withDown,
   withKubernetes,
+  withListed,
   withLog,
   withMember,
   withMetrics,
@@ -26,8 +29,7 @@ import {
 const FINDINGS = allFindings();
 const WELL = healthy();
 const judged = (observation: Observation) => diagnose(observation, FINDINGS);
-const printed = (observation: Observation): string =>
-  terminalReport(judged(observation), { width: 200, colours: false, all: false });
+const printed = (observation: Observation): string => reportOf(observation, { width: 200 });
 const UNSEEN = { ...WELL, members: [{ endpoint: "10.0.0.1:2379", id: "", name: "", reachable: false }] };
 
 test("a cluster is reported as healthy only if its members were seen", () => {
@@ -141,10 +143,8 @@ test("names keep their spelling", () => {
 });
 
 test("no text has an empty name", () => {
-  const memberList = WELL.members[0]!.memberList!.map((one) =>
-    one.name === "c" ? { ...one, name: "", clientUrls: [] } : one,
-  );
-  const unstarted = withMember({ ...WELL, members: WELL.members.slice(0, 2) }, "all", { memberList });
+  const two = { ...WELL, members: WELL.members.slice(0, 2) };
+  const unstarted = withListed(two, "c", { name: "", clientUrls: [] });
   for (const observation of [
     unstarted,
     withDown(unstarted, "b"),

@@ -1,29 +1,29 @@
 // Goal: the cause of a fault is listed first, and its symptoms under it. Method: observations in which one fault
 // has several signs, as measured in the lab.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Listed } from "../host/cluster/peer.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
 import type { Observation } from "./observation.ts";
-import { terminalReport } from "./report/terminal.ts";
+import { reportOf } from "./testing/finding-cases.ts";
 import {
   healthy,
   IDS,
   withDown,
+  withListed,
   withMember,
   withMetrics,
   withNode,
   withStatus,
   withTimes,
+  withUptime,
 } from "./testing/observe.ts";
 
 const WELL = healthy();
 const LIST = WELL.members[0]!.memberList!;
-const young = (observation: Observation): Observation =>
-  withMetrics(observation, "all", {
-    process_start_time_seconds: Date.parse(observation.takenAt) / 1000 - 120,
-  });
+const young = (observation: Observation): Observation => withUptime(observation, "all", 120);
 const withList = (list: readonly Listed[]): Observation => withMember(WELL, "all", { memberList: list });
 const ADDED: Listed = {
   id: "ddddddddddddddd4",
@@ -40,18 +40,14 @@ const CASES: readonly (readonly [why: string, observation: Observation, first: s
   ["a member that never started makes the number even", withList([...LIST, ADDED]), "member.unstarted"],
   [
     "a learner that is ready is the missing vote",
-    young(withList(LIST.map((one) => (one.name === "c" ? { ...one, isLearner: true } : one)))),
+    young(withListed(WELL, "c", { isLearner: true })),
     "learner.left",
   ],
   [
     "elections without a cause come after a wrong address",
-    withMetrics(
-      young(
-        withList(LIST.map((one) => (one.name === "c" ? { ...one, clientUrls: ["https://0.0.0.0:1"] } : one))),
-      ),
-      "all",
-      { etcd_server_leader_changes_seen_total: 4 },
-    ),
+    withMetrics(young(withListed(WELL, "c", { clientUrls: ["https://0.0.0.0:1"] })), "all", {
+      etcd_server_leader_changes_seen_total: 4,
+    }),
     "member.advertise",
   ],
   [
@@ -123,11 +119,7 @@ test("the finding on the removed member's own machine has the commands", async (
 });
 
 test("changes of the membership are sent to the leader, and not to a learner", async () => {
-  const observation = withStatus(
-    withList(LIST.map((one) => (one.name === "c" ? { ...one, isLearner: true } : one))),
-    "all",
-    { leader: IDS.b },
-  );
+  const observation = withStatus(withListed(WELL, "c", { isLearner: true }), "all", { leader: IDS.b });
   const { problems } = diagnose(observation, allFindings());
   const command = problems.find(({ finding }) => finding.id === "learner.left")!.occurrence.fix[0]!.command!;
   assert.match(command, /member join .*--endpoints=https:\/\/10\.0\.0\.2:2379/);
@@ -135,24 +127,23 @@ test("changes of the membership are sent to the leader, and not to a learner", a
 
 test("a report names the release of each member, and a member without metrics does not count as different", () => {
   const info = (release: string) => ({ [`cairn_build_info{release="${release}"}`]: 1 });
-  const reportOf = (observation: Observation, all = false): string =>
-    terminalReport(diagnose(observation, allFindings()), { width: 1000, colours: false, all });
+
   const same = withMetrics(healthy("cairn"), "all", info("0.2.0+aa"));
   assert.match(reportOf(same), /^Release: Cairn 0\.2\.0\+aa on a, b, c\.$/m);
   const { metrics: _, ...unread } = same.members[2]!;
-  const partial = reportOf({ ...same, members: same.members.with(2, unread) }, true);
+  const partial = reportOf({ ...same, members: same.members.with(2, unread) }, { all: true });
   assert.match(partial, /on a, b; unknown on c\.$/m);
   assert.doesNotMatch(partial, /differ in/);
 
   const members = [same.members[0]!, healthy("cairn").members[1]!, WELL.members[2]!];
   const releases = "Cairn 0.2.0+aa on a; Cairn 0.1.0 on b; etcd 3.7.5 on c.";
   assert.ok(reportOf({ ...same, members }).includes(`The releases differ: ${releases}`));
-  assert.ok(reportOf({ ...same, members }, true).includes(`differ in their version: ${releases}`));
+  assert.ok(reportOf({ ...same, members }, { all: true }).includes(`differ in their version: ${releases}`));
 });
 
 test('a report does not use "default" as the name of a machine', () => {
   const removed = withMember(withList(WITHOUT_C), "c", { name: "default" });
-  const text = terminalReport(diagnose(removed, allFindings()), { width: 1000, colours: false, all: false });
+  const text = reportOf(removed);
   assert.match(text, /The member named default was removed/);
   assert.doesNotMatch(text, /\bon default\b/);
 });

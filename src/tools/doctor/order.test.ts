@@ -1,5 +1,6 @@
 // Goal: of two faults the lower one comes first, both are in the default report, and only a linked one is called the cause.
 // Method: add faults of every stage to a healthy control-plane node, in all pairs.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -9,13 +10,14 @@ import { allFindings } from "./findings/all.ts";
 import { logView } from "./logs/log-view.ts";
 import type { NodeView, Observation } from "./observation.ts";
 import { ORDER } from "./order.ts";
-import { terminalReport } from "./report/terminal.ts";
 import { ATTEMPTS, checkReport } from "./testing/attempts.ts";
+import { reportOf } from "./testing/finding-cases.ts";
 import {
   healthy,
   IDS,
   withDown,
   withKubernetes,
+  withListed,
   withMember,
   withMetrics,
   withNode,
@@ -32,19 +34,16 @@ const onVolume =
   (changes: Partial<NonNullable<NodeView["filesystem"]>>): Fault =>
   (one) =>
     withNode(one, { filesystem: { ...one.node!.filesystem!, ...changes } });
-const withList =
-  (change: (list: NonNullable<Observation["members"][0]["memberList"]>) => typeof list): Fault =>
-  (one) =>
-    withMember(one, "all", { memberList: change(one.members[0]!.memberList!) });
 const nospace: Fault = (one) =>
   withMember(withStatus(one, "all", { dbSize: 2 * GIB, dbSizeInUse: 2 * GIB, dbSizeQuota: 2 * GIB }), "all", {
     alarms: [{ memberId: IDS.b, alarm: "NOSPACE" }],
   });
-const learner = withList((list) => list.map((one) => (one.name === "b" ? { ...one, isLearner: true } : one)));
+const learner: Fault = (one) => withListed(one, "b", { isLearner: true });
 const volume: Fault = (one) =>
   withNode(one, {
     obstacles: [{ reason: "volume", text: "--data-dir=/new is not in any volume of etcd.yaml" }],
   });
+const ADDED = { id: "d4", name: "", peerUrls: ["https://10.0.0.4:2380"], clientUrls: [], isLearner: true };
 const own = { path: "/root/.kube/config", server: "https://10.0.0.10:6443" };
 
 /** From the bottom up, written down without regard to the table. Faults of one level may come in any order. */
@@ -63,19 +62,15 @@ const LEVELS: readonly Readonly<Record<string, Fault>>[] = [
           notAfter: "2026-01-01T00:00:00.000Z",
         },
       }),
-    "member.advertise": withList((list) =>
-      list.map((one) => (one.name === "a" ? { ...one, clientUrls: ["https://0.0.0.0:1"] } : one)),
-    ),
+    "member.advertise": (one) => withListed(one, "a", { clientUrls: ["https://0.0.0.0:1"] }),
   },
   {
     "db.nospace": nospace,
     "data.hash-differs": (one) => withMember(one, "b", { hash: { ...WELL.members[1]!.hash!, hash: 1 } }),
   },
   {
-    "member.unstarted": withList((list) => [
-      ...list,
-      { id: "d4", name: "", peerUrls: ["https://10.0.0.4:2380"], clientUrls: [], isLearner: true },
-    ]),
+    "member.unstarted": (one) =>
+      withMember(one, "all", { memberList: [...one.members[0]!.memberList!, ADDED] }),
     "learner.left": learner,
     "member.down": (one) => withDown(one, "c"),
   },
@@ -107,12 +102,7 @@ const LEVELS: readonly Readonly<Record<string, Fault>>[] = [
 ];
 
 const printed = (observation: Observation): string =>
-  terminalReport(diagnose(observation, FINDINGS), {
-    width: 100,
-    colours: false,
-    all: false,
-    target: observation.target,
-  });
+  reportOf(observation, { width: 100, target: observation.target });
 
 test("of any two faults, both are in the default report, the lower one first", () => {
   const faults = LEVELS.flatMap((level, at) => Object.entries(level).map(([id, add]) => ({ id, add, at })));

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { listenOnLoopback } from "../../../node/testing/listen.ts";
 import { leaderFlapping } from "../findings/leader/flapping.ts";
 import type { Observation } from "../observation.ts";
-import { findingOf } from "../testing/finding-cases.ts";
+import { occurrencesOf } from "../testing/finding-cases.ts";
 import { healthy } from "../testing/observe.ts";
 import { Deadline } from "./deadline.ts";
 import { historyOf, readHistory } from "./history.ts";
@@ -55,7 +55,7 @@ test("findings use the history of the cluster's own members", async () => {
   const own = historyOf(history, healthy().members).history!;
   assert.ok(Object.keys(own.series).every((series) => series.includes('instance="10.0.0.1:2379"')));
   const observation: Observation = { ...healthy(), takenAt: new Date().toISOString(), history: own };
-  assert.match(findingOf("db.full-soon").check(observation).occurrences[0]!.summary, /full in/);
+  assert.match(occurrencesOf("db.full-soon", observation)[0]!.summary, /full in/);
   assert.equal(leaderFlapping.check(observation).occurrences[0]!.severity, "critical");
 });
 

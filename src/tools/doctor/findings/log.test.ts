@@ -1,5 +1,5 @@
 // Goal: the findings that judge the local member by its log fire. logs/signatures.test.ts tests how logs are read.
-import { testFindings } from "../testing/finding-cases.ts";
+import { testFinding } from "../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withDown, withNode } from "../testing/observe.ts";
 
 const WELL = withNode(healthy());
@@ -13,21 +13,22 @@ const ALONE = {
   survey: [waiting, ...survey.slice(1)],
 };
 
-testFindings([
-  { finding: "quorum.not-serving", when: "before its log says so", observation: ALONE, says: "critical" },
-  {
-    finding: "log.repeated-error",
-    when: "with an unknown error",
-    observation: withNode(WELL, { log: { ...WELL.node!.log!, unknownError } }),
-    says: "info",
-    text: unknownError.text,
-  },
-  {
-    finding: "quorum.not-serving",
-    when: "when no member responds",
-    observation: withNode(withDown(WELL, "all"), {
+testFinding("quorum.not-serving", [
+  ["before its log says so", ALONE, "critical"],
+  [
+    "when no member responds",
+    withNode(withDown(WELL, "all"), {
       log: { ...WELL.node!.log!, endings: [{ reason: "waiting", text: "no leader" }] },
     }),
-    says: "critical",
-  },
+    "critical",
+  ],
+]);
+
+testFinding("log.repeated-error", [
+  [
+    "with an unknown error",
+    withNode(WELL, { log: { ...WELL.node!.log!, unknownError } }),
+    "info",
+    unknownError.text,
+  ],
 ]);

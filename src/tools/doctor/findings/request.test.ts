@@ -5,30 +5,21 @@ import { test } from "node:test";
 import type { Attempt } from "../attempt.ts";
 import { diagnose } from "../diagnose.ts";
 import { ATTEMPTS } from "../testing/attempts.ts";
-import { testFindings } from "../testing/finding-cases.ts";
+import { testFinding } from "../testing/finding-cases.ts";
 import { healthy, withDown, withKubernetes } from "../testing/observe.ts";
 import { allFindings } from "./all.ts";
 
 const WELL = withKubernetes(healthy());
 const judged = (attempt: Attempt, observation = WELL) => diagnose({ ...observation, attempt }, allFindings());
 
-testFindings([
-  {
-    finding: "request.fails",
-    when: "if it hangs",
-    observation: { ...WELL, attempt: ATTEMPTS.timeout },
-    says: "critical",
-  },
-  {
-    finding: "request.slow",
-    when: "after 11 s",
-    observation: { ...WELL, attempt: ATTEMPTS.slow },
-    says: "warning",
-  },
-  {
-    finding: "request.finalizers",
-    when: "if the object is Terminating",
-    observation: {
+testFinding("request.fails", [["if it hangs", { ...WELL, attempt: ATTEMPTS.timeout }, "critical"]]);
+
+testFinding("request.slow", [["after 11 s", { ...WELL, attempt: ATTEMPTS.slow }, "warning"]]);
+
+testFinding("request.finalizers", [
+  [
+    "if the object is Terminating",
+    {
       ...WELL,
       attempt: {
         ...ATTEMPTS.dryRun,
@@ -36,9 +27,9 @@ testFindings([
         deletion: { finalizers: ["example.com/keep"], since: "2026-12-20T10:00:00Z" },
       },
     },
-    says: "critical",
-    text: "example.com/keep",
-  },
+    "critical",
+    "example.com/keep",
+  ],
 ]);
 
 test("a member that is down does not explain a request while the API server works", () => {

@@ -1,27 +1,28 @@
 // Runs findings on a table of observations. Checks their severities, and that all of their texts are complete
 // and their commands ready to paste.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "../diagnose.ts";
-import type { Finding, Severity } from "../finding.ts";
+import type { Finding, Occurrence, Severity } from "../finding.ts";
 import { allFindings } from "../findings/all.ts";
 import type { Observation } from "../observation.ts";
+import { type Look, terminalReport } from "../report/terminal.ts";
 
-export type FindingCase = {
-  /** The finding, or its id. */
-  readonly finding: Finding | string;
-  readonly when: string;
-  readonly observation: Observation;
+export type FindingCase = readonly [
+  when: string,
+  observation: Observation,
   /** "missing": nothing was found, but data were missing. */
-  readonly says: Severity | "fine" | "missing";
-  readonly subject?: string;
-  /** Text that the summary or a command must contain. */
-  readonly text?: string;
-};
+  says: Severity | "fine" | "missing",
+  /** Text that the summary or a command must contain, or the subject with such a text. */
+  shows?: string | { readonly subject: string; readonly text?: string },
+];
 
-export function testFindings(cases: readonly FindingCase[]): void {
-  for (const { finding: named, when, observation, says, subject, text = "" } of cases) {
-    const finding = typeof named === "string" ? findingOf(named) : named;
+/** `named` is the finding, or its id. */
+export function testFinding(named: Finding | string, cases: readonly FindingCase[]): void {
+  const finding = typeof named === "string" ? findingOf(named) : named;
+  for (const [when, observation, says, shows = ""] of cases) {
+    const { subject, text = "" } = typeof shows === "string" ? { subject: undefined, text: shows } : shows;
     test(`${finding.id}: ${says} ${when}`, () => {
       const { occurrences, missing = [] } = finding.check(observation);
       const [first] = occurrences;
@@ -47,6 +48,20 @@ export function testFindings(cases: readonly FindingCase[]): void {
 
 export function findingOf(id: string): Finding {
   return allFindings().find((finding) => finding.id === id) ?? assert.fail(`no finding has the id ${id}`);
+}
+
+export function occurrencesOf(id: string, observation: Observation): readonly Occurrence[] {
+  return findingOf(id).check(observation).occurrences;
+}
+
+/** The default report without colours. */
+export function reportOf(observation: Observation, look: Partial<Look> = {}): string {
+  return terminalReport(diagnose(observation, allFindings()), {
+    width: 1000,
+    colours: false,
+    all: false,
+    ...look,
+  });
 }
 
 /** The steps as a report has them, one in each line: the machine, and the command or else the text. */

@@ -6,9 +6,11 @@
 //
 // The members are a, b (the leader) and c. Their metrics were recorded from real members under light load
 // (testdata/: series, then the first and second reading of a, b and c).
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { projectFile } from "../../../node/testing/project-files.ts";
+import type { Listed } from "../../host/cluster/peer.ts";
 import { known } from "../collect/known.ts";
 import { entryOf, type MemberMetric } from "../facts/metric-catalog.ts";
 import {
@@ -175,10 +177,7 @@ export function withMember(
   which: Which,
   changes: { readonly [Field in keyof MemberView]?: MemberView[Field] | undefined },
 ): Observation {
-  const members = observation.members.map((member) =>
-    which === "all" || member.name === which ? replaced(member, changes) : member,
-  );
-  return { ...observation, members };
+  return eachMember(observation, which, (member) => replaced(member, changes));
 }
 
 export function withStatus(
@@ -256,6 +255,18 @@ export function withTimes(
   });
 }
 
+/** Changes the entry of one member in the member lists of all. */
+export function withListed(observation: Observation, name: Which, changes: Partial<Listed>): Observation {
+  const list = observation.members[0]!.memberList!;
+  const memberList = list.map((one) => (one.name === name ? { ...one, ...changes } : one));
+  return withMember(observation, "all", { memberList });
+}
+
+export function withUptime(observation: Observation, which: Which, seconds: number): Observation {
+  const startedAt = Date.parse(observation.takenAt) / 1000 - seconds;
+  return withMetrics(observation, which, { process_start_time_seconds: startedAt });
+}
+
 /** Runs the doctor on the machine of member a, which is healthy apart from `changes`. */
 export function withNode(
   observation: Observation,
@@ -279,6 +290,12 @@ export function withKubernetes(
   changes: { readonly [Field in keyof KubernetesView]?: KubernetesView[Field] | undefined } = {},
 ): Observation {
   return { ...observation, kubernetes: replaced(observation.kubernetes ?? healthyKubernetes(), changes) };
+}
+
+/** One API server, whose counters have grown from zero to these values between the readings. */
+export function withApiMetrics(observation: Observation, last: MetricsView["last"]): Observation {
+  const metrics = { first: {}, last, seconds: READINGS_APART };
+  return withKubernetes(observation, { replicas: [{ reached: true, http: {}, metrics }] });
 }
 
 function eachMember(

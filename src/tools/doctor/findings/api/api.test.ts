@@ -7,7 +7,7 @@ import { diagnose } from "../../diagnose.ts";
 import { ApiMetrics } from "../../facts/api-metrics.ts";
 import type { ApiClient, ApiRequest, KubernetesView, MetricsView, Observation } from "../../observation.ts";
 import { apiSymptoms } from "../../symptoms/api-symptoms.ts";
-import { type FindingCase, findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, findingOf, occurrencesOf, testFinding } from "../../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withDown, withKubernetes } from "../../testing/observe.ts";
 import { healthyKubernetes } from "../../testing/observe-around.ts";
 import { healthyEks } from "../../testing/observe-eks.ts";
@@ -94,21 +94,19 @@ const request = (verb: ApiRequest["verb"], millis: readonly number[], text?: str
   ...(text === undefined ? {} : { failed: millis.length, failure: { kind: "error", text } }),
 });
 const sent = (observation: Observation, ...requests: ApiRequest[]): Observation =>
-  withKubernetes(observation, { ...observation.kubernetes, requests });
+  withKubernetes(observation, { requests });
 const seen = (observation: Observation, client: ApiClient): Observation =>
-  withKubernetes(observation, { ...observation.kubernetes, clients: [client] });
+  withKubernetes(observation, { clients: [client] });
 
 const FAILS_OPEN = { failurePolicy: "Ignore", hasEndpoints: true };
 const undecoded = api({ 'apiserver_storage_decode_errors_total{resource="reports.example.com"}': 3 });
 const unconverted = withKubernetes(undecoded, {
-  ...undecoded.kubernetes,
   testedLists: [
     { resource: "reports.example.com", version: "v2", error: "no response", webhook: "default/issuer" },
   ],
 });
 const listed = (result: { error?: string }): Observation =>
   withKubernetes(undecoded, {
-    ...undecoded.kubernetes,
     testedLists: [{ resource: "reports.example.com", ...result }],
   });
 const heldByWebhook = sent(
@@ -127,6 +125,9 @@ const slowDisk = api({
   ...timed(REQUEST, 0.6, 'verb="PATCH"', 6),
   ...timed(STORAGE, 0.59, 'operation="update"', 6),
 });
+const slowEtcd = api({ ...timed(REQUEST, 4, 'verb="GET"'), ...timed(STORAGE, 4) });
+const cacheChecks = (status: string, count: Series[string]): Observation =>
+  api({ [`apiserver_storage_consistency_checks_total{status="${status}"}`]: count });
 const SECRET_LISTS = 'verb="LIST",resource="secrets"';
 const secretLists = (count: number, bytes: number): Observation =>
   api({
@@ -159,162 +160,119 @@ const reports = (count: number, bytes: number): Observation =>
 const written = (resource: string, count: number): Observation =>
   seen(api(timed(REQUEST, 0.05, `verb="PUT",resource="${resource}"`, count)), reporter);
 
-const CASES: readonly (readonly [string, string, Observation, FindingCase["says"], string?])[] = [
-  [
-    "api.webhook-dead",
-    "when it fails open and holds writes",
-    heldByWebhook,
-    "critical",
-    '"expression":"false"',
+const CASES: Readonly<Record<string, readonly FindingCase[]>> = {
+  "api.webhook-dead": [
+    ["when it fails open and holds writes", heldByWebhook, "critical", '"expression":"false"'],
+    ["without pods", hooks({ hasEndpoints: false }), "critical", "/webhooks/1/failurePolicy"],
+    ["for few kinds", hooks({ hasEndpoints: false, catchAll: false }), "warning"],
+    ["when it may fail", hooks({ hasEndpoints: false, failurePolicy: "Ignore" }), "info"],
+    [
+      "when calls fail",
+      hooks(
+        { hasEndpoints: true, catchAll: false },
+        {
+          [`apiserver_admission_webhook_rejection_count{name="${hook.name}",error_type="calling_webhook_error"}`]:
+            [0, 50],
+        },
+      ),
+      "critical",
+      "calls of the webhook",
+    ],
+    ["with pods", hooks({ hasEndpoints: true }), "fine"],
+    ["without a list", withKubernetes(healthy(), { webhooks: undefined }), "missing"],
   ],
-  ["api.webhook-slow", "when it is dead", heldByWebhook, "fine"],
-  ["api.webhook-slow", "without metrics", withoutMetrics, "warning", hook.name],
-  [
-    "api.storage-slow",
-    "when etcd is down",
-    sent(replicas(noEtcd), request("GET", [12_000], "HTTP 504")),
-    "fine",
+  "api.webhook-slow": [
+    ["when it is dead", heldByWebhook, "fine"],
+    ["without metrics", withoutMetrics, "warning", hook.name],
+    ["at 7 s", hooks({}, timed(WEBHOOK, 7, `name="${hook.name}"`, 6)), "warning", "matchConditions"],
+    ["at its timeout", hooks({}, timed(WEBHOOK, 20, `name="${hook.name}"`)), "critical"],
+    ["when fast", hooks({}, timed(WEBHOOK, 0.05, `name="${hook.name}"`)), "fine"],
   ],
-  ["api.slow", "when a webhook holds writes", heldByWebhook, "fine"],
-  ["api.storage-slow", "when only writes are slow", slowDisk, "warning", "etcd is 98 %"],
-  [
-    "api.list-flood",
-    "with its client",
-    seen(secretLists(10, 2e7), lister),
-    "warning",
-    `${LISTER} lists secrets`,
+  "api.storage-slow": [
+    ["when etcd is down", sent(replicas(noEtcd), request("GET", [12_000], "HTTP 504")), "fine"],
+    ["when only writes are slow", slowDisk, "warning", "etcd is 98 %"],
+    ["when etcd is slow", slowEtcd, "warning", "etcd is"],
+    ["when something else is", api(timed(REQUEST, 4, 'verb="GET"')), "fine"],
+    ["when all is fast", api({}), "fine"],
   ],
-  ["api.list-flood", "without its client", secretLists(10, 2e7), "warning", "could not identify"],
-  ["api.list-flood", "when small lists are slow", secretLists(10, 2000), "fine"],
-  ["api.list-flood", "when an informer starts", secretLists(1, 2e8), "fine"],
-  ["api.write-flood", "at 600/s", written("reports.example.com", 3000), "warning", "scanner writes reports"],
-  ["api.write-flood", "for token reviews", written("tokenreviews.authentication.k8s.io", 3000), "fine"],
-  ["api.large-objects", "of 500 kB", reports(400, 500_000), "info", "written by the client scanner"],
-  ["api.large-objects", "of 5 kB", reports(10_000, 5000), "fine"],
-  ["api.down", "when refused", replicas(failed("tcp", "connect ECONNREFUSED")), "critical", "ECONNREFUSED"],
-  [
-    "api.down",
-    "with a bad certificate",
-    replicas(failed("tls", "certificate has expired")),
-    "critical",
-    "check-expiration",
+  "api.slow": [
+    ["when a webhook holds writes", heldByWebhook, "fine"],
+    ["when etcd is fast", api(timed(REQUEST, 4, 'verb="POST"')), "warning", "own work"],
+    ["when etcd is slow", slowEtcd, "fine"],
   ],
-  [
-    "api.address",
-    "when one replica is bad",
-    replicas(fine, failed("http", "no answer")),
-    "critical",
-    "1 of 2",
+  "api.list-flood": [
+    ["with its client", seen(secretLists(10, 2e7), lister), "warning", `${LISTER} lists secrets`],
+    ["without its client", secretLists(10, 2e7), "warning", "could not identify"],
+    ["when small lists are slow", secretLists(10, 2000), "fine"],
+    ["when an informer starts", secretLists(1, 2e8), "fine"],
   ],
-  ["api.down", "when all answer", replicas(fine), "fine"],
-  ["api.etcd-unready", "without etcd", replicas(noEtcd), "critical", "crictl ps -a --name kube-apiserver"],
-  ["api.etcd-unready", "with etcd", replicas(fine), "fine"],
-  ["api.etcd-unready", "when /readyz is forbidden", replicas(readyz("", 403)), "missing"],
-  ["api.unready", "while it starts", replicas(readyz("[-]poststarthook/rbac failed\n")), "warning", "rbac"],
-  ["api.unready", "when only etcd fails", replicas(noEtcd), "fine"],
-  ["api.down", "when a load balancer answers", replicas(readyz("<html>", 503)), "critical", "HTTP 503"],
-  [
-    "api.storage-slow",
-    "when etcd is slow",
-    api({ ...timed(REQUEST, 4, 'verb="GET"'), ...timed(STORAGE, 4) }),
-    "warning",
-    "etcd is",
+  "api.write-flood": [
+    ["at 600/s", written("reports.example.com", 3000), "warning", "scanner writes reports"],
+    ["for token reviews", written("tokenreviews.authentication.k8s.io", 3000), "fine"],
   ],
-  ["api.storage-slow", "when something else is", api(timed(REQUEST, 4, 'verb="GET"')), "fine"],
-  ["api.storage-slow", "when all is fast", api({}), "fine"],
-  ["api.slow", "when etcd is fast", api(timed(REQUEST, 4, 'verb="POST"')), "warning", "own work"],
-  [
-    "api.slow",
-    "when etcd is slow",
-    api({ ...timed(REQUEST, 4, 'verb="GET"'), ...timed(STORAGE, 4) }),
-    "fine",
+  "api.large-objects": [
+    ["of 500 kB", reports(400, 500_000), "info", "written by the client scanner"],
+    ["of 5 kB", reports(10_000, 5000), "fine"],
   ],
-  [
-    "api.webhook-slow",
-    "at 7 s",
-    hooks({}, timed(WEBHOOK, 7, `name="${hook.name}"`, 6)),
-    "warning",
-    "matchConditions",
+  "api.down": [
+    ["when refused", replicas(failed("tcp", "connect ECONNREFUSED")), "critical", "ECONNREFUSED"],
+    [
+      "with a bad certificate",
+      replicas(failed("tls", "certificate has expired")),
+      "critical",
+      "check-expiration",
+    ],
+    ["when all answer", replicas(fine), "fine"],
+    ["when a load balancer answers", replicas(readyz("<html>", 503)), "critical", "HTTP 503"],
   ],
-  ["api.webhook-slow", "at its timeout", hooks({}, timed(WEBHOOK, 20, `name="${hook.name}"`)), "critical"],
-  ["api.webhook-slow", "when fast", hooks({}, timed(WEBHOOK, 0.05, `name="${hook.name}"`)), "fine"],
-  [
-    "api.webhook-dead",
-    "without pods",
-    hooks({ hasEndpoints: false }),
-    "critical",
-    "/webhooks/1/failurePolicy",
+  "api.address": [
+    ["when one replica is bad", replicas(fine, failed("http", "no answer")), "critical", "1 of 2"],
   ],
-  ["api.webhook-dead", "for few kinds", hooks({ hasEndpoints: false, catchAll: false }), "warning"],
-  ["api.webhook-dead", "when it may fail", hooks({ hasEndpoints: false, failurePolicy: "Ignore" }), "info"],
-  [
-    "api.webhook-dead",
-    "when calls fail",
-    hooks(
-      { hasEndpoints: true, catchAll: false },
-      {
-        [`apiserver_admission_webhook_rejection_count{name="${hook.name}",error_type="calling_webhook_error"}`]:
-          [0, 50],
-      },
-    ),
-    "critical",
-    "calls of the webhook",
+  "api.etcd-unready": [
+    ["without etcd", replicas(noEtcd), "critical", "crictl ps -a --name kube-apiserver"],
+    ["with etcd", replicas(fine), "fine"],
+    ["when /readyz is forbidden", replicas(readyz("", 403)), "missing"],
   ],
-  ["api.webhook-dead", "with pods", hooks({ hasEndpoints: true }), "fine"],
-  ["api.webhook-dead", "without a list", withKubernetes(healthy(), { webhooks: undefined }), "missing"],
-  ["api.rejecting", "one client", api(rejected("workload-low")), "warning", "flowschema noisy"],
-  ["api.rejecting", "nodes", api(rejected("node-high")), "critical"],
-  ["api.rejecting", "nobody", api({}), "fine"],
-  ["api.list-heavy", "at 100 to 1", api(lists(50)), "warning", "jobs"],
-  ["api.list-heavy", "at 1 to 1", api(lists(50_000)), "fine"],
-  [
-    "api.cache-wrong",
-    "after a failed check",
-    api({ 'apiserver_storage_consistency_checks_total{status="failure"}': [1, 2] }),
-    "critical",
+  "api.unready": [
+    ["while it starts", replicas(readyz("[-]poststarthook/rbac failed\n")), "warning", "rbac"],
+    ["when only etcd fails", replicas(noEtcd), "fine"],
   ],
-  [
-    "api.cache-wrong",
-    "long after a failed check",
-    api({ 'apiserver_storage_consistency_checks_total{status="failure"}': 2 }),
-    "info",
+  "api.rejecting": [
+    ["one client", api(rejected("workload-low")), "warning", "flowschema noisy"],
+    ["nodes", api(rejected("node-high")), "critical"],
+    ["nobody", api({}), "fine"],
   ],
-  [
-    "api.cache-wrong",
-    "when equal",
-    api({ 'apiserver_storage_consistency_checks_total{status="success"}': 9 }),
-    "fine",
+  "api.list-heavy": [
+    ["at 100 to 1", api(lists(50)), "warning", "jobs"],
+    ["at 1 to 1", api(lists(50_000)), "fine"],
   ],
-  [
-    "api.decode",
-    "when the key is lost",
-    api({ 'apiserver_storage_decode_errors_total{resource="secrets"}': [3, 9] }),
-    "critical",
-    "secrets",
+  "api.cache-wrong": [
+    ["after a failed check", cacheChecks("failure", [1, 2]), "critical"],
+    ["long after a failed check", cacheChecks("failure", 2), "info"],
+    ["when equal", cacheChecks("success", 9), "fine"],
   ],
-  ["api.conversion", "when a list fails", unconverted, "critical", "describe service issuer"],
-  ["api.decode", "when a conversion fails", unconverted, "fine"],
-  [
-    "api.decode",
-    "when its list fails",
-    listed({ error: "failed to decrypt data" }),
-    "critical",
-    "failed to decrypt",
+  "api.decode": [
+    [
+      "when the key is lost",
+      api({ 'apiserver_storage_decode_errors_total{resource="secrets"}': [3, 9] }),
+      "critical",
+      "secrets",
+    ],
+    ["when a conversion fails", unconverted, "fine"],
+    ["when its list fails", listed({ error: "failed to decrypt data" }), "critical", "failed to decrypt"],
+    ["when its list works again", listed({}), "fine"],
+    ["for an old count that could not be tested", undecoded, "info"],
+    ["without errors", api({}), "fine"],
   ],
-  ["api.decode", "when its list works again", listed({}), "fine"],
-  ["api.decode", "for an old count that could not be tested", undecoded, "info"],
-  ["api.decode", "without errors", api({}), "fine"],
-  ["api.errors", "at 9 %", api({ 'apiserver_request_total{code="503"}': [0, 100] }), "warning"],
-  ["api.errors", "at 50 %", api({ 'apiserver_request_total{code="500"}': [0, 1000] }), "critical"],
-  ["api.errors", "after a few", api({ 'apiserver_request_total{code="504"}': [0, 3] }), "fine"],
-  [
-    "api.errors",
-    "when many are terminated",
-    api({ apiserver_request_terminations_total: [0, 100] }),
-    "warning",
+  "api.conversion": [["when a list fails", unconverted, "critical", "describe service issuer"]],
+  "api.errors": [
+    ["at 9 %", api({ 'apiserver_request_total{code="503"}': [0, 100] }), "warning"],
+    ["at 50 %", api({ 'apiserver_request_total{code="500"}': [0, 1000] }), "critical"],
+    ["after a few", api({ 'apiserver_request_total{code="504"}': [0, 3] }), "fine"],
+    ["when many are terminated", api({ apiserver_request_terminations_total: [0, 100] }), "warning"],
+    ["when none", api({}), "fine"],
   ],
-  ["api.errors", "when none", api({}), "fine"],
-];
+};
 
 function rejected(level: string): Series {
   return {
@@ -329,18 +287,10 @@ function lists(returned: number): Series {
   };
 }
 
-testFindings(
-  CASES.map(([finding, when, observation, says, text]) => ({
-    finding,
-    when,
-    observation,
-    says,
-    ...(text === undefined ? {} : { text }),
-  })),
-);
+for (const [id, cases] of Object.entries(CASES)) testFinding(id, cases);
 
 test("without an API server, each finding about it says so", () => {
-  for (const finding of new Set(CASES.map(([one]) => one).filter((one) => one !== "api.address")))
+  for (const finding of Object.keys(CASES).filter((one) => one !== "api.address"))
     assert.match(findingOf(finding).check(healthy()).missing!.join(), /--kubeconfig/, finding);
 });
 
@@ -444,13 +394,13 @@ test("a saved page of the API server shows a database near its quota", () => {
     { ...healthy(), members: [] },
     { replicas: [{ reached: true, http: {}, metrics: page }] },
   );
-  assert.match(findingOf("api.storage").check(observation).occurrences[0]!.summary, /7\.8 GiB/);
+  assert.match(occurrencesOf("api.storage", observation)[0]!.summary, /7\.8 GiB/);
 });
 
 test("api.down points at the command's --server first", () => {
-  const [found] = findingOf("api.down").check({
+  const [found] = occurrencesOf("api.down", {
     ...replicas(failed("tcp", "connect ECONNREFUSED")),
     attempt: { source: "given", outcome: "fails", command: "kubectl get po --server=https://a:1" },
-  }).occurrences;
+  });
   assert.match(found!.fix[0]!.text, /--server/);
 });

@@ -11,9 +11,8 @@ import type {
   ProcessView,
   RouteView,
 } from "../../observation.ts";
-import { terminalReport } from "../../report/terminal.ts";
 import { ATTEMPTS } from "../../testing/attempts.ts";
-import { repairOf, testFindings } from "../../testing/finding-cases.ts";
+import { repairOf, reportOf, testFinding } from "../../testing/finding-cases.ts";
 import { healthy, withDown, withKubernetes, withNode } from "../../testing/observe.ts";
 import { healthyKubernetes } from "../../testing/observe-around.ts";
 import { allFindings } from "../all.ts";
@@ -222,26 +221,16 @@ test("the measured cause of a refused connection leads, and is checked with the 
 });
 
 const throttled = node({}, { "kube-apiserver": { cgroup: { ...cgroup, cpuThrottled: 0.5 } } });
-testFindings([
-  ...FAULTS.map(([when, observation, finding]) => ({
-    ...{ finding, when, observation },
-    says: when.includes("is silent") ? ("warning" as const) : ("critical" as const),
-  })),
-  { finding: "process.limit", when: "if no request notices the limit", observation: throttled, says: "info" },
-  {
-    finding: "process.down",
-    when: "if only the kubelet is stopped",
-    observation: node({}, { kubelet: stopped }),
-    says: "warning",
-  },
-  {
-    finding: "api.kubeconfig",
-    when: "if the user has none",
-    observation: node({ own: { path: "" } }),
-    says: "warning",
-    text: "KUBECONFIG=",
-  },
+testFinding("process.limit", [["if no request notices the limit", throttled, "info"]]);
+
+testFinding("process.down", [["if only the kubelet is stopped", node({}, { kubelet: stopped }), "warning"]]);
+
+testFinding("api.kubeconfig", [
+  ["if the user has none", node({ own: { path: "" } }), "warning", "KUBECONFIG="],
 ]);
+
+for (const [when, observation, id] of FAULTS)
+  testFinding(id, [[when, observation, when.includes("is silent") ? "warning" : "critical"]]);
 
 test("a delay is not the cause of an error that has the word timeout only in its URL", () => {
   const error = 'Post "http://localhost:8080/api?timeout=10s": dial tcp: connection refused';
@@ -293,8 +282,7 @@ test("the error of an earlier run does not outrank a request that has just succe
 test("an API server that has exited for lack of etcd is quoted without its steps, unless --all is given", () => {
   const observation = withDown(withDown(exits("context deadline exceeded"), "b"), "c");
   const diagnosis = diagnose(observation, allFindings());
-  const report = (all: boolean): string =>
-    terminalReport(diagnosis, { width: 1000, colours: false, all, here: "b" });
+  const report = (all: boolean): string => reportOf(observation, { all, here: "b" });
   assert.equal(diagnosis.problems[0]!.finding.id, "quorum.lost");
   assert.doesNotMatch(report(false), /process\.waits|could not be decided|\(on b\)/);
   assert.match(report(true), /kube-apiserver exits with an error/);

@@ -1,6 +1,6 @@
 // Goal: findings about backups report their faults, and nothing else. Method: a table of small observations.
 import type { NodeView, Observation } from "../../observation.ts";
-import { type FindingCase, findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { testFinding } from "../../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withNode } from "../../testing/observe.ts";
 
 type Snapshot = NonNullable<NodeView["snapshots"]>[number];
@@ -28,76 +28,34 @@ const stored = (time?: string): Observation => ({
   },
 });
 
-const CASES: readonly FindingCase[] = [
-  ...[
-    findingOf("backup.none"),
-    findingOf("backup.old"),
-    findingOf("backup.broken"),
-    findingOf("backup.same-disk"),
-  ].flatMap((finding): FindingCase[] => [
-    { finding, when: "with a good one of today", observation: WELL, says: "fine" },
-    { finding, when: "when nobody looked", observation: ELSEWHERE, says: "missing" },
-  ]),
-  {
-    finding: "backup.none",
-    when: "in a named place",
-    observation: kept(),
-    says: "critical",
-    text: "save /backup/etcd-",
-  },
-  {
-    finding: "backup.none",
-    when: "in the usual places",
-    observation: withNode(WELL, { snapshots: [] }),
-    says: "info",
-  },
-  {
-    finding: "backup.old",
-    when: "when it is of yesterday",
-    observation: kept({ modified: "2026-12-19T06:00:00.000Z" }),
-    says: "warning",
-  },
-  { finding: "backup.old", when: "when it is of last week", observation: kept(LAST_WEEK), says: "critical" },
-  {
-    finding: "backup.old",
-    when: "when a single old file lies about",
-    observation: withNode(WELL, { snapshots: [{ ...NEWEST, ...LAST_WEEK }] }),
-    says: "info",
-  },
-  {
-    finding: "backup.broken",
-    when: "when the only one is cut",
-    observation: kept({ intact: false }),
-    says: "critical",
-  },
-  {
-    finding: "backup.broken",
-    when: "when the newest is cut",
-    observation: kept(LAST_WEEK, { intact: false }),
-    says: "warning",
-  },
-  {
-    finding: "backup.broken",
-    when: "when an old one is cut",
-    observation: kept({}, { ...LAST_WEEK, intact: false }),
-    says: "info",
-  },
-  {
-    finding: "backup.same-disk",
-    when: "beside the data",
-    observation: kept({ sameDevice: true }),
-    says: "warning",
-  },
-  { finding: "backup.store", when: "without a store", observation: WELL, says: "missing" },
-  { finding: "backup.store", when: "that follows the cluster", observation: stored(TAKEN_AT), says: "info" },
-  {
-    finding: "backup.store",
-    when: "that has stopped",
-    observation: stored(LAST_WEEK.modified),
-    says: "warning",
-    text: "10 days ago",
-  },
-  { finding: "backup.store", when: "that is empty", observation: stored(), says: "critical" },
-];
+testFinding("backup.none", [
+  ["in a named place", kept(), "critical", "save /backup/etcd-"],
+  ["in the usual places", withNode(WELL, { snapshots: [] }), "info"],
+]);
 
-testFindings(CASES);
+testFinding("backup.old", [
+  ["when it is of yesterday", kept({ modified: "2026-12-19T06:00:00.000Z" }), "warning"],
+  ["when it is of last week", kept(LAST_WEEK), "critical"],
+  ["when a single old file lies about", withNode(WELL, { snapshots: [{ ...NEWEST, ...LAST_WEEK }] }), "info"],
+]);
+
+testFinding("backup.broken", [
+  ["when the only one is cut", kept({ intact: false }), "critical"],
+  ["when the newest is cut", kept(LAST_WEEK, { intact: false }), "warning"],
+  ["when an old one is cut", kept({}, { ...LAST_WEEK, intact: false }), "info"],
+]);
+
+testFinding("backup.same-disk", [["beside the data", kept({ sameDevice: true }), "warning"]]);
+
+testFinding("backup.store", [
+  ["without a store", WELL, "missing"],
+  ["that follows the cluster", stored(TAKEN_AT), "info"],
+  ["that has stopped", stored(LAST_WEEK.modified), "warning", "10 days ago"],
+  ["that is empty", stored(), "critical"],
+]);
+
+for (const id of ["backup.none", "backup.old", "backup.broken", "backup.same-disk"])
+  testFinding(id, [
+    ["with a good one of today", WELL, "fine"],
+    ["when nobody looked", ELSEWHERE, "missing"],
+  ]);

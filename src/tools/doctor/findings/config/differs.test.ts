@@ -1,5 +1,5 @@
 // Goal: each kind of difference is found, and equal members have none. Method: a table of small observations.
-import { testFindings } from "../../testing/finding-cases.ts";
+import { testFinding } from "../../testing/finding-cases.ts";
 import { healthy, IDS, withKubernetes, withMember, withNode, withStatus } from "../../testing/observe.ts";
 
 const WELL = withNode(healthy());
@@ -10,49 +10,39 @@ const smaller = withStatus(withStatus(WELL, "all", { dbSizeQuota: 8 * GIB, dbSiz
 const flagged = withMember(WELL, "all", { flags: { "election-timeout": "5000" } });
 const obstacles = [{ reason: "volume", text: "--data-dir=/new is not in any volume of etcd.yaml" }] as const;
 
-testFindings(
-  (
-    [
-      [
-        "if the smaller quota has raised the alarm",
-        withMember(smaller, "all", { alarms: [{ memberId: IDS.c, alarm: "NOSPACE" }] }),
-        "critical",
-        "alarm disarm",
-      ],
-      ["if a quota is smaller", smaller, "warning", "c has a smaller quota"],
-      ["with equal flags", flagged, "fine"],
-      ["if a timeout differs", withMember(flagged, "b", { flags: {} }), "warning", "the default on b"],
-      ["if a member's flags are unknown", withMember(flagged, "b", { flags: undefined }), "fine"],
-      [
-        "if a CA differs",
-        withMember(WELL, "b", { certificate: { ...WELL.members[1]!.certificate!, issuer: "CN=new" } }),
-        "info",
-        "CN=new on b",
-      ],
-      [
-        "if a member is far behind",
-        withStatus(WELL, "b", { raftAppliedIndex: 9_000_000 }),
-        "info",
-        "entries behind on a and c",
-      ],
-      [
-        "if the data is in no volume",
-        withNode(withKubernetes(WELL), { obstacles, apiServerFlags: {} }),
-        "critical",
-        "empty directory",
-      ],
-      [
-        "if the settings have changed",
-        withNode(WELL, { nextFlags: { ...WELL.node!.flags, "max-wals": "9" } }),
-        "info",
-        "--max-wals",
-      ],
-    ] as const
-  ).map(([when, observation, says, text = ""]) => ({
-    finding: "config.differs",
-    when,
-    observation,
-    says,
-    text,
-  })),
-);
+testFinding("config.differs", [
+  [
+    "if the smaller quota has raised the alarm",
+    withMember(smaller, "all", { alarms: [{ memberId: IDS.c, alarm: "NOSPACE" }] }),
+    "critical",
+    "alarm disarm",
+  ],
+  ["if a quota is smaller", smaller, "warning", "c has a smaller quota"],
+  ["with equal flags", flagged, "fine"],
+  ["if a timeout differs", withMember(flagged, "b", { flags: {} }), "warning", "the default on b"],
+  ["if a member's flags are unknown", withMember(flagged, "b", { flags: undefined }), "fine"],
+  [
+    "if a CA differs",
+    withMember(WELL, "b", { certificate: { ...WELL.members[1]!.certificate!, issuer: "CN=new" } }),
+    "info",
+    "CN=new on b",
+  ],
+  [
+    "if a member is far behind",
+    withStatus(WELL, "b", { raftAppliedIndex: 9_000_000 }),
+    "info",
+    "entries behind on a and c",
+  ],
+  [
+    "if the data is in no volume",
+    withNode(withKubernetes(WELL), { obstacles, apiServerFlags: {} }),
+    "critical",
+    "empty directory",
+  ],
+  [
+    "if the settings have changed",
+    withNode(WELL, { nextFlags: { ...WELL.node!.flags, "max-wals": "9" } }),
+    "info",
+    "--max-wals",
+  ],
+]);

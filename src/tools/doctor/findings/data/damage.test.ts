@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { logView } from "../../logs/log-view.ts";
 import type { Observation } from "../../observation.ts";
-import { findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { findingOf, occurrencesOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   TAKEN_AT,
@@ -27,75 +27,46 @@ const EXIT = JSON.stringify({
   msg: "this member's data is damaged again and again, so it has stopped repairing it",
 });
 
-testFindings([
-  {
-    finding: "data.directory-lost",
-    when: "if the database of etcd exists only as an open file",
-    observation: withNode(healthy(), { deletedFile: "/var/lib/etcd/member/snap/db (deleted)" }),
-    says: "critical",
-    text: "snapshot save /var/backups/rescued-",
-  },
-  {
-    finding: "data.directory-lost",
-    when: "if the status says so",
-    observation: withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
-    says: "critical",
-    subject: "a",
-    text: "cairn member repair-directory",
-  },
-  {
-    finding: "data.repaired",
-    when: "without a repair",
-    observation: onB({ cairn_last_repair_timestamp_seconds: 0 }),
-    says: "fine",
-  },
-  {
-    finding: "data.repaired",
-    when: "within a day",
-    observation: repaired(23),
-    says: "warning",
-    subject: "b",
-  },
-  {
-    finding: "data.repaired",
-    when: "after a day",
-    observation: repaired(25),
-    says: "info",
-    text: "25 h ago",
-  },
-  {
-    finding: "data.damaged",
-    when: "if damage stays",
-    observation: onB({ cairn_damaged_files: 1 }),
-    says: "warning",
-  },
-  {
-    finding: "data.damaged",
-    when: "if it was just found",
-    observation: onB({ cairn_damaged_files: [0, 1] }),
-    says: "fine",
-  },
-  {
-    finding: "data.damaged",
-    when: "while repairs finish",
-    observation: onB({ cairn_damaged_files: 1, [FILES]: [1, 2] }),
-    says: "fine",
-  },
-  { finding: "data.damaged", when: "if values are lost", observation: onB(LOST), says: "fine" },
-  { finding: "data.values-lost", when: "with two", observation: onB(LOST), says: "critical", subject: "b" },
-  {
-    finding: "data.values-lost",
-    when: "without metrics",
-    observation: withMember(WELL, "b", { metrics: undefined }),
-    says: "missing",
-  },
-  {
-    finding: "member.cannot-start",
-    when: "after too many repairs",
-    observation: withNode(withDown(WELL, "a"), { log: logView([EXIT], Date.parse(TAKEN_AT), false) }),
-    says: "critical",
-    text: "its disk or memory is failing",
-  },
+testFinding("data.directory-lost", [
+  [
+    "if the database of etcd exists only as an open file",
+    withNode(healthy(), { deletedFile: "/var/lib/etcd/member/snap/db (deleted)" }),
+    "critical",
+    "snapshot save /var/backups/rescued-",
+  ],
+  [
+    "if the status says so",
+    withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
+    "critical",
+    { subject: "a", text: "cairn member repair-directory" },
+  ],
+]);
+
+testFinding("data.repaired", [
+  ["without a repair", onB({ cairn_last_repair_timestamp_seconds: 0 }), "fine"],
+  ["within a day", repaired(23), "warning", { subject: "b" }],
+  ["after a day", repaired(25), "info", "25 h ago"],
+]);
+
+testFinding("data.damaged", [
+  ["if damage stays", onB({ cairn_damaged_files: 1 }), "warning"],
+  ["if it was just found", onB({ cairn_damaged_files: [0, 1] }), "fine"],
+  ["while repairs finish", onB({ cairn_damaged_files: 1, [FILES]: [1, 2] }), "fine"],
+  ["if values are lost", onB(LOST), "fine"],
+]);
+
+testFinding("data.values-lost", [
+  ["with two", onB(LOST), "critical", { subject: "b" }],
+  ["without metrics", withMember(WELL, "b", { metrics: undefined }), "missing"],
+]);
+
+testFinding("member.cannot-start", [
+  [
+    "after too many repairs",
+    withNode(withDown(WELL, "a"), { log: logView([EXIT], Date.parse(TAKEN_AT), false) }),
+    "critical",
+    "its disk or memory is failing",
+  ],
 ]);
 
 test("a stopped member with a damaged value is started, also after too many repairs", () => {
@@ -107,7 +78,7 @@ test("a stopped member with a damaged value is started, also after too many repa
   for (const lines of [[], [EXIT]]) {
     const log = logView(lines, Date.parse(TAKEN_AT), false);
     const seen = withNode(withDown(WELL, "a"), { directory, log, isRunning: false });
-    const { fix } = findingOf("member.cannot-start").check(seen).occurrences[0]!;
+    const { fix } = occurrencesOf("member.cannot-start", seen)[0]!;
     assert.match(fix.at(-1)!.command ?? "", /^cairn member start/);
   }
 });

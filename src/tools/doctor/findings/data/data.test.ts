@@ -1,17 +1,19 @@
 // Goal: findings about data integrity report their faults, and nothing else. Method: a table of small
 // observations.
-import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
+import type { Observation } from "../../observation.ts";
+import { testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
   TAKEN_AT,
+  withApiMetrics,
   withDown,
-  withKubernetes,
   withLog,
   withMember,
   withMetrics,
   withNode,
   withStatus,
+  withUptime,
 } from "../../testing/observe.ts";
 
 const WELL = healthy();
@@ -25,176 +27,114 @@ const IDLE = withMember(WELL, "all", { hash: { ...HASH, lastRevision: WELL.membe
 const olderOnC = (lastRevision: number) =>
   withMember(withStatus(IDLE, "c", { revision: 7 }), "c", { hash: { ...HASH, lastRevision } });
 const ALARM = [{ memberId: IDS.c, alarm: "CORRUPT" as const }];
+const restoredToday = (from: Observation) =>
+  withUptime(withStatus(from, "all", { raftIndex: 900 }), "all", 600);
 const FLAGS = withNode(WELL).node!.flags;
 const cacheAt = (revision: number) =>
-  withKubernetes(WELL, {
-    replicas: [
-      {
-        reached: true,
-        http: {},
-        metrics: {
-          first: {},
-          last: {
-            'apiserver_watch_cache_resource_version{resource="pods"}': revision,
-            'apiserver_watch_cache_resource_version{resource="nodes"}': revision - 10,
-          },
-          seconds: 5,
-        },
-      },
-    ],
+  withApiMetrics(WELL, {
+    'apiserver_watch_cache_resource_version{resource="pods"}': revision,
+    'apiserver_watch_cache_resource_version{resource="nodes"}': revision - 10,
   });
 
-const HASHES: readonly FindingCase[] = [
-  {
-    finding: "data.corrupt-alarm",
-    when: "with an alarm for c of etcd",
-    observation: withMember(WELL, "a", { alarms: ALARM }),
-    says: "critical",
-    subject: "c",
-    text: "alarm disarm",
-  },
-  {
-    finding: "data.corrupt-alarm",
-    when: "with an alarm for c of Cairn",
-    observation: withMember(CAIRN, "a", { alarms: ALARM }),
-    says: "critical",
-    subject: "c",
-    text: "cairn member join --apply",
-  },
-  {
-    finding: "data.corrupt-alarm",
-    when: "with an alarm for c, while b differs",
-    observation: withMember(withMember(WELL, "all", { alarms: ALARM }), "b", { hash: OTHER }),
-    says: "critical",
-    subject: "b",
-  },
-  {
-    finding: "data.corrupt-alarm",
-    when: "with an alarm that names nobody",
-    observation: withMember(WELL, "all", { alarms: [{ memberId: "0", alarm: "CORRUPT" }] }),
-    says: "critical",
-    text: "endpoint hashkv",
-  },
-  {
-    finding: "data.corrupt-alarm",
-    when: "when a member of Cairn has found what it cannot repair",
-    observation: withLog(CAIRN, { "data-corrupt": 1 }),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "data.hash-differs",
-    when: "when c differs, and the operator keeps a",
-    observation: { ...withMember(WELL, "c", { hash: OTHER }), decided: { gone: [], keep: "a" } },
-    says: "critical",
-    subject: "c",
-    text: "cairn member join --endpoints",
-  },
-  {
-    finding: "data.hash-differs",
-    when: "when the leader differs, and the operator keeps b",
-    observation: { ...withNode(withMember(WELL, "a", { hash: OTHER })), decided: { gone: [], keep: "b" } },
-    says: "critical",
-    subject: "a",
-    text: "cairn member join --endpoints=https://10.0.0.2:2379",
-  },
-  { finding: "data.hash-differs", when: "when c ends earlier", observation: olderOnC(7), says: "critical" },
-  { finding: "data.hash-differs", when: "when c was read earlier", observation: olderOnC(8), says: "fine" },
-  {
-    finding: "data.hash-differs",
-    when: "when two differ",
-    observation: withMember(withDown(WELL, "a"), "c", { hash: OTHER }),
-    says: "critical",
-    text: "no majority",
-  },
-  {
-    finding: "data.hash-differs",
-    when: "when c was compacted in between",
-    observation: withMember(WELL, "c", { hash: { ...OTHER, compactRevision: HASH.compactRevision + 1 } }),
-    says: "fine",
-  },
-  {
-    finding: "data.hash-differs",
-    when: "without hashes",
-    observation: withMember(WELL, "all", { hash: undefined }),
-    says: "missing",
-  },
-];
+testFinding("data.corrupt-alarm", [
+  [
+    "with an alarm for c of etcd",
+    withMember(WELL, "a", { alarms: ALARM }),
+    "critical",
+    { subject: "c", text: "alarm disarm" },
+  ],
+  [
+    "with an alarm for c of Cairn",
+    withMember(CAIRN, "a", { alarms: ALARM }),
+    "critical",
+    { subject: "c", text: "cairn member join --apply" },
+  ],
+  [
+    "with an alarm for c, while b differs",
+    withMember(withMember(WELL, "all", { alarms: ALARM }), "b", { hash: OTHER }),
+    "critical",
+    { subject: "b" },
+  ],
+  [
+    "with an alarm that names nobody",
+    withMember(WELL, "all", { alarms: [{ memberId: "0", alarm: "CORRUPT" }] }),
+    "critical",
+    "endpoint hashkv",
+  ],
+  [
+    "when a member of Cairn has found what it cannot repair",
+    withLog(CAIRN, { "data-corrupt": 1 }),
+    "critical",
+    { subject: "a" },
+  ],
+]);
 
-const OTHERS: readonly FindingCase[] = [
-  { finding: "data.checks-off", when: "on etcd as it comes", observation: WELL, says: "info" },
-  { finding: "data.checks-off", when: "on Cairn", observation: CAIRN, says: "fine" },
-  {
-    finding: "data.checks-off",
-    when: "when nobody shows it",
-    observation: withMetrics(WELL, "all", { etcd_server_feature_enabled: undefined }),
-    says: "missing",
-  },
-  {
-    finding: "data.revision-fell",
-    when: "when the cache is as new",
-    observation: cacheAt(500_050),
-    says: "fine",
-  },
-  {
-    finding: "data.revision-fell",
-    when: "when the cache is ahead",
-    observation: cacheAt(700_000),
-    says: "critical",
-  },
-  {
-    finding: "data.revision-fell",
-    when: "when the history is ahead",
-    observation: {
+testFinding("data.hash-differs", [
+  [
+    "when c differs, and the operator keeps a",
+    { ...withMember(WELL, "c", { hash: OTHER }), decided: { gone: [], keep: "a" } },
+    "critical",
+    { subject: "c", text: "cairn member join --endpoints" },
+  ],
+  [
+    "when the leader differs, and the operator keeps b",
+    { ...withNode(withMember(WELL, "a", { hash: OTHER })), decided: { gone: [], keep: "b" } },
+    "critical",
+    { subject: "a", text: "cairn member join --endpoints=https://10.0.0.2:2379" },
+  ],
+  ["when c ends earlier", olderOnC(7), "critical"],
+  ["when c was read earlier", olderOnC(8), "fine"],
+  ["when two differ", withMember(withDown(WELL, "a"), "c", { hash: OTHER }), "critical", "no majority"],
+  [
+    "when c was compacted in between",
+    withMember(WELL, "c", { hash: { ...OTHER, compactRevision: HASH.compactRevision + 1 } }),
+    "fine",
+  ],
+  ["without hashes", withMember(WELL, "all", { hash: undefined }), "missing"],
+]);
+
+testFinding("data.checks-off", [
+  ["on etcd as it comes", WELL, "info"],
+  ["on Cairn", CAIRN, "fine"],
+  ["when nobody shows it", withMetrics(WELL, "all", { etcd_server_feature_enabled: undefined }), "missing"],
+]);
+
+testFinding("data.revision-fell", [
+  ["when the cache is as new", cacheAt(500_050), "fine"],
+  ["when the cache is ahead", cacheAt(700_000), "critical"],
+  [
+    "when the history is ahead",
+    {
       ...WELL,
       history: {
         url: "http://prometheus",
         series: { "etcd_debugging_mvcc_current_revision{}": [[Date.parse(TAKEN_AT) / 1000 - 600, 900_000]] },
       },
     },
-    says: "critical",
-  },
-  {
-    finding: "data.revision-fell",
-    when: "when the log began with a snapshot today",
-    observation: withMetrics(withStatus(WELL, "all", { raftIndex: 900 }), "all", {
-      process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 - 600,
-    }),
-    says: "warning",
-  },
-  {
-    finding: "data.revision-fell",
-    when: "when the API server has followed today's restore",
-    observation: withMetrics(withStatus(cacheAt(500_000), "all", { raftIndex: 900 }), "all", {
-      process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 - 600,
-    }),
-    says: "info",
-  },
-  { finding: "data.revision-fell", when: "without an earlier revision", observation: WELL, says: "missing" },
-  {
-    finding: "data.revision-fell",
-    when: "when the cache is ahead of a store that was emptied",
-    observation: withNode(cacheAt(700_000), { hasKubeadmObjects: false }),
-    says: "fine",
-  },
-  {
-    finding: "data.emptied",
-    when: "with kubeadm's objects",
-    observation: withNode(ALONE, { hasKubeadmObjects: true }),
-    says: "fine",
-  },
-  { finding: "data.emptied", when: "when they were not counted", observation: ALONE, says: "missing" },
-  {
-    finding: "data.emptied",
-    when: "without them, and without a backup",
-    observation: withNode(ALONE, { hasKubeadmObjects: false, snapshots: [] }),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "data.emptied",
-    when: "without them, and the newest backups are damaged or empty",
-    observation: withNode(ALONE, {
+    "critical",
+  ],
+  ["when the log began with a snapshot today", restoredToday(WELL), "warning"],
+  ["when the API server has followed today's restore", restoredToday(cacheAt(500_000)), "info"],
+  ["without an earlier revision", WELL, "missing"],
+  [
+    "when the cache is ahead of a store that was emptied",
+    withNode(cacheAt(700_000), { hasKubeadmObjects: false }),
+    "fine",
+  ],
+]);
+
+testFinding("data.emptied", [
+  ["with kubeadm's objects", withNode(ALONE, { hasKubeadmObjects: true }), "fine"],
+  ["when they were not counted", ALONE, "missing"],
+  [
+    "without them, and without a backup",
+    withNode(ALONE, { hasKubeadmObjects: false, snapshots: [] }),
+    "critical",
+    { subject: "a" },
+  ],
+  [
+    "without them, and the newest backups are damaged or empty",
+    withNode(ALONE, {
       hasKubeadmObjects: false,
       snapshots: [
         { ...BACKUP, path: "/backup/new.db", intact: false },
@@ -202,74 +142,63 @@ const OTHERS: readonly FindingCase[] = [
         { ...BACKUP, path: "/backup/old.db" },
       ],
     }),
-    says: "critical",
-    text: "cairn restore /backup/old.db",
-  },
-  {
-    finding: "data.emptied",
-    when: "when a member has started empty beside its moved directory",
-    observation: withNode(withStatus(ALONE, "a", { revision: 1 }), { spareCopies: [MOVED] }),
-    says: "critical",
-    text: "cairn export --data-dir /var/lib/etcd.bak",
-  },
-  {
-    finding: "data.emptied",
-    when: "when a member was restored beside it",
-    observation: withNode(withStatus(ALONE, "a", { revision: 50, raftIndex: 9, raftTerm: 2 }), {
+    "critical",
+    "cairn restore /backup/old.db",
+  ],
+  [
+    "when a member has started empty beside its moved directory",
+    withNode(withStatus(ALONE, "a", { revision: 1 }), { spareCopies: [MOVED] }),
+    "critical",
+    "cairn export --data-dir /var/lib/etcd.bak",
+  ],
+  [
+    "when a member was restored beside it",
+    withNode(withStatus(ALONE, "a", { revision: 50, raftIndex: 9, raftTerm: 2 }), {
       spareCopies: [MOVED],
     }),
-    says: "missing",
-  },
-  {
-    finding: "data.wal-broken",
-    when: "when it runs again",
-    observation: withLog(WELL, { "wal-broken": 1 }),
-    says: "fine",
-  },
-  {
-    finding: "data.wal-broken",
-    when: "when a cannot start",
-    observation: withLog(withDown(WELL, "a"), { "wal-broken": 1 }),
-    says: "critical",
-    subject: "a",
-    text: "cairn member join --apply --endpoints=https://10.0.0.2:2379",
-  },
-  {
-    finding: "data.wal-broken",
-    when: "when a of Cairn cannot start",
-    observation: withLog(withDown(CAIRN, "a"), { "wal-broken": 1 }),
-    says: "critical",
-    text: "cairn member join",
-  },
-  { finding: "data.wal-broken", when: "without a log", observation: WELL, says: "missing" },
-  {
-    finding: "data.no-snapshot-db",
-    when: "when a cannot start",
-    observation: withLog(withDown(WELL, "a"), { "snapshot-database-missing": 1 }),
-    says: "critical",
-  },
-  { finding: "data.no-snapshot-db", when: "without a log", observation: WELL, says: "missing" },
-  {
-    finding: "data.unsafe-flags",
-    when: "without fsync",
-    observation: withNode(WELL, { flags: { ...FLAGS, "unsafe-no-fsync": "" } }),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "data.unsafe-flags",
-    when: "without the check of changes",
-    observation: withNode(WELL, { flags: { ...FLAGS, "strict-reconfig-check": "false" } }),
-    says: "warning",
-  },
-  {
-    finding: "data.unsafe-flags",
-    when: "with a flag that only the next start has",
-    observation: withNode(WELL, { flags: FLAGS, nextFlags: { ...FLAGS, "force-new-cluster": "true" } }),
-    says: "critical",
-    text: "has in its settings --force-new-cluster",
-  },
-  { finding: "data.unsafe-flags", when: "without flags", observation: WELL, says: "missing" },
-];
+    "missing",
+  ],
+]);
 
-testFindings([...HASHES, ...OTHERS]);
+testFinding("data.wal-broken", [
+  ["when it runs again", withLog(WELL, { "wal-broken": 1 }), "fine"],
+  [
+    "when a cannot start",
+    withLog(withDown(WELL, "a"), { "wal-broken": 1 }),
+    "critical",
+    { subject: "a", text: "cairn member join --apply --endpoints=https://10.0.0.2:2379" },
+  ],
+  [
+    "when a of Cairn cannot start",
+    withLog(withDown(CAIRN, "a"), { "wal-broken": 1 }),
+    "critical",
+    "cairn member join",
+  ],
+  ["without a log", WELL, "missing"],
+]);
+
+testFinding("data.no-snapshot-db", [
+  ["when a cannot start", withLog(withDown(WELL, "a"), { "snapshot-database-missing": 1 }), "critical"],
+  ["without a log", WELL, "missing"],
+]);
+
+testFinding("data.unsafe-flags", [
+  [
+    "without fsync",
+    withNode(WELL, { flags: { ...FLAGS, "unsafe-no-fsync": "" } }),
+    "critical",
+    { subject: "a" },
+  ],
+  [
+    "without the check of changes",
+    withNode(WELL, { flags: { ...FLAGS, "strict-reconfig-check": "false" } }),
+    "warning",
+  ],
+  [
+    "with a flag that only the next start has",
+    withNode(WELL, { flags: FLAGS, nextFlags: { ...FLAGS, "force-new-cluster": "true" } }),
+    "critical",
+    "has in its settings --force-new-cluster",
+  ],
+  ["without flags", WELL, "missing"],
+]);

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { GrownRow } from "../../../../wire/load.ts";
 import type { Observation } from "../../observation.ts";
-import { findingOf } from "../../testing/finding-cases.ts";
+import { findingOf, occurrencesOf } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -24,13 +24,13 @@ function alarmed(kind: Kind, share: number): Observation {
 }
 
 const commands = (observation: Observation): string[] =>
-  findingOf("db.nospace")
-    .check(observation)
-    .occurrences[0]!.fix.flatMap(({ command }) => (command === undefined ? [] : [command]));
+  occurrencesOf("db.nospace", observation)[0]!.fix.flatMap(({ command }) =>
+    command === undefined ? [] : [command],
+  );
 
 test("a full database of etcd is compacted, defragmented with the leader last, and disarmed", () => {
   const observation = alarmed("etcd", 0.99);
-  const [found] = findingOf("db.nospace").check(observation).occurrences;
+  const [found] = occurrencesOf("db.nospace", observation);
   assert.equal(found!.severity, "critical");
   assert.match(found!.evidence[0]!.value, /by b/);
   const words = commands(observation).map((command) =>
@@ -54,7 +54,7 @@ test("the alarm of a Cairn member that is down must be disarmed by hand", () => 
 
 test("on Cairn there is nothing to defragment or to disarm", () => {
   assert.doesNotMatch(commands(alarmed("cairn", 0.99)).join("\n"), /defrag|disarm|physical/);
-  assert.equal(findingOf("db.alarm-stale").check(alarmed("cairn", 0.3)).occurrences[0]!.severity, "warning");
+  assert.equal(occurrencesOf("db.alarm-stale", alarmed("cairn", 0.3))[0]!.severity, "warning");
 });
 
 test("a compaction that has been done is not asked for again, and a huge one goes in steps", () => {
@@ -76,7 +76,7 @@ test("a compaction that has been done is not asked for again, and a huge one goe
 test("an alarm without a full database is reported as stale", () => {
   const observation = alarmed("etcd", 0.3);
   assert.deepEqual(findingOf("db.nospace").check(observation), { occurrences: [] });
-  const [found] = findingOf("db.alarm-stale").check(observation).occurrences;
+  const [found] = occurrencesOf("db.alarm-stale", observation);
   assert.equal(found!.severity, "critical");
   assert.match(found!.fix[0]!.command!, /alarm disarm$/);
 });
@@ -89,7 +89,7 @@ test("Cairn's alarm for a full disk is not reported as a full database", () => {
 
 test("the quota warns before it is reached", () => {
   const severities = [0.5, 0.7, 0.8, 0.9].map(
-    (share) => findingOf("db.quota").check(alarmed("etcd", share)).occurrences[0]?.severity,
+    (share) => occurrencesOf("db.quota", alarmed("etcd", share))[0]?.severity,
   );
   assert.deepEqual(severities, [undefined, "info", "warning", "critical"]);
 });
@@ -99,7 +99,7 @@ test("a small database is full when the next write does not fit", () => {
     dbSizeQuota: 8 * 1024 ** 2,
     dbSize: 7 * 1024 ** 2,
   });
-  assert.equal(findingOf("db.nospace").check(observation).occurrences.length, 1);
+  assert.equal(occurrencesOf("db.nospace", observation).length, 1);
   assert.deepEqual(findingOf("db.alarm-stale").check(observation), { occurrences: [] });
 });
 
@@ -107,7 +107,7 @@ test("the alarm is read from the health page if a member is too busy to return i
   const body = '{"health":"false","reason":"ALARM NOSPACE"}';
   const http = { "/health": { code: 503, body, millis: 3 } };
   const observation = withMember(alarmed("etcd", 1), "all", { alarms: undefined, http });
-  assert.match(findingOf("db.nospace").check(observation).occurrences[0]!.evidence[0]!.value, /a, b, c/);
+  assert.match(occurrencesOf("db.nospace", observation)[0]!.evidence[0]!.value, /a, b, c/);
 });
 
 test("without a status, the quota is not judged", () => {
@@ -127,11 +127,11 @@ test("a full database names what fills it, and has objects deleted first if a co
       { prefix: "/registry/leases/", keys: 9000, writes: 90_000, bytes: 1e6, liveBytes: 1e5 },
       { prefix: "/blobs/", keys: 7000, writes: 7000, bytes, liveBytes },
     ];
-    return findingOf("db.nospace").check({
+    return occurrencesOf("db.nospace", {
       ...alarmed("etcd", 0.99),
       keys: { sinceRevision: 0, prefixes, busiest: [] },
       load: { written: { name: "/blobs/", share: 1 }, writers: { name: "10.0.0.7", share: 1 } },
-    }).occurrences[0]!;
+    })[0]!;
   };
   assert.match(
     full(7 * GIB, 7 * GIB).summary,
@@ -159,7 +159,7 @@ test("only the client of a prefix that is known to have grown is to be stopped",
     const load = { growth: { seconds: 60, prefixes: grown } };
     const observation = { ...alarmed("etcd", 0.99), keys: { prefixes }, load };
     const stopped = ["db.nospace", "db.quota"].map((id) => {
-      const { fix } = findingOf(id).check(observation).occurrences[0]!;
+      const { fix } = occurrencesOf(id, observation)[0]!;
       return /stop the client that \w+ ([^,]+)/.exec(fix.map(({ text }) => text).join())?.[1] ?? "none";
     });
     return [...new Set(stopped)].join();
@@ -173,8 +173,7 @@ test("only the client of a prefix that is known to have grown is to be stopped",
 });
 
 test("Cairn's alarm names a full memory quota or an open snapshot as its cause", () => {
-  const summary = (observation: Observation) =>
-    findingOf("db.nospace").check(observation).occurrences[0]!.summary;
+  const summary = (observation: Observation) => occurrencesOf("db.nospace", observation)[0]!.summary;
   const short = withMetrics(alarmed("cairn", 0.3), "b", { cairn_memory_quota_used_ratio: 1.02 });
   assert.match(summary(short), /the memory limit of b/);
   assert.deepEqual(findingOf("db.alarm-stale").check(short), { occurrences: [] });
@@ -185,8 +184,8 @@ test("Cairn's alarm names a full memory quota or an open snapshot as its cause",
 test("a member that is out of memory needs a larger limit, and does not make the database full", () => {
   const figures = { cairn_memory_quota_used_ratio: 1.5, cairn_memory_needed_bytes: 300 * 2 ** 20 };
   const observation = withMetrics(healthy("cairn"), "b", figures);
-  assert.match(findingOf("mem.out").check(observation).occurrences[0]!.fix[0]!.text, /at least 300 MiB/);
+  assert.match(occurrencesOf("mem.out", observation)[0]!.fix[0]!.text, /at least 300 MiB/);
   assert.deepEqual(findingOf("mem.out").check(healthy("cairn")), { occurrences: [] });
   for (const id of ["db.quota", "db.nospace", "mem.quota"])
-    assert.deepEqual(findingOf(id).check(observation).occurrences, [], id);
+    assert.deepEqual(occurrencesOf(id, observation), [], id);
 });

@@ -3,9 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Finding } from "../../finding.ts";
 import type { KeysView, Observation } from "../../observation.ts";
-import { findingOf } from "../../testing/finding-cases.ts";
+import { findingOf, occurrencesOf } from "../../testing/finding-cases.ts";
 import {
   healthy,
   TAKEN_AT,
@@ -60,27 +59,19 @@ const uncompacted = (minutes: number, kept: number, dbSize: number): Observation
 const small = (share: number): Observation =>
   withKubernetes(withStatus(etcd, "all", { dbSizeQuota: 2 * GIB, dbSize: share * 2 * GIB }));
 
-const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
-  [findingOf("db.full-soon"), growing, "- warning"],
-  [findingOf("db.full-soon"), history(2, 6 * GIB), "- critical"],
-  [findingOf("db.fragmented"), withStatus(etcd, "c", { dbSizeInUse: 1e7 }), "c warning"],
-  [findingOf("db.defrag-running"), withMetrics(etcd, "c", { etcd_disk_defrag_inflight: 1 }), "c info"],
-  [findingOf("db.compaction-missing"), uncompacted(20, 50_000, 1e8), "- warning"],
-  [findingOf("db.compaction-missing"), uncompacted(90, 50_000, 5 * GIB), "- critical"],
-  [findingOf("db.compaction-slow"), withTimes(etcd, "a", TOTAL, 3000), "a info"],
+const CASES: readonly (readonly [id: string, Observation, expected: string])[] = [
+  ["db.full-soon", growing, "- warning"],
+  ["db.full-soon", history(2, 6 * GIB), "- critical"],
+  ["db.fragmented", withStatus(etcd, "c", { dbSizeInUse: 1e7 }), "c warning"],
+  ["db.defrag-running", withMetrics(etcd, "c", { etcd_disk_defrag_inflight: 1 }), "c info"],
+  ["db.compaction-missing", uncompacted(20, 50_000, 1e8), "- warning"],
+  ["db.compaction-missing", uncompacted(90, 50_000, 5 * GIB), "- critical"],
+  ["db.compaction-slow", withTimes(etcd, "a", TOTAL, 3000), "a info"],
+  ["db.compaction-slow", withTimes(withTimes(etcd, "a", TOTAL, 3000), "a", PAUSE, 400), "a warning"],
+  ["db.who", { ...etcd, keys: KEYS }, "- info"],
+  ["db.hot-key", { ...etcd, keys: { ...KEYS, busiest: [{ key: "/x", writes: 5000 }] } }, "- warning"],
   [
-    findingOf("db.compaction-slow"),
-    withTimes(withTimes(etcd, "a", TOTAL, 3000), "a", PAUSE, 400),
-    "a warning",
-  ],
-  [findingOf("db.who"), { ...etcd, keys: KEYS }, "- info"],
-  [
-    findingOf("db.hot-key"),
-    { ...etcd, keys: { ...KEYS, busiest: [{ key: "/x", writes: 5000 }] } },
-    "- warning",
-  ],
-  [
-    findingOf("db.prefix-quota"),
+    "db.prefix-quota",
     withMetrics(healthy("cairn"), "all", {
       'cairn_prefix_quota_bytes{prefix="/registry/events/"}': GIB,
       'cairn_prefix_quota_used_bytes{prefix="/registry/events/"}': GIB,
@@ -89,23 +80,19 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
     }),
     "- critical",
   ],
-  [findingOf("db.quota-default"), small(0.1), "- info"],
-  [findingOf("db.quota-default"), small(0.6), "- warning"],
-  [findingOf("config.differs"), withStatus(etcd, "c", { dbSizeQuota: 2 * GIB }), "- warning"],
-  [findingOf("config.differs"), withStatus(etcd, "b", { dbSize: 5e8 }), "- info"],
+  ["db.quota-default", small(0.1), "- info"],
+  ["db.quota-default", small(0.6), "- warning"],
+  ["config.differs", withStatus(etcd, "c", { dbSizeQuota: 2 * GIB }), "- warning"],
+  ["config.differs", withStatus(etcd, "b", { dbSize: 5e8 }), "- info"],
   [
-    findingOf("mem.quota"),
+    "mem.quota",
     withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB, cairn_memory_quota_used_ratio: 0.3 }),
     "b warning",
   ],
-  [findingOf("mem.quota"), withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB }), "b info"],
+  ["mem.quota", withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB }), "b info"],
+  ["mem.out", withMetrics(healthy("cairn"), "b", { cairn_memory_needed_bytes: GIB }), "b critical"],
   [
-    findingOf("mem.out"),
-    withMetrics(healthy("cairn"), "b", { cairn_memory_needed_bytes: GIB }),
-    "b critical",
-  ],
-  [
-    findingOf("req.too-large"),
+    "req.too-large",
     withMetrics(etcd, "a", {
       'grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Txn"}': [0, 3],
     }),
@@ -113,16 +100,15 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
   ],
 ];
 
-for (const [finding, observation, expected] of CASES)
-  test(`${finding.id}: ${expected}`, () => {
-    const found = finding.check(observation).occurrences;
-    assert.deepEqual(
-      found.map(({ subject = "-", severity }) => `${subject} ${severity}`),
-      [expected],
+for (const [id, observation, expected] of CASES)
+  test(`${id}: ${expected}`, () => {
+    const found = occurrencesOf(id, observation).map(
+      ({ subject = "-", severity }) => `${subject} ${severity}`,
     );
+    assert.deepEqual(found, [expected]);
   });
 
-const FINDINGS = new Set(CASES.map(([finding]) => finding));
+const FINDINGS = new Set(CASES.map(([id]) => findingOf(id)));
 
 test("a finding without its data reports that it is missing, instead of passing", () => {
   const observation = withMember(etcd, "all", { metrics: undefined, status: undefined, hash: undefined });
@@ -132,13 +118,12 @@ test("a finding without its data reports that it is missing, instead of passing"
 
 test("Cairn has nothing to defragment", () => {
   const observation = withStatus(healthy("cairn"), "c", { dbSize: 1e9, dbSizeInUse: 1e7 });
-  for (const finding of [findingOf("db.fragmented")])
-    assert.deepEqual(finding.check(observation).occurrences, []);
+  assert.deepEqual(occurrencesOf("db.fragmented", observation), []);
 });
 
 test("what fills the database is named with advice for its kind", () => {
-  const [found] = findingOf("db.who").check({ ...etcd, keys: KEYS }).occurrences;
+  const [found] = occurrencesOf("db.who", { ...etcd, keys: KEYS });
   assert.equal(found!.summary, "90 % of the writes since the last compaction went to /registry/events/");
-  assert.deepEqual(findingOf("db.hot-key").check({ ...etcd, keys: KEYS }).occurrences, []);
+  assert.deepEqual(occurrencesOf("db.hot-key", { ...etcd, keys: KEYS }), []);
   assert.match(found!.fix[0]!.text, /--event-ttl/);
 });

@@ -3,9 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Finding } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { findingOf, repairOf } from "../../testing/finding-cases.ts";
+import { findingOf, occurrencesOf, repairOf } from "../../testing/finding-cases.ts";
 import {
   healthy,
   withDown,
@@ -29,60 +28,48 @@ const isolated = withLog(withDown(healthy(), "a"), { "disk-full": 2 });
 const waitingForValues = (seconds: number): Observation =>
   withMetrics(healthy("cairn"), "b", { cairn_cold_read_wait_seconds_sum: [0, seconds] });
 
-const CASES: readonly (readonly [Finding, Observation, severities: string])[] = [
-  [diskFsyncSlow, withTimes(healthy(), "b", FSYNC, 0.03), "b info"],
-  [diskFsyncSlow, withTimes(healthy(), "b", FSYNC, 0.12), "b critical"],
-  [diskFsyncSlow, withTimes(healthy(), "b", FSYNC, 0.06), "b warning"],
-  [findingOf("disk.fsync-stall"), withTimes(healthy(), "c", FSYNC, 2, 1), "c warning"],
-  [findingOf("disk.fsync-stall"), withTimes(healthy(), "c", FSYNC, 2, 4), "c critical"],
+const CASES: readonly (readonly [id: string, Observation, severities: string])[] = [
+  ["disk.fsync-slow", withTimes(healthy(), "b", FSYNC, 0.03), "b info"],
+  ["disk.fsync-slow", withTimes(healthy(), "b", FSYNC, 0.12), "b critical"],
+  ["disk.fsync-slow", withTimes(healthy(), "b", FSYNC, 0.06), "b warning"],
+  ["disk.fsync-stall", withTimes(healthy(), "c", FSYNC, 2, 1), "c warning"],
+  ["disk.fsync-stall", withTimes(healthy(), "c", FSYNC, 2, 4), "c critical"],
+  ["disk.fsync-stall", withMetrics(healthy("cairn"), "a", { cairn_disk_stalled_seconds: 4 }), "a critical"],
+  ["disk.fsync-stall", withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
   [
-    findingOf("disk.fsync-stall"),
-    withMetrics(healthy("cairn"), "a", { cairn_disk_stalled_seconds: 4 }),
-    "a critical",
-  ],
-  [findingOf("disk.fsync-stall"), withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
-  [
-    findingOf("member.degraded"),
+    "member.degraded",
     withMetrics(healthy("cairn"), "b", { 'cairn_member_degraded{resource="disk"}': 1 }),
     "b warning",
   ],
-  [findingOf("disk.commit-slow"), withTimes(healthy(), "c", COMMIT, 0.12), "c warning"],
-  [findingOf("disk.commit-slow"), withTimes(healthy("cairn"), "c", COMMIT, 1), "c critical"],
-  [findingOf("disk.cold-reads"), waitingForValues(3), "b info"],
-  [findingOf("disk.cold-reads"), waitingForValues(300), "b warning"],
-  [findingOf("disk.full"), onVolume({ bytesFree: 0.15 * volume.bytes }), "a info"],
-  [findingOf("disk.full"), onVolume({ bytesFree: 0.07 * volume.bytes }), "a warning"],
-  [findingOf("disk.full"), onVolume({ bytesFree: 0 }), "a critical"],
-  [findingOf("disk.full"), isolated, "a critical"],
-  [findingOf("disk.full"), withMetrics(healthy("cairn"), "b", { cairn_device_full: 1 }), "b critical"],
-  [findingOf("disk.inodes"), onVolume({ inodesFree: 100 }), "a critical"],
-  [findingOf("disk.kind"), onVolume({ type: "tmpfs" }), "a critical"],
-  [findingOf("disk.kind"), onVolume({ type: "overlay" }), "a warning"],
-  [
-    findingOf("disk.wal-growth"),
-    here({ files: { walFiles: 40, walBytes: 40 * 64e6, snapBytes: 1e8 } }),
-    "a warning",
-  ],
-  [
-    findingOf("disk.wal-growth"),
-    here({ files: { walFiles: 5, walBytes: 3e8, snapBytes: 5e9 } }),
-    "a warning",
-  ],
-  [findingOf("disk.lock"), withLog(withDown(healthy(), "a"), { "database-locked": 1 }), "a critical"],
-  [findingOf("disk.lock"), withLog(withDown(healthy(), "a"), { "directory-denied": 1 }), "a critical"],
-  [findingOf("disk.read-only"), onVolume({ readOnly: true }), "a critical"],
-  [findingOf("disk.read-only"), withLog(healthy(), { "disk-error": 1 }), "a critical"],
+  ["disk.commit-slow", withTimes(healthy(), "c", COMMIT, 0.12), "c warning"],
+  ["disk.commit-slow", withTimes(healthy("cairn"), "c", COMMIT, 1), "c critical"],
+  ["disk.cold-reads", waitingForValues(3), "b info"],
+  ["disk.cold-reads", waitingForValues(300), "b warning"],
+  ["disk.full", onVolume({ bytesFree: 0.15 * volume.bytes }), "a info"],
+  ["disk.full", onVolume({ bytesFree: 0.07 * volume.bytes }), "a warning"],
+  ["disk.full", onVolume({ bytesFree: 0 }), "a critical"],
+  ["disk.full", isolated, "a critical"],
+  ["disk.full", withMetrics(healthy("cairn"), "b", { cairn_device_full: 1 }), "b critical"],
+  ["disk.inodes", onVolume({ inodesFree: 100 }), "a critical"],
+  ["disk.kind", onVolume({ type: "tmpfs" }), "a critical"],
+  ["disk.kind", onVolume({ type: "overlay" }), "a warning"],
+  ["disk.wal-growth", here({ files: { walFiles: 40, walBytes: 40 * 64e6, snapBytes: 1e8 } }), "a warning"],
+  ["disk.wal-growth", here({ files: { walFiles: 5, walBytes: 3e8, snapBytes: 5e9 } }), "a warning"],
+  ["disk.lock", withLog(withDown(healthy(), "a"), { "database-locked": 1 }), "a critical"],
+  ["disk.lock", withLog(withDown(healthy(), "a"), { "directory-denied": 1 }), "a critical"],
+  ["disk.read-only", onVolume({ readOnly: true }), "a critical"],
+  ["disk.read-only", withLog(healthy(), { "disk-error": 1 }), "a critical"],
 ];
 
-for (const [finding, observation, expected] of CASES)
-  test(`${finding.id}: ${expected}`, () => {
-    const found = finding
-      .check(observation)
-      .occurrences.map(({ subject, severity }) => `${subject} ${severity}`);
+for (const [id, observation, expected] of CASES)
+  test(`${id}: ${expected}`, () => {
+    const found = occurrencesOf(id, observation).map(
+      ({ subject = "-", severity }) => `${subject} ${severity}`,
+    );
     assert.deepEqual(found, [expected]);
   });
 
-const FINDINGS = new Set(CASES.map(([finding]) => finding));
+const FINDINGS = new Set(CASES.map(([id]) => findingOf(id)));
 
 test("a finding without its data reports that it is missing, instead of passing", () => {
   const observation = withMember(healthy(), "all", { metrics: undefined });
@@ -175,8 +162,8 @@ test("disk.fsync-slow states the exact time of a disk that is always slow, and a
 
 test("a volume without inodes is not called full", () => {
   const observation = withLog(withDown(onVolume({ inodesFree: 0 }), "a"), { "disk-full": 2 });
-  assert.deepEqual(findingOf("disk.full").check(observation).occurrences, []);
-  assert.match(findingOf("disk.inodes").check(observation).occurrences[0]!.summary, /run out of inodes/);
+  assert.deepEqual(occurrencesOf("disk.full", observation), []);
+  assert.match(occurrencesOf("disk.inodes", observation)[0]!.summary, /run out of inodes/);
 });
 
 test("pages that Btrfs rejects lead to a recovery, and other I/O errors to a new disk", () => {
@@ -191,7 +178,7 @@ test("pages that Btrfs rejects lead to a recovery, and other I/O errors to a new
   } as const;
   const joins = [{ type: "btrfs" }, { type: "btrfs", readOnly: true }, { type: "ext4" }].map((changes) => {
     const observation = withDown(here({ filesystem: { ...volume, ...changes }, directory }), "a");
-    const { fix } = findingOf("disk.read-only").check(observation).occurrences[0]!;
+    const { fix } = occurrencesOf("disk.read-only", observation)[0]!;
     return fix.some(({ command }) => command?.startsWith("cairn member join"));
   });
   assert.deepEqual(joins, [true, false, false]);

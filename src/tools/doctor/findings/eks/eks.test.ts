@@ -5,10 +5,9 @@ import { test } from "node:test";
 import { diagnose } from "../../diagnose.ts";
 import type { EksAnswers, EksCluster, EksLogs, EksUpdate } from "../../facts/eks-facts.ts";
 import { HEALTH_CODES } from "../../facts/eks-health-codes.ts";
-import type { Severity } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
 import { WEBHOOK_TIME } from "../../symptoms/api-time.ts";
-import { type FindingCase, findingOf, repairOf, testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, findingOf, repairOf, testFinding } from "../../testing/finding-cases.ts";
 import { type EksChanges, healthyEks, replica, withCloudWatch, withEks } from "../../testing/observe-eks.ts";
 
 const SEEN = healthyEks();
@@ -36,188 +35,176 @@ function searched(logs: Partial<EksLogs>): Observation {
   return answer({ GetQueryResults: { minutes: 15, clients, refused: [], storage: [], ...logs } });
 }
 
-/** [finding, when, seen, says, text] */
-type Row = readonly [string, string, Observation, FindingCase["says"], string?];
-const ROWS: readonly Row[] = [
-  ["eks.status", "when creating it failed", cluster({ status: "FAILED" }), "critical", CASE],
-  ["eks.status", "when it is pending", cluster({ status: "PENDING" }), "critical"],
-  [
-    "eks.update-running",
-    "during an update",
-    update({ status: "InProgress", createdAt: ago(3) }),
-    "info",
-    "ConfigUpdate",
+const CASES: Readonly<Record<string, readonly FindingCase[]>> = {
+  "eks.status": [
+    ["when creating it failed", cluster({ status: "FAILED" }), "critical", CASE],
+    ["when it is pending", cluster({ status: "PENDING" }), "critical"],
   ],
-  [
-    "eks.update-running",
-    "during an update that is felt",
-    offline(update({ status: "InProgress" })),
-    "warning",
+  "eks.update-running": [
+    ["during an update", update({ status: "InProgress", createdAt: ago(3) }), "info", "ConfigUpdate"],
+    ["during an update that is felt", offline(update({ status: "InProgress" })), "warning"],
   ],
-  [
-    "eks.after-update",
-    "when failures followed an update",
-    withCloudWatch(update({ createdAt: ago(45) }), { apiserver_request_total_5XX: failing }),
-    "warning",
-    "ConfigUpdate",
+  "eks.after-update": [
+    [
+      "when failures followed an update",
+      withCloudWatch(update({ createdAt: ago(45) }), { apiserver_request_total_5XX: failing }),
+      "warning",
+      "ConfigUpdate",
+    ],
+    [
+      "when failures came before it",
+      withCloudWatch(update({ createdAt: ago(10) }), { apiserver_request_total_5XX: failing }),
+      "fine",
+    ],
+    ["without metrics", answer({ GetMetricData: undefined }), "missing"],
   ],
-  [
-    "eks.after-update",
-    "when failures came before it",
-    withCloudWatch(update({ createdAt: ago(10) }), { apiserver_request_total_5XX: failing }),
-    "fine",
+  "eks.db-size": [
+    ["at 60 %", watch({ [IN_USE]: 9.6 * GIB }), "fine"],
+    ["at 70 %", watch({ [IN_USE]: 11.2 * GIB }), "warning", "11 GiB of at most 16 GiB"],
+    ["at 85 %", watch({ [IN_USE]: 13.6 * GIB }), "critical"],
+    [
+      "when it is full within a day",
+      watch({ [IN_USE]: Array.from({ length: 180 }, (_, at) => (2 + at / 100) * GIB) }),
+      "warning",
+      "full in",
+    ],
+    ["without the tier's limit", answer({ DescribeClusterVersions: undefined }), "missing"],
   ],
-  ["eks.after-update", "without metrics", answer({ GetMetricData: undefined }), "missing"],
-  ["eks.db-size", "at 60 %", watch({ [IN_USE]: 9.6 * GIB }), "fine"],
-  ["eks.db-size", "at 70 %", watch({ [IN_USE]: 11.2 * GIB }), "warning", "11 GiB of at most 16 GiB"],
-  ["eks.db-size", "at 85 %", watch({ [IN_USE]: 13.6 * GIB }), "critical"],
-  [
-    "eks.db-size",
-    "when it is full within a day",
-    watch({ [IN_USE]: Array.from({ length: 180 }, (_, at) => (2 + at / 100) * GIB) }),
-    "warning",
-    "full in",
+  "eks.db-read-only": [
+    ["when it is full", watch({ [IN_USE]: 16 * GIB }), "critical", "eventTtl=10m"],
+    [
+      "when the API server says so",
+      {
+        ...SEEN,
+        kubernetes: { server: "s", replicas: [replica(500, "etcdserver: mvcc: database space exceeded")] },
+      },
+      "critical",
+    ],
+    ["without a size", answer({ GetMetricData: {} }), "missing"],
   ],
-  ["eks.db-size", "without the tier's limit", answer({ DescribeClusterVersions: undefined }), "missing"],
-  ["eks.db-read-only", "when it is full", watch({ [IN_USE]: 16 * GIB }), "critical", "eventTtl=10m"],
-  [
-    "eks.db-read-only",
-    "when the API server says so",
-    {
-      ...SEEN,
-      kubernetes: { server: "s", replicas: [replica(500, "etcdserver: mvcc: database space exceeded")] },
-    },
-    "critical",
+  "eks.db-objects": [
+    [
+      "when events fill it",
+      {
+        ...watch({ [IN_USE]: 12 * GIB }),
+        kubernetes: { server: "s", replicas: [], objects: { events: 900_000, pods: 9 } },
+      },
+      "warning",
+      "events has the most objects",
+    ],
+    ["without numbers of objects", watch({ [IN_USE]: 12 * GIB }), "missing"],
   ],
-  ["eks.db-read-only", "without a size", answer({ GetMetricData: {} }), "missing"],
-  [
-    "eks.db-objects",
-    "when events fill it",
-    {
-      ...watch({ [IN_USE]: 12 * GIB }),
-      kubernetes: { server: "s", replicas: [], objects: { events: 900_000, pods: 9 } },
-    },
-    "warning",
-    "events has the most objects",
+  "eks.seats": [
+    [
+      "at 70 % of its seats",
+      watch({ apiserver_flowcontrol_current_executing_seats: 1400 }),
+      "warning",
+      "2000",
+    ],
+    ["at 90 % of its seats", watch({ apiserver_flowcontrol_current_executing_seats: 1800 }), "critical"],
+    [
+      "on a tier without guaranteed seats",
+      cluster({ controlPlaneScalingConfig: { tier: "standard" } }),
+      "missing",
+    ],
   ],
-  ["eks.db-objects", "without numbers of objects", watch({ [IN_USE]: 12 * GIB }), "missing"],
-  [
-    "eks.seats",
-    "at 70 % of its seats",
-    watch({ apiserver_flowcontrol_current_executing_seats: 1400 }),
-    "warning",
-    "2000",
+  "eks.throttled": [
+    ["when it refuses every minute", watch({ apiserver_request_total_429: 3 }), "warning"],
+    ["when it refused once", watch({ apiserver_request_total_429: [0, 0, 0, 9, 0, 0, 0] }), "fine"],
   ],
-  [
-    "eks.seats",
-    "at 90 % of its seats",
-    watch({ apiserver_flowcontrol_current_executing_seats: 1800 }),
-    "critical",
+  "eks.errors": [
+    ["when 0.5 % fail", watch({ apiserver_request_total_5XX: 30 }), "warning", CASE],
+    ["when 5 % fail", watch({ apiserver_request_total_5XX: 300 }), "critical"],
   ],
-  [
-    "eks.seats",
-    "on a tier without guaranteed seats",
-    cluster({ controlPlaneScalingConfig: { tier: "standard" } }),
-    "missing",
+  "eks.latency": [
+    [
+      "when writes are slow",
+      watch({ apiserver_request_duration_seconds_PUT_P99: 3 }),
+      "warning",
+      "PUT 3.0 s",
+    ],
+    ["when lists take 20 s", watch({ apiserver_request_duration_seconds_LIST_P99: 20 }), "fine"],
   ],
-  ["eks.throttled", "when it refuses every minute", watch({ apiserver_request_total_429: 3 }), "warning"],
-  [
-    "eks.throttled",
-    "when it refused once",
-    watch({ apiserver_request_total_429: [0, 0, 0, 9, 0, 0, 0] }),
-    "fine",
+  "eks.webhook-slow": [
+    ["at 2 s", watch({ [WEBHOOK_TIME]: 2 }), "warning"],
+    ["at 9 s", watch({ [WEBHOOK_TIME]: 9 }), "critical"],
   ],
-  ["eks.errors", "when 0.5 % fail", watch({ apiserver_request_total_5XX: 30 }), "warning", CASE],
-  ["eks.errors", "when 5 % fail", watch({ apiserver_request_total_5XX: 300 }), "critical"],
-  [
-    "eks.latency",
-    "when writes are slow",
-    watch({ apiserver_request_duration_seconds_PUT_P99: 3 }),
-    "warning",
-    "PUT 3.0 s",
+  "eks.metric-gap": [
+    ["when nothing arrives", answer({ GetMetricData: {} }), "warning"],
+    ["on a cluster of an hour ago", withEks(cluster({ createdAt: ago(30) }), { GetMetricData: {} }), "fine"],
   ],
-  ["eks.latency", "when lists take 20 s", watch({ apiserver_request_duration_seconds_LIST_P99: 20 }), "fine"],
-  ["eks.webhook-slow", "at 2 s", watch({ [WEBHOOK_TIME]: 2 }), "warning"],
-  ["eks.webhook-slow", "at 9 s", watch({ [WEBHOOK_TIME]: 9 }), "critical"],
-  ["eks.metric-gap", "when nothing arrives", answer({ GetMetricData: {} }), "warning"],
-  [
-    "eks.metric-gap",
-    "on a cluster of an hour ago",
-    withEks(cluster({ createdAt: ago(30) }), { GetMetricData: {} }),
-    "fine",
+  "eks.aws-event": [
+    [
+      "with an open issue",
+      answer({
+        DescribeEvents: [
+          { arn: "a", eventTypeCode: "AWS_EKS_ISSUE", eventTypeCategory: "issue", statusCode: "open" },
+        ],
+      }),
+      "warning",
+    ],
+    [
+      "with planned work",
+      answer({ DescribeEvents: [{ eventTypeCategory: "scheduledChange", statusCode: "upcoming" }] }),
+      "info",
+    ],
   ],
-  [
-    "eks.aws-event",
-    "with an open issue",
-    answer({
-      DescribeEvents: [
-        { arn: "a", eventTypeCode: "AWS_EKS_ISSUE", eventTypeCategory: "issue", statusCode: "open" },
-      ],
+  "eks.unreachable": [
+    ["when no connection comes about", offline(SEEN), "critical", CASE],
+    [
+      "when only some addresses may connect",
+      offline(cluster({ resourcesVpcConfig: { publicAccessCidrs: ["192.0.2.0/24"] } })),
+      "critical",
+      "checkip",
+    ],
+  ],
+  "eks.log-clients": [
+    ["with the heaviest", searched({}), "info", "scanner/v1 (list)"],
+    ["without a search of the logs", SEEN, "missing"],
+  ],
+  "eks.log-storage": [
+    [
+      "when requests time out",
+      searched({ storage: [{ text: "request timed out", times: 30 }] }),
+      "warning",
+      CASE,
+    ],
+    [
+      "when the database is full",
+      searched({ storage: [{ text: "mvcc: database space exceeded", times: 1 }] }),
+      "critical",
+      "eventTtl=10m",
+    ],
+    [
+      "when clients resume old watches",
+      searched({ storage: [{ text: "mvcc: required revision has been compacted", times: 500 }] }),
+      "fine",
+    ],
+  ],
+  "eks.health": [
+    ...Object.keys(HEALTH_CODES).map((code): FindingCase => {
+      const issues = [{ code, message: "why", resourceIds: ["r-1"] }];
+      return [
+        `for ${code}`,
+        cluster({ health: { issues } }),
+        code === "Other" ? "warning" : "critical",
+        code,
+      ];
     }),
-    "warning",
+    [
+      "for a code of the future",
+      cluster({ health: { issues: [{ code: "constructor" }] } }),
+      "warning",
+      "constructor",
+    ],
   ],
-  [
-    "eks.aws-event",
-    "with planned work",
-    answer({ DescribeEvents: [{ eventTypeCategory: "scheduledChange", statusCode: "upcoming" }] }),
-    "info",
-  ],
-  ["eks.unreachable", "when no connection comes about", offline(SEEN), "critical", CASE],
-  [
-    "eks.unreachable",
-    "when only some addresses may connect",
-    offline(cluster({ resourcesVpcConfig: { publicAccessCidrs: ["192.0.2.0/24"] } })),
-    "critical",
-    "checkip",
-  ],
-  ["eks.log-clients", "with the heaviest", searched({}), "info", "scanner/v1 (list)"],
-  ["eks.log-clients", "without a search of the logs", SEEN, "missing"],
-  [
-    "eks.log-storage",
-    "when requests time out",
-    searched({ storage: [{ text: "request timed out", times: 30 }] }),
-    "warning",
-    CASE,
-  ],
-  [
-    "eks.log-storage",
-    "when the database is full",
-    searched({ storage: [{ text: "mvcc: database space exceeded", times: 1 }] }),
-    "critical",
-    "eventTtl=10m",
-  ],
-  [
-    "eks.log-storage",
-    "when clients resume old watches",
-    searched({ storage: [{ text: "mvcc: required revision has been compacted", times: 500 }] }),
-    "fine",
-  ],
-  ...Object.keys(HEALTH_CODES).map((code): Row => {
-    const says: Severity = code === "Other" ? "warning" : "critical";
-    return [
-      "eks.health",
-      `for ${code}`,
-      cluster({ health: { issues: [{ code, message: "why", resourceIds: ["r-1"] }] } }),
-      says,
-      code,
-    ];
-  }),
-  [
-    "eks.health",
-    "for a code of the future",
-    cluster({ health: { issues: [{ code: "constructor" }] } }),
-    "warning",
-    "constructor",
-  ],
-];
+};
 
-testFindings(
-  ROWS.map(([finding, when, observation, says, text = ""]) => ({ finding, when, observation, says, text })),
-);
+for (const [id, cases] of Object.entries(CASES)) testFinding(id, cases);
 
 test("nothing is judged without AWS's answers", () => {
   const silent = withEks(SEEN, Object.fromEntries(Object.keys(ANSWERS).map((name) => [name, undefined])));
-  for (const finding of new Set(ROWS.map(([id]) => findingOf(id)))) {
+  for (const finding of Object.keys(CASES).map(findingOf)) {
     const { occurrences, missing = [] } = finding.check(silent);
     assert.deepEqual([occurrences.length, missing.length > 0], [0, true], finding.id);
     assert.equal(

@@ -2,14 +2,15 @@
 // small observations.
 import type { Severity } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
-  withKubernetes,
+  withApiMetrics,
   withMember,
   withMetrics,
   withNode,
   withStatus,
+  withUptime,
 } from "../../testing/observe.ts";
 
 const WELL = healthy();
@@ -78,41 +79,28 @@ const COUNTED: readonly (readonly [id: string, Severity, Values])[] = [
   ],
 ];
 
-const counted = COUNTED.map(
-  ([finding, says, values]): FindingCase => ({
-    finding,
-    when: `with ${Object.keys(values)[0]!.replace(/\{.*/, "")} ${Object.values(values)[0]}`,
-    observation: withMetrics(WELL, "b", values),
-    says,
-    ...(finding === "writes.flood" ? {} : { subject: "b" }),
-  }),
-);
-const common = [...new Set(COUNTED.map(([finding]) => finding))].flatMap((finding): FindingCase[] => [
-  { finding, when: "in a healthy cluster", observation: WELL, says: "fine" },
-  { finding, when: "without metrics", observation: DARK, says: "missing" },
-]);
+for (const [id, says, values] of COUNTED) {
+  const when = `with ${Object.keys(values)[0]!.replace(/\{.*/, "")} ${Object.values(values)[0]}`;
+  testFinding(id, [
+    [when, withMetrics(WELL, "b", values), says, id === "writes.flood" ? "" : { subject: "b" }],
+  ]);
+}
 
+for (const id of new Set(COUNTED.map(([id]) => id)))
+  testFinding(id, [
+    ["in a healthy cluster", WELL, "fine"],
+    ["without metrics", DARK, "missing"],
+  ]);
+
+const justStarted = (observation: Observation): Observation => withUptime(observation, "a", 20);
 const cgroup = withNode(WELL).node!.cgroup!;
-const events = (first: number, last: number): Observation =>
-  withKubernetes(WELL, {
-    replicas: [
-      {
-        reached: true,
-        http: {},
-        metrics: {
-          first: {
-            'apiserver_request_duration_seconds_count{resource="events",verb="POST"}': 0,
-            'apiserver_request_duration_seconds_count{resource="pods",verb="PATCH"}': 0,
-          },
-          last: {
-            'apiserver_request_duration_seconds_count{resource="events",verb="POST"}': first,
-            'apiserver_request_duration_seconds_count{resource="pods",verb="PATCH"}': last,
-          },
-          seconds: 5,
-        },
-      },
-    ],
-  });
+const events = (created: number, patched: number): Observation => {
+  const last = {
+    'apiserver_request_duration_seconds_count{resource="events",verb="POST"}': created,
+    'apiserver_request_duration_seconds_count{resource="pods",verb="PATCH"}': patched,
+  };
+  return withApiMetrics(WELL, last);
+};
 const stuck = (retransmits: number): Observation =>
   withNode(WELL, { stuckConnections: [{ remote: "10.0.0.3:2379", retransmits }] });
 const container = (restarts: number, livenessPath: string): Observation =>
@@ -123,115 +111,92 @@ const refusing = withMetrics(WELL, "b", {
     [0, 900],
 });
 
-const AROUND: readonly FindingCase[] = [
-  {
-    finding: "load.shedding",
-    when: "and names who is shed most now",
-    observation: withMetrics(WELL, "b", {
+testFinding("load.shedding", [
+  [
+    "and names who is shed most now",
+    withMetrics(WELL, "b", {
       'cairn_requests_shed_total{client="earlier",flow="list /a"}': [9000, 9001],
       'cairn_requests_shed_total{client="api@10.0.0.7",flow="other"}': [0, 50],
     }),
-    says: "warning",
-    text: "api@10.0.0.7 (various prefixes)",
-  },
-  {
-    finding: "load.shedding",
-    when: "after a flood",
-    observation: withMetrics(WELL, "b", { 'cairn_requests_shed_total{client="a",flow="other"}': [50, 50] }),
-    says: "fine",
-  },
-  {
-    finding: "load.grpc-errors",
-    when: "when a voter refuses writes",
-    observation: refusing,
-    says: "critical",
-  },
-  {
-    finding: "load.grpc-errors",
-    when: "when a learner refuses writes",
-    observation: withStatus(refusing, "b", { isLearner: true }),
-    says: "fine",
-  },
-  {
-    finding: "cpu.starved",
-    when: "with a CPU limit",
-    observation: withNode(WELL, { cgroup: { ...cgroup, cpuThrottled: 0.3 } }),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "cpu.starved",
-    when: "when the host takes time and heartbeats are late",
-    observation: withNode(withMetrics(WELL, "all", { etcd_server_heartbeat_send_failures_total: [0, 6] }), {
+    "warning",
+    "api@10.0.0.7 (various prefixes)",
+  ],
+  [
+    "after a flood",
+    withMetrics(WELL, "b", { 'cairn_requests_shed_total{client="a",flow="other"}': [50, 50] }),
+    "fine",
+  ],
+]);
+
+testFinding("load.grpc-errors", [
+  ["when a voter refuses writes", refusing, "critical"],
+  ["when a learner refuses writes", withStatus(refusing, "b", { isLearner: true }), "fine"],
+]);
+
+testFinding("cpu.starved", [
+  [
+    "with a CPU limit",
+    withNode(WELL, { cgroup: { ...cgroup, cpuThrottled: 0.3 } }),
+    "critical",
+    { subject: "a" },
+  ],
+  [
+    "when the host takes time and heartbeats are late",
+    withNode(withMetrics(WELL, "all", { etcd_server_heartbeat_send_failures_total: [0, 6] }), {
       cpuSteal: 0.2,
     }),
-    says: "warning",
-  },
-  {
-    finding: "cpu.starved",
-    when: "when the host takes time without harm",
-    observation: withNode(WELL, { cpuSteal: 0.7 }),
-    says: "info",
-  },
-  { finding: "cpu.starved", when: "from elsewhere", observation: WELL, says: "missing" },
-  {
-    finding: "mem.oom",
-    when: "after it was ended",
-    observation: justStarted(withNode(WELL, { cgroup: { ...cgroup, oomKills: 2 } })),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "mem.oom",
-    when: "days after a kill",
-    observation: withNode(WELL, { cgroup: { ...cgroup, oomKills: 2 } }),
-    says: "info",
-  },
-  {
-    finding: "mem.oom",
-    when: "near its limit",
-    observation: withNode(WELL, { cgroup: { ...cgroup, memoryMax: cgroup.memoryBytes * 1.05 } }),
-    says: "warning",
-  },
-  { finding: "mem.oom", when: "from elsewhere", observation: WELL, says: "missing" },
-  { finding: "client.stuck", when: "when one packet was lost", observation: stuck(1), says: "fine" },
-  { finding: "client.stuck", when: "when c is gone", observation: stuck(8), says: "warning", subject: "c" },
-  { finding: "client.stuck", when: "from elsewhere", observation: WELL, says: "missing" },
-  { finding: "events.flood", when: "with few events", observation: events(20, 80), says: "fine" },
-  { finding: "events.flood", when: "with many", observation: events(800, 80), says: "warning" },
-  { finding: "events.flood", when: "without an API server", observation: WELL, says: "missing" },
-  { finding: "probe.kills", when: "with /livez", observation: container(9, "/livez"), says: "fine" },
-  {
-    finding: "probe.kills",
-    when: "with /health",
-    observation: justStarted(container(9, "/health?serializable=true")),
-    says: "critical",
-  },
-  {
-    finding: "probe.kills",
-    when: "days after the last restart",
-    observation: container(9, "/health"),
-    says: "info",
-  },
-  { finding: "probe.kills", when: "from elsewhere", observation: WELL, says: "missing" },
-];
+    "warning",
+  ],
+  ["when the host takes time without harm", withNode(WELL, { cpuSteal: 0.7 }), "info"],
+  ["from elsewhere", WELL, "missing"],
+]);
 
-const withGrants = (grants: number, bytes: number, says: FindingCase["says"]): FindingCase => ({
-  finding: "writes.flood",
-  when: `with ${grants} lease grants among 18,000 writes of ${bytes} bytes`,
-  observation: withMetrics(WELL, "b", {
+testFinding("mem.oom", [
+  [
+    "after it was ended",
+    justStarted(withNode(WELL, { cgroup: { ...cgroup, oomKills: 2 } })),
+    "critical",
+    { subject: "a" },
+  ],
+  ["days after a kill", withNode(WELL, { cgroup: { ...cgroup, oomKills: 2 } }), "info"],
+  [
+    "near its limit",
+    withNode(WELL, { cgroup: { ...cgroup, memoryMax: cgroup.memoryBytes * 1.05 } }),
+    "warning",
+  ],
+  ["from elsewhere", WELL, "missing"],
+]);
+
+testFinding("client.stuck", [
+  ["when one packet was lost", stuck(1), "fine"],
+  ["when c is gone", stuck(8), "warning", { subject: "c" }],
+  ["from elsewhere", WELL, "missing"],
+]);
+
+testFinding("events.flood", [
+  ["with few events", events(20, 80), "fine"],
+  ["with many", events(800, 80), "warning"],
+  ["without an API server", WELL, "missing"],
+]);
+
+testFinding("probe.kills", [
+  ["with /livez", container(9, "/livez"), "fine"],
+  ["with /health", justStarted(container(9, "/health?serializable=true")), "critical"],
+  ["days after the last restart", container(9, "/health"), "info"],
+  ["from elsewhere", WELL, "missing"],
+]);
+
+const withGrants = (grants: number, bytes: number, says: FindingCase[2]): FindingCase => [
+  `with ${grants} lease grants among 18,000 writes of ${bytes} bytes`,
+  withMetrics(WELL, "b", {
     etcd_server_proposals_applied_total: [0, 18_000],
     etcd_disk_wal_write_bytes_total: [0, bytes],
     etcd_debugging_lease_granted_total: [0, grants],
   }),
   says,
-});
-const leased = [withGrants(6000, 2e6, "fine"), withGrants(600, 2e6, "info"), withGrants(6000, 60e6, "info")];
-
-testFindings([...common, ...counted, ...leased, ...AROUND]);
-
-function justStarted(observation: Observation): Observation {
-  return withMetrics(observation, "a", {
-    process_start_time_seconds: Date.parse(observation.takenAt) / 1000 - 20,
-  });
-}
+];
+testFinding("writes.flood", [
+  withGrants(6000, 2e6, "fine"),
+  withGrants(600, 2e6, "info"),
+  withGrants(6000, 60e6, "info"),
+]);

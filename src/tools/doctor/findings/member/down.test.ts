@@ -3,13 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Observation } from "../../observation.ts";
-import { findingOf } from "../../testing/finding-cases.ts";
+import { occurrencesOf } from "../../testing/finding-cases.ts";
 import { healthy, withDown, withLog, withMember, withNode } from "../../testing/observe.ts";
 
 test("a member that refuses connections is started; a silent one is stopped only if the network is not at fault", () => {
   const down = withDown(healthy(), "c");
-  const steps = (error: string) =>
-    findingOf("member.down").check(withMember(down, "c", { error })).occurrences[0]!.fix;
+  const steps = (error: string) => occurrencesOf("member.down", withMember(down, "c", { error }))[0]!.fix;
   assert.equal(steps("connect ECONNREFUSED 10.0.0.3:2379")[0]!.command, "cairn member start --apply");
   const [network, stop] = steps("context deadline exceeded");
   assert.match(network!.text, /^check the network first.*stop nothing/);
@@ -22,15 +21,13 @@ test("a member that responds at its peer port is not started, even if its client
   const survey = [
     { ...members[2]!, state: "waiting", failure, peerPort: { isOpen: true, members } },
   ] as const;
-  const { summary, fix } = findingOf("member.down").check({ ...withDown(healthy(), "c"), survey })
-    .occurrences[0]!;
+  const { summary, fix } = occurrencesOf("member.down", { ...withDown(healthy(), "c"), survey })[0]!;
   assert.equal(summary, "c runs, but its client port is closed");
   assert.ok(!fix.some(({ command }) => command?.includes("member start")));
 });
 
 test('after the quorum is lost, a member that is down is not reported with "no other member may fail"', () => {
-  const summary = (observation: Observation) =>
-    findingOf("member.down").check(observation).occurrences[0]!.summary;
+  const summary = (observation: Observation) => occurrencesOf("member.down", observation)[0]!.summary;
   assert.match(summary(withDown(healthy(), "c")), /no other member may fail/);
   assert.equal(summary(withDown(withDown(healthy(), "c"), "b")), "b does not answer");
 });
@@ -44,11 +41,8 @@ test("a wiped member that leads a cluster of one under another id is neither dow
     status: { ...status!, leader: id, revision: 2 },
   });
   for (const other of ["member.down", "member.advertise", "member.removed-runs"])
-    assert.deepEqual(findingOf(other).check(split).occurrences, [], other);
-  assert.match(
-    findingOf("member.cluster-id").check(split).occurrences[0]!.summary,
-    /split: a is the only member/,
-  );
+    assert.deepEqual(occurrencesOf(other, split), [], other);
+  assert.match(occurrencesOf("member.cluster-id", split)[0]!.summary, /split: a is the only member/);
 });
 
 test("a wiped member that lists only itself is never the source of a restore", () => {
@@ -65,6 +59,6 @@ test("a wiped member that lists only itself is never the source of a restore", (
   const alone = withLog(withNode({ ...down, members: [down.members[0]!] }, { directory }), {
     "member-wiped": 1,
   });
-  const { fix } = findingOf("member.wiped").check(alone).occurrences[0]!;
+  const { fix } = occurrencesOf("member.wiped", alone)[0]!;
   assert.match(fix[1]!.text, /^change nothing yet/);
 });

@@ -3,16 +3,18 @@
 
 import type { Listed } from "../../../host/cluster/peer.ts";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
+import { testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
   withDown,
+  withListed,
   withLog,
   withMember,
   withMetrics,
   withNode,
   withStatus,
+  withUptime,
 } from "../../testing/observe.ts";
 import { leaderFlapping } from "../leader/flapping.ts";
 
@@ -27,11 +29,8 @@ function withList(list: readonly Listed[], observation: Observation = WELL): Obs
 
 const cAs = (changes: Partial<Listed>): readonly Listed[] =>
   LIST.map((member) => (member.name === "c" ? { ...member, ...changes } : member));
-const LEARNER = withList(cAs({ isLearner: true }));
-const young = (observation: Observation): Observation =>
-  withMetrics(observation, "all", {
-    process_start_time_seconds: Date.parse(observation.takenAt) / 1000 - 120,
-  });
+const LEARNER = withListed(WELL, "c", { isLearner: true });
+const young = (observation: Observation): Observation => withUptime(observation, "all", 120);
 const changes = (count: number): Observation =>
   withMetrics(young(WELL), "all", { etcd_server_leader_changes_seen_total: count });
 const NO_LEADER = withStatus(WELL, "all", { leader: "0" });
@@ -39,227 +38,152 @@ const NO_LEADER = withStatus(WELL, "all", { leader: "0" });
 /** Members that are down, on machines that were looked at and have no data. */
 function withoutData(...names: readonly ("b" | "c")[]): Observation {
   const observation = withNode(names.reduce<Observation>((down, name) => withDown(down, name), WELL));
-  return {
-    ...observation,
-    otherNodes: names.map((name) => ({
-      ...observation.node!,
-      memberName: name,
-      hasData: false,
-      snapshots: [],
-    })),
-  };
+  const lost = { ...observation.node!, hasData: false, snapshots: [] };
+  return { ...observation, otherNodes: names.map((memberName) => ({ ...lost, memberName })) };
 }
 
-const QUORUM: readonly FindingCase[] = [
-  {
-    finding: "quorum.lost",
-    when: "with one member left",
-    observation: withDown(withDown(WELL, "b"), "c"),
-    says: "critical",
-  },
-  {
-    finding: "quorum.lost",
-    when: "when a majority has lost its data",
-    observation: withoutData("b", "c"),
-    says: "critical",
-    text: "cairn restore --from-member --apply",
-  },
-  {
-    finding: "quorum.lost",
-    when: "when only c has lost its data",
-    observation: withoutData("c"),
-    says: "fine",
-  },
-  {
-    finding: "quorum.lost",
-    when: "with three members and no leader",
-    observation: withMetrics(NO_LEADER, "all", { etcd_server_has_leader: 0 }),
-    says: "critical",
-  },
-  { finding: "quorum.lost", when: "during an election", observation: NO_LEADER, says: "fine" },
-  { finding: "quorum.lost", when: "when all refuse", observation: NOBODY, says: "critical" },
-  { finding: "quorum.lost", when: "when nobody can be reached", observation: TIMED_OUT, says: "missing" },
-  {
-    finding: "quorum.no-spare",
-    when: "with two of three",
-    observation: withDown(WELL, "a"),
-    says: "warning",
-  },
-  { finding: "quorum.no-spare", when: "without a list", observation: TIMED_OUT, says: "missing" },
-  { finding: leaderFlapping, when: "after the first election", observation: changes(1), says: "fine" },
-  { finding: leaderFlapping, when: "after one more", observation: changes(2), says: "info" },
-  { finding: leaderFlapping, when: "after three more", observation: changes(4), says: "warning" },
-  { finding: leaderFlapping, when: "after five more", observation: changes(6), says: "critical" },
-  {
-    finding: leaderFlapping,
-    when: "when old members count two between the readings",
-    observation: withMetrics(WELL, "all", { etcd_server_leader_changes_seen_total: [40, 42] }),
-    says: "warning",
-  },
-];
+testFinding("quorum.lost", [
+  ["with one member left", withDown(withDown(WELL, "b"), "c"), "critical"],
+  [
+    "when a majority has lost its data",
+    withoutData("b", "c"),
+    "critical",
+    "cairn restore --from-member --apply",
+  ],
+  ["when only c has lost its data", withoutData("c"), "fine"],
+  [
+    "with three members and no leader",
+    withMetrics(NO_LEADER, "all", { etcd_server_has_leader: 0 }),
+    "critical",
+  ],
+  ["during an election", NO_LEADER, "fine"],
+  ["when all refuse", NOBODY, "critical"],
+  ["when nobody can be reached", TIMED_OUT, "missing"],
+]);
 
-const MEMBERS: readonly FindingCase[] = [
-  {
-    finding: "member.down",
-    when: "when c refuses",
-    observation: withDown(WELL, "c"),
-    says: "critical",
-    subject: "c",
-  },
-  {
-    finding: "member.down",
-    when: "when c only serves its metrics",
-    observation: withMember(WELL, "c", { reachable: false, error: "it did not answer in time" }),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "member.unstarted",
-    when: "with one without a name",
-    observation: withList(cAs({ name: "", clientUrls: [] })),
-    says: "warning",
-    text: `member remove ${IDS.c}`,
-  },
-  { finding: "member.even", when: "with two", observation: withList(LIST.slice(0, 2)), says: "warning" },
-  {
-    finding: "member.cluster-id",
-    when: "when c has another",
-    observation: withStatus(WELL, "c", { clusterId: "1234", revision: 1 }),
-    says: "critical",
-    subject: "c",
-    text: "cairn member join --apply",
-  },
-  {
-    finding: "member.cluster-id",
-    when: "when the log names another",
-    observation: withLog(WELL, { "cluster-id-mismatch": 3 }),
-    says: "warning",
-  },
-  {
-    finding: "member.cluster-id",
-    when: "when separate servers have one member id",
-    observation: { ...WELL, members: WELL.members.map((member) => ({ ...member, id: WELL.members[0]!.id })) },
-    says: "critical",
-    text: "are separate clusters",
-  },
-  {
-    finding: "member.cluster-id",
-    when: "when c was wiped, and leads a cluster of one with the same id",
-    observation: {
-      ...WELL,
-      members: WELL.members.map((member) =>
-        member.name === "c"
-          ? {
-              ...member,
-              status: { ...member.status!, leader: member.id, revision: 1 },
-              memberList: LIST.filter(({ id }) => id === member.id),
-            }
-          : member,
-      ),
-    },
-    says: "critical",
-    subject: "c",
-    text: "cairn member join",
-  },
-  {
-    finding: "member.removed-runs",
-    when: "when c is not listed",
-    observation: withList(LIST.slice(0, 2)),
-    says: "warning",
-    subject: "c",
-  },
-  { finding: "member.removed-runs", when: "without a log", observation: WELL, says: "missing" },
-  {
-    finding: "member.wiped",
-    when: "when it runs again",
-    observation: withLog(WELL, { "member-wiped": 2 }),
-    says: "fine",
-  },
-  {
-    finding: "member.wiped",
-    when: "when a has lost its directory",
-    observation: withLog(withDown(WELL, "a"), { "member-wiped": 2 }),
-    says: "critical",
-    subject: "a",
-  },
-  { finding: "member.wiped", when: "without a log", observation: WELL, says: "missing" },
-];
+testFinding("quorum.no-spare", [
+  ["with two of three", withDown(WELL, "a"), "warning"],
+  ["without a list", TIMED_OUT, "missing"],
+]);
 
-const LISTS: readonly FindingCase[] = [
-  {
-    finding: "config.differs",
-    when: "when a thinks that c is a learner",
-    observation: withMember(WELL, "a", { memberList: cAs({ isLearner: true }) }),
-    says: "critical",
-  },
-  {
-    finding: "member.advertise",
-    when: "when c says 127.0.0.1",
-    observation: withList(cAs({ clientUrls: ["https://127.0.0.1:2379"] })),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "member.advertise",
-    when: "when c names a's address",
-    observation: withList(cAs({ clientUrls: ["https://10.0.0.1:2379"] })),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "member.advertise",
-    when: "when c names its address for peers",
-    observation: withList(cAs({ clientUrls: LIST.find(({ name }) => name === "c")!.peerUrls })),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "member.change-refused",
-    when: "when refused",
-    observation: withLog(WELL, { "change-refused": 1 }),
-    says: "info",
-  },
-  { finding: "member.change-refused", when: "without a log", observation: WELL, says: "missing" },
-  {
-    finding: "learner.left",
-    when: "after five days",
-    observation: LEARNER,
-    says: "warning",
-    text: "cairn member join",
-  },
-  {
-    finding: "learner.left",
-    when: "when only its vote is missing",
-    observation: young(LEARNER),
-    says: "warning",
-  },
-  {
-    finding: "learner.left",
-    when: "after two minutes",
-    observation: young(
-      withList([...cAs({ isLearner: true }), { ...LIST[0]!, id: "ddddddddddddddd4", name: "d" }]),
-    ),
-    says: "info",
-  },
-  { finding: "learner.behind", when: "when it has caught up", observation: LEARNER, says: "fine" },
-  {
-    finding: "learner.behind",
-    when: "with half of the log",
-    observation: withStatus(LEARNER, "c", { raftIndex: 300_000 }),
-    says: "warning",
-  },
-  {
-    finding: "learner.behind",
-    when: "with most of a long log",
-    observation: withStatus(LEARNER, "c", { raftIndex: 570_000 }),
-    says: "warning",
-  },
-  {
-    finding: "learner.behind",
-    when: "without a leader",
-    observation: withDown(LEARNER, "b"),
-    says: "missing",
-  },
-];
+testFinding(leaderFlapping, [
+  ["after the first election", changes(1), "fine"],
+  ["after one more", changes(2), "info"],
+  ["after three more", changes(4), "warning"],
+  ["after five more", changes(6), "critical"],
+  [
+    "when old members count two between the readings",
+    withMetrics(WELL, "all", { etcd_server_leader_changes_seen_total: [40, 42] }),
+    "warning",
+  ],
+]);
 
-testFindings([...QUORUM, ...MEMBERS, ...LISTS]);
+testFinding("member.down", [
+  ["when c refuses", withDown(WELL, "c"), "critical", { subject: "c" }],
+  [
+    "when c only serves its metrics",
+    withMember(WELL, "c", { reachable: false, error: "it did not answer in time" }),
+    "warning",
+    { subject: "c" },
+  ],
+]);
+
+testFinding("member.unstarted", [
+  [
+    "with one without a name",
+    withListed(WELL, "c", { name: "", clientUrls: [] }),
+    "warning",
+    `member remove ${IDS.c}`,
+  ],
+]);
+
+testFinding("member.even", [["with two", withList(LIST.slice(0, 2)), "warning"]]);
+
+testFinding("member.cluster-id", [
+  [
+    "when c has another",
+    withStatus(WELL, "c", { clusterId: "1234", revision: 1 }),
+    "critical",
+    { subject: "c", text: "cairn member join --apply" },
+  ],
+  ["when the log names another", withLog(WELL, { "cluster-id-mismatch": 3 }), "warning"],
+  [
+    "when separate servers have one member id",
+    withMember(WELL, "all", { id: IDS.a }),
+    "critical",
+    "are separate clusters",
+  ],
+  [
+    "when c was wiped, and leads a cluster of one with the same id",
+    withMember(withStatus(WELL, "c", { leader: IDS.c, revision: 1 }), "c", { memberList: LIST.slice(2) }),
+    "critical",
+    { subject: "c", text: "cairn member join" },
+  ],
+]);
+
+testFinding("member.removed-runs", [
+  ["when c is not listed", withList(LIST.slice(0, 2)), "warning", { subject: "c" }],
+  ["without a log", WELL, "missing"],
+]);
+
+testFinding("member.wiped", [
+  ["when it runs again", withLog(WELL, { "member-wiped": 2 }), "fine"],
+  [
+    "when a has lost its directory",
+    withLog(withDown(WELL, "a"), { "member-wiped": 2 }),
+    "critical",
+    { subject: "a" },
+  ],
+  ["without a log", WELL, "missing"],
+]);
+
+testFinding("config.differs", [
+  [
+    "when a thinks that c is a learner",
+    withMember(WELL, "a", { memberList: cAs({ isLearner: true }) }),
+    "critical",
+  ],
+]);
+
+testFinding("member.advertise", [
+  [
+    "when c says 127.0.0.1",
+    withListed(WELL, "c", { clientUrls: ["https://127.0.0.1:2379"] }),
+    "warning",
+    { subject: "c" },
+  ],
+  [
+    "when c names a's address",
+    withListed(WELL, "c", { clientUrls: ["https://10.0.0.1:2379"] }),
+    "warning",
+    { subject: "c" },
+  ],
+  [
+    "when c names its address for peers",
+    withListed(WELL, "c", { clientUrls: LIST.find(({ name }) => name === "c")!.peerUrls }),
+    "warning",
+    { subject: "c" },
+  ],
+]);
+
+testFinding("member.change-refused", [
+  ["when refused", withLog(WELL, { "change-refused": 1 }), "info"],
+  ["without a log", WELL, "missing"],
+]);
+
+testFinding("learner.left", [
+  ["after five days", LEARNER, "warning", "cairn member join"],
+  ["when only its vote is missing", young(LEARNER), "warning"],
+  [
+    "after two minutes",
+    young(withList([...cAs({ isLearner: true }), { ...LIST[0]!, id: "ddddddddddddddd4", name: "d" }])),
+    "info",
+  ],
+]);
+
+testFinding("learner.behind", [
+  ["when it has caught up", LEARNER, "fine"],
+  ["with half of the log", withStatus(LEARNER, "c", { raftIndex: 300_000 }), "warning"],
+  ["with most of a long log", withStatus(LEARNER, "c", { raftIndex: 570_000 }), "warning"],
+  ["without a leader", withDown(LEARNER, "b"), "missing"],
+]);

@@ -2,7 +2,7 @@
 // Method: observations, and lines of etcd's log.
 import { logView } from "../../logs/log-view.ts";
 import type { Observation } from "../../observation.ts";
-import { testFindings } from "../../testing/finding-cases.ts";
+import { testFinding } from "../../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withDown, withNode } from "../../testing/observe.ts";
 
 const WELL = withNode(healthy());
@@ -50,92 +50,39 @@ const OBSOLETE = withNode(withDown(WELL, "all"), {
 });
 const USAGE = "x509: certificate specifies an incompatible key usage";
 
-testFindings([
-  {
-    finding: "member.program-at-risk",
-    when: "when Cairn has the place of etcd's program",
-    observation: withNode(healthy("cairn"), {
+testFinding("member.program-at-risk", [
+  [
+    "when Cairn has the place of etcd's program",
+    withNode(healthy("cairn"), {
       installation: { hasProgram: false, paths: ["/usr/local/bin/etcd"] },
     }),
-    says: "warning",
-    text: "cairn member switch cairn --program=/opt/cairn/bin/etcd --apply",
-  },
-  {
-    finding: "member.cannot-start",
-    when: "with a dropped flag",
-    observation: OBSOLETE,
-    says: "critical",
-    text: "sed -i",
-  },
-  {
-    finding: "member.peer-url",
-    when: "after a move",
-    observation: storedAs("https://10.0.9.1:2380", true),
-    says: "critical",
-  },
-  {
-    finding: "member.peer-url",
-    when: "after a switch to TLS",
-    observation: storedAs("http://10.0.0.1:2380", true),
-    says: "critical",
-  },
-  {
-    finding: "member.peer-url",
-    when: "behind a proxy",
-    observation: storedAs("https://10.0.9.1:2380", false),
-    says: "fine",
-  },
-  {
-    finding: "member.peer-url",
-    when: "if the URLs agree",
-    observation: storedAs("https://10.0.0.1:2380", true),
-    says: "fine",
-  },
-  {
-    finding: "client.rejected",
-    when: "while it goes on",
-    observation: rejecting(USAGE),
-    says: "warning",
-    text: "10.0.0.9: rejected",
-  },
-  {
-    finding: "client.rejected",
-    when: "after it has ended",
-    observation: rejecting(USAGE, 60),
-    says: "info",
-    text: USAGE,
-  },
-  { finding: "client.rejected", when: "for port checks", observation: rejecting("EOF"), says: "fine" },
-  {
-    finding: "client.rejected",
-    when: "for the doctor's own probes",
-    observation: rejecting("tls: client didn't provide a certificate"),
-    says: "fine",
-  },
-  {
-    finding: "tls.untrusted",
-    when: "for one other member",
-    observation: distrusting("c"),
-    says: "critical",
-    subject: "c",
-  },
-  {
-    finding: "tls.untrusted",
-    when: "for the local member against all others",
-    observation: distrusting("b", "c"),
-    says: "critical",
-    subject: "a",
-  },
-  {
-    finding: "member.advertise",
-    when: "for localhost beside an outer address",
-    observation: aloneOn("http://10.0.0.1:2379"),
-    says: "warning",
-  },
-  {
-    finding: "member.advertise",
-    when: "for localhost alone",
-    observation: aloneOn("http://127.0.0.1:2379"),
-    says: "fine",
-  },
+    "warning",
+    "cairn member switch cairn --program=/opt/cairn/bin/etcd --apply",
+  ],
+]);
+
+testFinding("member.cannot-start", [["with a dropped flag", OBSOLETE, "critical", "sed -i"]]);
+
+testFinding("member.peer-url", [
+  ["after a move", storedAs("https://10.0.9.1:2380", true), "critical"],
+  ["after a switch to TLS", storedAs("http://10.0.0.1:2380", true), "critical"],
+  ["behind a proxy", storedAs("https://10.0.9.1:2380", false), "fine"],
+  ["if the URLs agree", storedAs("https://10.0.0.1:2380", true), "fine"],
+]);
+
+testFinding("client.rejected", [
+  ["while it goes on", rejecting(USAGE), "warning", "10.0.0.9: rejected"],
+  ["after it has ended", rejecting(USAGE, 60), "info", USAGE],
+  ["for port checks", rejecting("EOF"), "fine"],
+  ["for the doctor's own probes", rejecting("tls: client didn't provide a certificate"), "fine"],
+]);
+
+testFinding("tls.untrusted", [
+  ["for one other member", distrusting("c"), "critical", { subject: "c" }],
+  ["for the local member against all others", distrusting("b", "c"), "critical", { subject: "a" }],
+]);
+
+testFinding("member.advertise", [
+  ["for localhost beside an outer address", aloneOn("http://10.0.0.1:2379"), "warning"],
+  ["for localhost alone", aloneOn("http://127.0.0.1:2379"), "fine"],
 ]);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, repairOf, testFindings } from "../../testing/finding-cases.ts";
+import { repairOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -74,206 +74,111 @@ const sending = (failures: readonly [number, number]): Observation =>
     [`etcd_network_snapshot_send_failures{To="${IDS.c}"}`]: failures,
   });
 
-const LINKS: readonly FindingCase[] = [
-  {
-    finding: "net.link-down",
-    when: "when a and c lost each other",
-    observation: cutBoth(WELL, "a", "c"),
-    says: "warning",
-    subject: "a and c",
-  },
-  {
-    finding: "net.link-down",
-    when: "when c is down",
-    observation: withDown(cut(WELL, "a", "c"), "c"),
-    says: "fine",
-  },
-  { finding: "net.link-down", when: "without metrics", observation: DARK, says: "missing" },
-  {
-    finding: "net.partition",
-    when: "with one broken link",
-    observation: cutBoth(WELL, "a", "c"),
-    says: "fine",
-  },
-  {
-    finding: "net.partition",
-    when: "when c is cut off",
-    observation: cutBoth(cutBoth(WELL, "a", "c"), "b", "c"),
-    says: "critical",
-    subject: "c",
-  },
-  {
-    finding: "net.partition",
-    when: "when c is cut off and nobody answers calls",
-    observation: withMember(cutBoth(cutBoth(WELL, "a", "c"), "b", "c"), "all", {
+testFinding("net.link-down", [
+  ["when a and c lost each other", cutBoth(WELL, "a", "c"), "warning", { subject: "a and c" }],
+  ["when c is down", withDown(cut(WELL, "a", "c"), "c"), "fine"],
+  ["without metrics", DARK, "missing"],
+]);
+
+testFinding("net.partition", [
+  ["with one broken link", cutBoth(WELL, "a", "c"), "fine"],
+  ["when c is cut off", cutBoth(cutBoth(WELL, "a", "c"), "b", "c"), "critical", { subject: "c" }],
+  [
+    "when c is cut off and nobody answers calls",
+    withMember(cutBoth(cutBoth(WELL, "a", "c"), "b", "c"), "all", {
       reachable: false,
       id: "",
       status: undefined,
     }),
-    says: "critical",
-  },
-  { finding: "net.partition", when: "without metrics", observation: DARK, says: "missing" },
-  {
-    finding: "net.asymmetric",
-    when: "with a link broken both ways",
-    observation: cutBoth(WELL, "a", "c"),
-    says: "fine",
-  },
-  {
-    finding: "net.asymmetric",
-    when: "when c does not reach a",
-    observation: cut(WELL, "c", "a"),
-    says: "critical",
-    subject: "c",
-  },
-  {
-    finding: "net.asymmetric",
-    when: "when c loses a all the time",
-    observation: UNSTEADY,
-    says: "critical",
-    subject: "c",
-  },
-  { finding: "net.asymmetric", when: "without metrics", observation: DARK, says: "missing" },
-];
+    "critical",
+  ],
+  ["without metrics", DARK, "missing"],
+]);
 
-const WAYS: readonly FindingCase[] = [
-  { finding: "net.rtt", when: "on a slow one", observation: FAR, says: "critical" },
-  {
-    finding: "net.rtt",
-    when: "when reads are faster",
-    observation: withMember(FAR, "all", { readMillis: 3 }),
-    says: "info",
-    subject: "a and c",
-  },
-  { finding: "net.rtt", when: "when only reads show it", observation: SLOW_READS, says: "warning" },
-  { finding: "net.rtt", when: "when the members' figure lags", observation: LAGGING, says: "warning" },
-  {
-    finding: "net.rtt",
-    when: "when followers read as fast as the leader, like Cairn's",
-    observation: withMember(SLOW_READS, "all", { readMillis: 105 }),
-    says: "warning",
-  },
-  {
-    finding: "net.rtt",
-    when: "when the leader is late with everything",
-    observation: withMetrics(SLOW_READS, "b", { etcd_server_heartbeat_send_failures_total: [0, 5] }),
-    says: "missing",
-  },
-  { finding: "net.rtt", when: "without metrics", observation: DARK, says: "missing" },
-  { finding: "net.timeouts", when: "on a slow one", observation: withNode(FAR), says: "warning" },
-  {
-    finding: "net.timeouts",
-    when: "with longer times",
-    observation: withNode(FAR, { flags: { "heartbeat-interval": "300", "election-timeout": "3000" } }),
-    says: "fine",
-  },
-  { finding: "net.timeouts", when: "without flags", observation: FAR, says: "missing" },
-  {
-    finding: "net.mtu",
-    when: "when c gets heartbeats only",
-    observation: STARVED,
-    says: "critical",
-    subject: "c",
-  },
-  { finding: "net.mtu", when: "without metrics", observation: DARK, says: "missing" },
-  { finding: "net.clock", when: "with equal clocks", observation: clocks(0, 5, -5), says: "fine" },
-  {
-    finding: "net.clock",
-    when: "when only this machine is wrong",
-    observation: clocks(9000, 9000, 9000),
-    says: "fine",
-  },
-  {
-    finding: "net.clock",
-    when: "when c is 5 s ahead",
-    observation: clocks(0, 0, 5000),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "net.clock",
-    when: "when c is 20 s behind",
-    observation: clocks(0, 0, -20_000),
-    says: "critical",
-    subject: "c",
-  },
-  {
-    finding: "net.clock",
-    when: "when the log says so",
-    observation: withLog(WELL, { "clock-drift": 2 }),
-    says: "warning",
-  },
-  {
-    finding: "net.clock",
-    when: "when the log shows a slow answer",
-    observation: withLog(
+testFinding("net.asymmetric", [
+  ["with a link broken both ways", cutBoth(WELL, "a", "c"), "fine"],
+  ["when c does not reach a", cut(WELL, "c", "a"), "critical", { subject: "c" }],
+  ["when c loses a all the time", UNSTEADY, "critical", { subject: "c" }],
+  ["without metrics", DARK, "missing"],
+]);
+
+testFinding("net.rtt", [
+  ["on a slow one", FAR, "critical"],
+  ["when reads are faster", withMember(FAR, "all", { readMillis: 3 }), "info", { subject: "a and c" }],
+  ["when only reads show it", SLOW_READS, "warning"],
+  ["when the members' figure lags", LAGGING, "warning"],
+  [
+    "when followers read as fast as the leader, like Cairn's",
+    withMember(SLOW_READS, "all", { readMillis: 105 }),
+    "warning",
+  ],
+  [
+    "when the leader is late with everything",
+    withMetrics(SLOW_READS, "b", { etcd_server_heartbeat_send_failures_total: [0, 5] }),
+    "missing",
+  ],
+  ["without metrics", DARK, "missing"],
+]);
+
+testFinding("net.timeouts", [
+  ["on a slow one", withNode(FAR), "warning"],
+  [
+    "with longer times",
+    withNode(FAR, { flags: { "heartbeat-interval": "300", "election-timeout": "3000" } }),
+    "fine",
+  ],
+  ["without flags", FAR, "missing"],
+]);
+
+testFinding("net.mtu", [
+  ["when c gets heartbeats only", STARVED, "critical", { subject: "c" }],
+  ["without metrics", DARK, "missing"],
+]);
+
+testFinding("net.clock", [
+  ["with equal clocks", clocks(0, 5, -5), "fine"],
+  ["when only this machine is wrong", clocks(9000, 9000, 9000), "fine"],
+  ["when c is 5 s ahead", clocks(0, 0, 5000), "warning", { subject: "c" }],
+  ["when c is 20 s behind", clocks(0, 0, -20_000), "critical", { subject: "c" }],
+  ["when the log says so", withLog(WELL, { "clock-drift": 2 }), "warning"],
+  [
+    "when the log shows a slow answer",
+    withLog(
       WELL,
       { "clock-drift": 2 },
       { "clock-drift": '{"msg":"prober found high clock drift","clock-drift":"1.2s","rtt":"2.1s"}' },
     ),
-    says: "info",
-  },
-  { finding: "net.clock", when: "without clocks", observation: WELL, says: "missing" },
-  {
-    finding: "snapshot.loop",
-    when: "when c is behind and the log suffices",
-    observation: BEHIND,
-    says: "fine",
-  },
-  {
-    finding: "snapshot.loop",
-    when: "when c gets the database",
-    observation: sending([0, 0]),
-    says: "warning",
-    subject: "c",
-  },
-  {
-    finding: "snapshot.loop",
-    when: "when that fails",
-    observation: sending([3, 4]),
-    says: "critical",
-    subject: "c",
-  },
-  { finding: "snapshot.loop", when: "without metrics", observation: DARK, says: "missing" },
-];
-
-const LOGS: readonly FindingCase[] = [
-  {
-    finding: "net.dns",
-    when: "when all still answer",
-    observation: withLog(WELL, { "no-such-host": 9 }),
-    says: "warning",
-  },
-  {
-    finding: "net.dns",
-    when: "when one is gone",
-    observation: withLog(withDown(WELL, "c"), { "no-such-host": 9 }),
-    says: "critical",
-  },
-  {
-    finding: "net.dns",
-    when: "when the name is not that of a member",
-    observation: withLog(WELL, { "no-such-host": 1 }, { "no-such-host": "lookup s3.example: no such host" }),
-    says: "fine",
-  },
-  {
-    finding: "net.port",
-    when: "when a cannot start",
-    observation: withLog(withDown(WELL, "a"), { "address-in-use": 1 }),
-    says: "critical",
-    text: "2379|2380",
-  },
-];
-
-testFindings([
-  ...LINKS,
-  ...WAYS,
-  ...LOGS,
-  ...["net.dns", "net.port"].flatMap((finding): FindingCase[] => [
-    { finding, when: "with a quiet log", observation: withNode(WELL), says: "fine" },
-    { finding, when: "without a log", observation: WELL, says: "missing" },
-  ]),
+    "info",
+  ],
+  ["without clocks", WELL, "missing"],
 ]);
+
+testFinding("snapshot.loop", [
+  ["when c is behind and the log suffices", BEHIND, "fine"],
+  ["when c gets the database", sending([0, 0]), "warning", { subject: "c" }],
+  ["when that fails", sending([3, 4]), "critical", { subject: "c" }],
+  ["without metrics", DARK, "missing"],
+]);
+
+testFinding("net.dns", [
+  ["when all still answer", withLog(WELL, { "no-such-host": 9 }), "warning"],
+  ["when one is gone", withLog(withDown(WELL, "c"), { "no-such-host": 9 }), "critical"],
+  [
+    "when the name is not that of a member",
+    withLog(WELL, { "no-such-host": 1 }, { "no-such-host": "lookup s3.example: no such host" }),
+    "fine",
+  ],
+]);
+
+testFinding("net.port", [
+  ["when a cannot start", withLog(withDown(WELL, "a"), { "address-in-use": 1 }), "critical", "2379|2380"],
+]);
+
+for (const id of ["net.dns", "net.port"])
+  testFinding(id, [
+    ["with a quiet log", withNode(WELL), "fine"],
+    ["without a log", WELL, "missing"],
+  ]);
 
 test("a partition is repaired on the machine that is cut off, and here only if a rule was seen", () => {
   const split = withNode(cutBoth(cutBoth(WELL, "a", "c"), "b", "c"));

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "../../diagnose.ts";
 import type { Observation, PathFailure, PathView } from "../../observation.ts";
-import { testFindings } from "../../testing/finding-cases.ts";
+import { type FindingCase, testFinding } from "../../testing/finding-cases.ts";
 import { healthy, IDS, withDown, withMetrics, withNode } from "../../testing/observe.ts";
 import { allFindings } from "../all.ts";
 
@@ -37,84 +37,51 @@ const DEAF = withMetrics(withMetrics(WELL, "b", { [`${RECEIVED}{From="${IDS.c}"}
   etcd_server_has_leader: 0,
 });
 
-const CAUSES = [
-  {
-    finding: "tls.peer",
-    when: "when c refuses a",
-    observation: tried(DOWN, "peer", REFUSED),
-    says: "critical",
-  },
-  {
-    finding: "net.peer-path",
-    when: "without a route",
-    observation: tried(DOWN, "peer", { layer: "route", error: "connect ENETUNREACH" }),
-    says: "critical",
-  },
-  {
-    finding: "net.client-path",
-    when: "when only the peer port answers",
-    observation: tried(tried(DOWN, "peer"), "client", DROPPED),
-    says: "warning",
-  },
-  {
-    finding: "apiserver.etcd-path",
-    when: "with an expired certificate",
-    observation: tried(WELL, "apiserver", REFUSED),
-    says: "critical",
-    text: "renew apiserver-etcd-client",
-  },
-  {
-    finding: "tls.client-cert",
-    when: "when the probe is refused",
-    observation: tried(DOWN, "client", REFUSED),
-    says: "critical",
-  },
-  {
-    finding: "net.partition",
-    when: "when the gauges stay at 1 and nothing arrives",
-    observation: DEAF,
-    says: "critical",
-    subject: "c",
-  },
-] as const;
+const CAUSES: readonly (readonly [id: string, ...FindingCase])[] = [
+  ["tls.peer", "when c refuses a", tried(DOWN, "peer", REFUSED), "critical"],
+  [
+    "net.peer-path",
+    "without a route",
+    tried(DOWN, "peer", { layer: "route", error: "connect ENETUNREACH" }),
+    "critical",
+  ],
+  [
+    "net.client-path",
+    "when only the peer port answers",
+    tried(tried(DOWN, "peer"), "client", DROPPED),
+    "warning",
+  ],
+  [
+    "apiserver.etcd-path",
+    "with an expired certificate",
+    tried(WELL, "apiserver", REFUSED),
+    "critical",
+    "renew apiserver-etcd-client",
+  ],
+  ["tls.client-cert", "when the probe is refused", tried(DOWN, "client", REFUSED), "critical"],
+  ["net.partition", "when the gauges stay at 1 and nothing arrives", DEAF, "critical", { subject: "c" }],
+];
 
-testFindings([
-  ...CAUSES,
-  {
-    finding: "tls.peer",
-    when: "while older connections work",
-    observation: tried(WELL, "peer", REFUSED),
-    says: "warning",
-  },
-  {
-    finding: "net.peer-path",
-    when: "when the machine is off",
-    observation: tried(DOWN, "peer", DROPPED),
-    says: "fine",
-  },
-  {
-    finding: "net.peer-path",
-    when: "when the member is busy",
-    observation: tried(WELL, "peer", { ...DROPPED, layer: "answer" }),
-    says: "fine",
-  },
-  {
-    finding: "net.client-path",
-    when: "when both ports are silent",
-    observation: tried(tried(DOWN, "peer", DROPPED), "client", DROPPED),
-    says: "fine",
-  },
-  {
-    finding: "apiserver.etcd-path",
-    when: "when the member is down",
-    observation: tried(DOWN, "apiserver", DROPPED),
-    says: "fine",
-  },
-  { finding: "apiserver.etcd-path", when: "without a probe", observation: WELL, says: "missing" },
+testFinding("tls.peer", [["while older connections work", tried(WELL, "peer", REFUSED), "warning"]]);
+
+testFinding("net.peer-path", [
+  ["when the machine is off", tried(DOWN, "peer", DROPPED), "fine"],
+  ["when the member is busy", tried(WELL, "peer", { ...DROPPED, layer: "answer" }), "fine"],
 ]);
+
+testFinding("net.client-path", [
+  ["when both ports are silent", tried(tried(DOWN, "peer", DROPPED), "client", DROPPED), "fine"],
+]);
+
+testFinding("apiserver.etcd-path", [
+  ["when the member is down", tried(DOWN, "apiserver", DROPPED), "fine"],
+  ["without a probe", WELL, "missing"],
+]);
+
+for (const [id, ...one] of CAUSES) testFinding(id, [one]);
 
 test("a blocked path ranks above its symptoms", async () => {
   const findings = allFindings();
-  for (const { finding, observation } of CAUSES)
+  for (const [finding, , observation] of CAUSES)
     assert.equal(diagnose(observation, findings).problems[0]?.finding.id, finding);
 });

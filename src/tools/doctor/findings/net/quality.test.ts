@@ -6,7 +6,7 @@ import { diagnose } from "../../diagnose.ts";
 import { networkTime } from "../../facts/network-time.ts";
 import type { Occurrence } from "../../finding.ts";
 import type { NetworkView, Observation } from "../../observation.ts";
-import { findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { findingOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -53,42 +53,40 @@ function withHeartbeats(...bytes: readonly number[]): Observation {
   );
 }
 
-const CASES = [
-  ["net.loss", "without loss", onA({}, {}), "fine"],
-  ["net.loss", "with one lost packet", onA({ lost: 1 }, { lost: 1 }), "fine"],
-  ["net.loss", "on the way to c", onA({}, { lost: 22 }), "warning", "c"],
-  ["net.loss", "on the way to c, with a stray loss to b", onA({ lost: 1 }, { lost: 60 }), "critical", "c"],
-  ["net.loss", "on all paths", onA({ lost: 63 }, { lost: 58 }), "critical", "a"],
-  ["net.loss", "on all paths, of which one is lucky", onA({ lost: 9 }, { lost: 2 }), "warning", "a"],
+testFinding("net.loss", [
+  ["without loss", onA({}, {}), "fine"],
+  ["with one lost packet", onA({ lost: 1 }, { lost: 1 }), "fine"],
+  ["on the way to c", onA({}, { lost: 22 }), "warning", { subject: "c" }],
+  ["on the way to c, with a stray loss to b", onA({ lost: 1 }, { lost: 60 }), "critical", { subject: "c" }],
+  ["on all paths", onA({ lost: 63 }, { lost: 58 }), "critical", { subject: "a" }],
+  ["on all paths, of which one is lucky", onA({ lost: 9 }, { lost: 2 }), "warning", { subject: "a" }],
   [
-    "net.loss",
     "on all paths of a laptop",
     onLaptop({ lost: 9 }, { lost: 9 }, { lost: 9 }),
     "warning",
-    "laptop",
+    { subject: "laptop" },
   ],
-  ["net.loss", "on the peer connections only", withRetransmissions(39), "critical", "c"],
-  ["net.loss", "with a few retransmissions", withRetransmissions(5), "fine"],
-  ["net.mtu", "on all paths", onA(MTU, MTU), "critical", "a"],
-  ["net.mtu", "for responses of c", onLaptop({}, {}, { largeLost: "responses" }), "critical", "c"],
-  ["net.rtt", "on all paths", onA(FAR, FAR), "warning", "a"],
-  ["net.rtt", "to the leader", onLaptop({}, FAR, {}), "warning", "b"],
-  ["net.rtt", "when only the laptop is far", onLaptop(FAR, FAR, FAR), "fine"],
-  ["net.rtt", "when loss slows the reads", onA({ lost: 60 }, { lost: 60 }, SLOW_READS), "fine"],
-  ["net.link-down", "when two followers miss heartbeats", withHeartbeats(12, 24, 12), "warning", "a and c"],
-  ["net.link-down", "when the leader has got one more", withHeartbeats(24, 32, 24), "fine"],
-  ["net.link-down", "when one follower sends none", withHeartbeats(12, 12, 24), "fine"],
-] as const;
+  ["on the peer connections only", withRetransmissions(39), "critical", { subject: "c" }],
+  ["with a few retransmissions", withRetransmissions(5), "fine"],
+]);
 
-testFindings(
-  CASES.map(([finding, when, observation, says, subject]) => ({
-    finding,
-    when,
-    observation,
-    says,
-    ...(subject && { subject }),
-  })),
-);
+testFinding("net.mtu", [
+  ["on all paths", onA(MTU, MTU), "critical", { subject: "a" }],
+  ["for responses of c", onLaptop({}, {}, { largeLost: "responses" }), "critical", { subject: "c" }],
+]);
+
+testFinding("net.rtt", [
+  ["on all paths", onA(FAR, FAR), "warning", { subject: "a" }],
+  ["to the leader", onLaptop({}, FAR, {}), "warning", { subject: "b" }],
+  ["when only the laptop is far", onLaptop(FAR, FAR, FAR), "fine"],
+  ["when loss slows the reads", onA({ lost: 60 }, { lost: 60 }, SLOW_READS), "fine"],
+]);
+
+testFinding("net.link-down", [
+  ["when two followers miss heartbeats", withHeartbeats(12, 24, 12), "warning", { subject: "a and c" }],
+  ["when the leader has got one more", withHeartbeats(24, 32, 24), "fine"],
+  ["when one follower sends none", withHeartbeats(12, 12, 24), "fine"],
+]);
 
 test("members behind a bad path are not reported as down, unless they refuse connections", () => {
   const stopped = withDown(withDown(withNode(healthy()), "b"), "c");
