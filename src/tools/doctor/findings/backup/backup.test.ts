@@ -53,6 +53,12 @@ testFinding("backup.store", [
   ["that has stopped", stored(LAST_WEEK.modified), "warning", "10 days ago"],
   ["that is empty", stored(), "critical"],
 ]);
+  },
+  {
+    finding: "backup.old",
+    when: "when the daily job is an hour late",
+    observation: kept({ modified: "2026-12-19T11:00:00.000Z" }),
+    says: "fine",
 
 for (const id of ["backup.none", "backup.old", "backup.broken", "backup.same-disk"])
   testFinding(id, [

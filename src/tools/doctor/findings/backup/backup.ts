@@ -1,6 +1,5 @@
 // Findings about backups: the snapshot files on this machine, and the store of `cairn backup`.
 
-import { dirname } from "node:path/posix";
 import { recordedWords, sh } from "../../../../base/shell.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
@@ -9,7 +8,8 @@ import { judged } from "../../judge.ts";
 import type { NodeView, Observation } from "../../observation.ts";
 import { threshold } from "../../thresholds.ts";
 
-const HOURS_MAX = 24;
+/** A daily job may start late, or take longer than the day before. */
+const HOURS_MAX = 26;
 const NO_SNAPSHOTS = "where snapshots are kept: run the doctor on that machine, with --backup-dir";
 
 export const backupFindings: readonly Finding[] = [
@@ -86,7 +86,7 @@ export const backupFindings: readonly Finding[] = [
       saveStep(observation),
       { text: "read in the log of the job that saves them why it failed." },
     ],
-    verify: ({ path }) => sh`ls -lt ${dirname(path)} | head`,
+    verify: (_, observation) => sh`ls -lt ${folderOf(observation)} | head`,
   }),
   {
     id: "backup.same-disk",
@@ -157,15 +157,19 @@ function isBackupPlace({ node }: Observation): boolean {
   return node?.snapshotPlaces?.isNamed === true || (node?.snapshots ?? []).length > 1;
 }
 
+/** The folder of a snapshot that was only found may be another user's, and etcdctl would follow links there. */
+function folderOf({ node }: Observation): string {
+  return (node?.snapshotPlaces?.paths[0] ?? "/var/backups").replace(/\/$/, "");
+}
+
 function saveStep(observation: Observation): Step {
-  const folder = (observation.node?.snapshotPlaces?.paths[0] ?? "/var/backups").replace(/\/$/, "");
   // etcdctl saves from exactly one endpoint.
   const from = observation.members.find(({ reachable }) => reachable) ?? observation.members[0];
   return {
     text: "save a snapshot now.",
     command: etcdctl(
       observation,
-      sh`snapshot save ${folder}/etcd-${observation.takenAt.slice(0, 10)}.db`,
+      sh`snapshot save ${folderOf(observation)}/etcd-${observation.takenAt.slice(0, 10)}.db`,
       from,
     ),
   };
