@@ -20,7 +20,7 @@ const NUMBER = /^(\d{1,5}|(\d+(ms|µs|s|m|h))+|\d\dT\d\d|\d+Z)$/;
 const NAMED = new Set(
   `takenAt foundBy kind endpoint endpoints etcdctlFlags supervisor name id memberId clusterId leader version
   downgradeTarget alarm peerUrls clientUrls state stalledAt layer refusedBy largeLost withoutCertificate
-  certificate certificates clientCertificate from to url host hostname memberName dataDirectory walDirectory neighbours
+  certificate certificates clientCertificate from to url host hostname memberName dataDirectory walDirectory neighbours selectedBy
   distribution image kubeadmImage settings condition conditions format owner use removed clusterVersion reason path paths modified at changes remote
   filesystem details lastSeen last caller role unit manifest memoryLimit datastore server context kubectl priorityLevel
   clients service failurePolicy address pod serverName matches configuration resource webhook verb controlPlane

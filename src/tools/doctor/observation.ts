@@ -350,6 +350,8 @@ export type LoggedError = { readonly text: string; readonly count: number };
 export type NodeView = Usage & {
   /** The cluster's other members on this machine, if they are started by hand. */
   readonly neighbours?: readonly { readonly name: string; readonly dataDirectory: string }[];
+  /** The flag that selects the member for a command, if the machine declares several. */
+  readonly selectedBy?: "data-dir" | "name";
   readonly hostname: string;
   /** The name of the member that runs here. */
   readonly memberName: string;

@@ -15,6 +15,7 @@ import { diagnose } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";
 import { findingOf } from "../testing/finding-cases.ts";
 import { healthy, withNode } from "../testing/observe.ts";
+import { cairnCommand } from "./member-commands.ts";
 
 const test = testWith(linuxOnly("cairn member"));
 
@@ -101,6 +102,13 @@ test("the doctor warns of the files that another tool will overwrite", async () 
     const { occurrences } = findingOf("member.program-at-risk").check((await machine(files))[1]);
     assert.equal(occurrences[0]?.evidence[0]?.value, path);
   }
+});
+
+test("a command selects its member among several, but confirms no directory that a user chose", () => {
+  const commandBy = (selectedBy: "data-dir" | "name") =>
+    cairnCommand(withNode(healthy(), { selectedBy, memberName: "a", dataDirectory: "/d" }), "a", sh`restore`);
+  assert.equal(commandBy("data-dir"), "cairn restore --data-dir=/d");
+  assert.equal(commandBy("name"), "cairn restore --name=a");
 });
 
 test("only an official image is known to be etcd", () => {

@@ -60,7 +60,9 @@ export function cairnCommand(observation: Observation, name: string, words: Shel
   const selecting =
     node === undefined && isBareNode(observation.node)
       ? selectingFlags(name, observation.node?.neighbours)
-      : [];
+      : node?.selectedBy === "data-dir"
+        ? [sh`--data-dir=${node.dataDirectory}`]
+        : selectingFlags(node?.selectedBy ? name : "");
   const etcdctlFlags = observation.target.etcdctlFlags.filter((flag) => isBare || flag.startsWith("--user="));
   // Another node's shell may lack the variables, so the command sets them.
   const variables = Object.fromEntries(

@@ -15,6 +15,7 @@ import { findDirectories, findSnapshots } from "../../host/copies/inventory.ts";
 import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
+import { merged } from "../../host/settings/discovery.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
 import { installationOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
@@ -174,7 +175,19 @@ export class Nodes {
         advice:
           "to examine it, name its directory on the host with --data-dir, and its address with --endpoints",
       });
+    const isNamed = this.#options.dataDirectory || this.#options.configFile;
+    for (const { dataDirectory, pid } of isNamed ? [] : this.#declared())
+      if (pid === undefined && own.length > 0 && !own.some((one) => one.dataDirectory === dataDirectory))
+        gaps.push({
+          what: `the stopped member in ${dataDirectory}`,
+          why: "it is not at an address of this cluster",
+          advice: "to examine it, name its directory with --data-dir",
+        });
     return { nodes, gaps };
+  }
+
+  #declared(): LocalMember[] {
+    return merged(this.#processes.members).filter(({ kind }) => kind !== "process");
   }
 
   /** The member's paths as this process reaches them, and as they are shown to the machine's operator. */
@@ -245,6 +258,8 @@ export class Nodes {
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
       supervisor: supervisor.kind === "unknown" ? { ...supervisor, logs: logCommand(source) } : supervisor,
       neighbours: neighbours.length === 0 ? undefined : neighbours,
+      // A command takes --data-dir as root's consent to a directory, which the member's user must not choose.
+      selectedBy: this.#declared().length < 2 ? undefined : member.author === undefined ? "data-dir" : "name",
       directory: member.directory,
       obstacles: attempt("settings", () =>
         startBlockersOf({ ...member, flags: member.nextFlags ?? flags }, shown.dataDirectory, root),
