@@ -142,7 +142,8 @@ test("giving a tree away changes no owner outside it, whatever links it has", AS
     );
     const owners = () => outside.map((path) => fs.lstatSync(path).uid);
     const before = owners();
-    unlessRefused(() => guarded.giveTree(given, SERVICE, { isMeant: () => true, isRecursive: true }));
+    const gift = { isMeant: () => true, isMeantFile: () => true, isRecursive: true };
+    unlessRefused(() => guarded.giveTree(given, SERVICE, gift));
     assert.deepEqual(owners(), before);
     if (tree.every(({ kind }) => kind !== "hard link")) assert.equal(fs.statSync(given).uid, SERVICE.uid);
   });

@@ -23,6 +23,8 @@ const FLAGS = { r: O_RDONLY, wx: O_WRONLY | O_CREAT | O_EXCL, "wx+": O_RDWR | O_
 export const NO_WAIT: number = O_NONBLOCK | O_NOCTTY;
 /** A link may lead to a whole file system. */
 const ENTRIES_MAX = 100_000;
+/** Disk images begin with up to 64 KiB of zeros. */
+const HEAD_BYTES = 128 << 10;
 
 /** Set only during a call of `asOwner`. */
 let creator: User | undefined;
@@ -210,17 +212,21 @@ export function giveDirectory(path: string, owner: User | undefined): void {
   });
 }
 
+export type Gift = {
+  readonly isMeant: (names: readonly string[]) => boolean;
+  readonly isRecursive: boolean;
+  /** Judges a file that the owner may have moved into the tree. It gets no `name` if the owner may have chosen that too. */
+  readonly isMeantFile: (head: Buffer, name?: string) => boolean;
+};
+
 /**
  * Gives a directory to `owner`, if `isMeant` accepts the names in it, and with `isRecursive` all that is below it. It follows
  * no link below the directory, and through another user's link it gives nothing. Each entry is changed by its descriptor.
  */
-export function giveTree(
-  path: string,
-  owner: User,
-  { isMeant, isRecursive }: { isMeant: (names: readonly string[]) => boolean; isRecursive: boolean },
-): void {
+export function giveTree(path: string, owner: User, { isMeant, isRecursive, isMeantFile }: Gift): void {
   let count = 0;
-  const give = (entry: string, shown: string, directory?: fs.Stats): void =>
+  const isOpen = ({ uid, mode }: fs.Stats): boolean => uid === owner.uid || (mode & 0o022) !== 0;
+  const give = (entry: string, shown: string, isExposed: boolean, directory?: fs.Stats): void =>
     closing(fs.openSync(entry, O_PATH | (directory ? fs.constants.O_NOFOLLOW : 0)), (fd) => {
       const [held, stats] = [descriptorPath(fd), fs.fstatSync(fd)];
       if (held === undefined) throw fileError("ENOPROC", "owners can be changed safely only with /proc");
@@ -229,8 +235,11 @@ export function giveTree(
         const names = fs.readdirSync(held);
         if (directory === undefined && stats.uid !== owner.uid && !isMeant(names))
           throw fileError("ENOTMEANT", `${shown} does not look like a member's directory`);
+        // A directory that the owner may have put here would reveal what is in it, so that is always judged.
+        const isEntered = isRecursive || (isExposed && stats.uid !== owner.uid);
         // The content comes first, while the new owner cannot yet add to it.
-        for (const name of isRecursive ? names : []) give(`${held}/${name}`, join(shown, name), stats);
+        for (const name of isEntered ? names : [])
+          give(`${held}/${name}`, join(shown, name), isExposed || isOpen(stats), stats);
       } else if (!stats.isFile() || directory === undefined) return;
       if (stats.uid === owner.uid) return;
       // A name that was removed after the file was opened no longer counts in nlink.
@@ -241,9 +250,24 @@ export function giveTree(
           "EFOREIGNLINK",
           `${shown} is a hard link that another user may have made: replace it with a copy`,
         );
+      // The owner can already read such a file, and replace it with a copy.
+      const isPublic = directory?.uid === owner.uid && (stats.mode & 0o044) === 0o044;
+      if (stats.isFile() && isExposed && !isPublic)
+        if (!isMeantFile(headOf(held), isOpen(directory!) ? undefined : basename(shown)))
+          throw fileError(
+            "ENOTMEANT",
+            `${shown} does not look like a member's file, and user ${owner.uid} may have put it there: move it away`,
+          );
       fs.chownSync(held, owner.uid, owner.gid);
     });
-  at(path, "target", (target) => give(target, path));
+  reach(path, "target", (reached) =>
+    asUser(reached.user, () => give(reached.path, path, reached.isExposed === true)),
+  );
+}
+
+function headOf(path: string): Buffer {
+  const head = Buffer.alloc(HEAD_BYTES);
+  return closing(fs.openSync(path, O_RDONLY), (fd) => head.subarray(0, fs.readSync(fd, head)));
 }
 
 export function statSync(path: string): fs.Stats {

@@ -22,6 +22,8 @@ export type Reached = {
   readonly path: string;
   /** Set if a link has led out of its owner's directories. The call must then be made with these rights. */
   readonly user?: User | undefined;
+  /** True if another user may have put the entry there, or one on the way to it. */
+  readonly isExposed?: boolean;
 };
 
 /** "entry" is for calls that do not follow a link in the last name: lstat, mkdir, rename, unlink, open with O_EXCL. */
@@ -129,7 +131,7 @@ class Walk {
     try {
       const reached = this.#resolve(goal);
       this.#lastPath = reached.path;
-      if (this.#isExposed) return reached;
+      if (this.#isExposed) return { ...reached, isExposed: true };
     } catch (error) {
       // The call itself reports a missing file best.
       if (this.#isExposed || !["ENOENT", "ENOTDIR"].includes(codeOf(error))) throw error;
@@ -182,7 +184,7 @@ class Walk {
     // A link such as /proc/PID/root is the kernel's, and its text does not say where it leads.
     if (fs.statfsSync(at.path).type === PROC_MAGIC) return { at: this.#hold(path, "target") };
     const target = fs.readlinkSync(path);
-    const author = authorOf(next.stats, at.stats, target);
+    const author = authorOf(next.stats, isExposed ? at.stats : undefined, target);
     if (author !== undefined) return { at: this.#follow(at, name, accountOf(author)) };
     if (isExposed) requireSettled(path, next.stats, target);
     return { target };
@@ -227,10 +229,16 @@ function isOtherUser({ uid }: fs.Stats): boolean {
   return uid !== 0 && (uid !== NOBODY || /^$|4294967295/.test(readText("/proc/self/uid_map")));
 }
 
-/** Returns undefined for root. A relative link changes its meaning if the owner of its directory moves it. */
-function authorOf(link: fs.Stats, directory: fs.Stats, target: string): User | undefined {
+/**
+ * Returns undefined for root. `directory` is set if others can write it. Root's link is theirs once they have renamed it,
+ * which sets its ctime but not its mtime. A relative link also changes its meaning if they move its directory.
+ */
+function authorOf(link: fs.Stats, directory: fs.Stats | undefined, target: string): User | undefined {
   if (isOtherUser(link)) return link;
-  return isOtherUser(directory) && (!target.startsWith("/") || link.nlink > 1) ? directory : undefined;
+  if (directory === undefined) return undefined;
+  const isMoved = link.ctimeMs !== link.mtimeMs || link.nlink > 1;
+  if (isOtherUser(directory)) return isMoved || !target.startsWith("/") ? directory : undefined;
+  return isMoved ? { uid: NOBODY, gid: directory.gid } : undefined;
 }
 
 /**

@@ -60,6 +60,16 @@ export function otherWriters(path: string, users: readonly number[]): Writer[] {
   });
 }
 
+/** Whether a mode lets anybody but the owner change the file or the way to it. Unlike `otherWriters`, it trusts no group of root's. */
+export function isShared(path: string): boolean {
+  const isOpen = ({ status: { uid, mode } }: Entry): boolean =>
+    uid === 0 && (mode & (STICKY | 0o020)) === 0o020;
+  return (
+    otherWriters(path, operators()).some(({ by }) => by !== "owner") ||
+    entriesOf(path).some((entry) => !entry.status.isSymbolicLink() && isOpen(entry))
+  );
+}
+
 /** Many systems give each user a private group, with the umask 002. */
 function isSharedWithGroup({ mode, uid, gid }: fs.Stats): boolean {
   return (mode & 0o020) !== 0 && ![0, uid, process.getegid?.()].includes(gid);

@@ -82,7 +82,7 @@ export function withFiles(name: string, settings: MemberSettings, root = ""): Lo
 
 /** A user who can choose the flags could name the files of another service, such as the CA of Kubernetes. */
 export function requireOwnFiles(member: LocalMember): void {
-  const { author, file, source } = member.settings;
+  const { author, authored, source } = member.settings;
   if (author === undefined) return;
   const isOwn = (path: string): boolean => unlessRefused(() => lstatSync(path).uid) === author;
   const pairs = PORTS.flatMap((port) => member[port].pairs);
@@ -93,7 +93,7 @@ export function requireOwnFiles(member: LocalMember): void {
   if (other !== undefined)
     fail(
       Exit.Error,
-      `user ${author} controls ${file?.path ?? source}, which names ${other}, but owns neither that file nor a key beside it. Keep the member's settings where only root can change them, or name the files: cairn cert renew FILE`,
+      `user ${author} controls ${authored ?? source}, which names ${other}, but owns neither that file nor a key beside it. Keep the member's settings where only root can change them, or name the files: cairn cert renew FILE`,
     );
 }
 

@@ -1,15 +1,17 @@
 // `cairn member repair-directory`: gives the member's files to its user, and asks a member whose files were deleted to write
-// them again. It must never give away a path that this user has chosen and does not own, whatever the flags say: the
-// operator may have pasted them from that user's log.
+// them again. Whatever that user has done to its settings, links and directories, it must gain nothing of root's but
+// member data (docs/security.md). No flag overrides that: the operator may have pasted it from that user's log.
 import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { sh } from "../../base/shell.ts";
 import { fileCall } from "../../cli/exit.ts";
-import { REWRITE_REQUEST } from "../../member/directory/layout.ts";
+import { NOTICE_HEAD, REWRITE_REQUEST } from "../../member/directory/layout.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { accountOf, isRoot, NOBODY, type User } from "../../node/guarded/user.ts";
+import { trace } from "../../node/guarded/walk.ts";
 import { evidenceOf } from "../../node/host/process-trust.ts";
 import { filesOpenForWriting } from "../../node/host/processes.ts";
+import { decodeMeta } from "../../storage/bbolt/meta.ts";
 import { LOCK_NAME } from "../../storage/log/files/paths.ts";
 import { ownerNamed } from "../host/data-directory/owner.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
@@ -22,6 +24,13 @@ import { isOwnDirectory } from "../host/settings/chosen-paths.ts";
 /** Writing 8 GB to a slow disk takes minutes, but the member creates its first file at once. */
 const REWRITE_SECONDS = 60;
 const LOG_MARK = /^(cairn|LOCK)$|\.wal$/;
+/** The names that etcd and Cairn give their files. */
+const FILE_NAME =
+  /^(db(\.tmp.*)?|RESERVE|cairn-\w+\.json|journal|repairs|WAITING|REBUILDING|MANIFEST|[\da-f-]+\.(wal|snap|tmp|segment|run|image|manifest|footer))(\.broken|\.damaged)?$/;
+/** The start of Cairn's binary and text files. */
+const CAIRN_START = /^(CN(SG|RN|IM|FM)|cairn-[a-z]+ \d)/;
+/** In hexadecimal, the start of a WAL (its CRC record), and of a .snap file (a CRC, then the data). */
+const ETCD_START = /^(..0{12}..080410|08([89a-f].){0,4}[0-7].12)/;
 
 export async function repairDirectory(procedure: Procedure): Promise<void> {
   const { local, here } = procedure;
@@ -48,17 +57,20 @@ function userOf({ settings: { pid, user, source } }: LocalMember): User | undefi
 }
 
 function requireRootsChoice({
-  settings: { author, file, source },
+  settings: { author, authored, source },
   dataDirectory,
   walDirectory,
 }: LocalMember): void {
   if (author === undefined || !isRoot()) return;
+  // The parent of a link says nothing about its target.
   const isOwn = (path: string): boolean =>
-    isOwnDirectory(author, path) || (basename(path) !== ".." && isOwnDirectory(author, dirname(path)));
+    isOwnDirectory(author, path) ||
+    (basename(path) !== ".." &&
+      [path, trace(path).real].every((one) => isOwnDirectory(author, dirname(one))));
   const foreign = [dataDirectory, walDirectory].find((path) => path !== "" && !isOwn(path));
   if (foreign !== undefined)
     throw new Refusal(
-      `user ${author} controls ${file?.path ?? source}, which names ${foreign}, but owns neither that directory nor its parent. Only settings that root alone can change may give it to the member`,
+      `user ${author} controls ${authored ?? source}, which names ${foreign}, but owns neither that directory nor its parent. Only settings that root alone can change may give it to the member`,
     );
 }
 
@@ -79,7 +91,7 @@ function ownerSteps({ dataDirectory, walDirectory }: LocalMember, owner: User): 
         isEmpty(names) || names.some((name) => mark.test(name));
       // Beside `member`, the data directory may have files that root has put there.
       fileCall("chown", path, () =>
-        guarded.giveTree(path, owner, { isMeant, isRecursive: path !== dataDirectory }),
+        guarded.giveTree(path, owner, { isMeant, isMeantFile, isRecursive: path !== dataDirectory }),
       );
     }
   };
@@ -113,8 +125,20 @@ function create(path: string, owner: User): void {
   fileCall("mkdir", path, () => {
     guarded.asOwner(owner, () => guarded.createDirectories(path));
     if (owner.uid !== 0 && isRoot() && isEmpty(guarded.readdirSync(path)))
-      guarded.giveTree(path, owner, { isMeant: isEmpty, isRecursive: false });
+      guarded.giveTree(path, owner, { isMeant: isEmpty, isMeantFile, isRecursive: false });
   });
+}
+
+/** A file that is empty or only preallocated has nothing to reveal. */
+function isMeantFile(head: Buffer, name = ""): boolean {
+  return (
+    FILE_NAME.test(name) ||
+    CAIRN_START.test(head.toString("latin1", 0, 32)) ||
+    ETCD_START.test(head.toString("hex", 0, 16)) ||
+    typeof decodeMeta(head) !== "string" ||
+    head.toString().includes(NOTICE_HEAD) ||
+    head.every((byte) => byte === 0)
+  );
 }
 
 function isEmpty(names: readonly string[]): boolean {

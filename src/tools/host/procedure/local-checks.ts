@@ -113,7 +113,7 @@ export function requireOwnDirectories(
   { settings, dataDirectory, walDirectory }: LocalMember,
   flags: FlagSet,
 ): void {
-  const { author, file, source } = settings;
+  const { author, authored, source } = settings;
   if (author === undefined || !isRoot()) return;
   for (const [flag, path] of [
     ["data-dir", dataDirectory],
@@ -122,7 +122,7 @@ export function requireOwnDirectories(
     const typed = flags.string(flag);
     if (path === "" || (typed !== "" && resolve(typed) === path) || isOwnDirectory(author, path)) continue;
     throw new Refusal(
-      `user ${author} controls ${file?.path ?? source}, which names ${path}, but does not own that directory. If it is really meant for the member, confirm it with --${flag}`,
+      `user ${author} controls ${authored ?? source}, which names ${path}, but does not own that directory. If it is really meant for the member, confirm it with --${flag}`,
     );
   }
 }

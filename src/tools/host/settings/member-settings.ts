@@ -89,6 +89,8 @@ export type MemberSettings = {
   readonly distrust?: string;
   /** The user who can choose the flags, unless only root and the operator can. It is usually the member's own. */
   readonly author?: number;
+  /** The file in which the author can choose them. Absent for the flags of the author's own process. */
+  readonly authored?: string;
   readonly defects?: readonly Defect[];
   /**
    * True if the flags are the distribution's defaults or come from a broken file. Such flags are reliable enough for

@@ -3,7 +3,8 @@
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { entriesBelow } from "../../../node/guarded/files.ts";
-import { operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
+import { NOBODY } from "../../../node/guarded/user.ts";
+import { isShared, operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
 import { type Expected, evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
 import { filesOpenForWriting, unverifiedProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
@@ -120,14 +121,23 @@ export function withWriters(
   const [stranger] = [...writersOf(definitions, []), ...writersOf(unnamed, own)].filter(
     ({ by, path }) => by !== "group" || (source === pod?.aside && !path.startsWith(`${files.root}/etc/`)),
   );
+  // A group may include the member's user, and an access control list shows only as the group's write permission.
+  const [user = NOBODY] = member.user ? files.userIds(member.user) : [0];
+  const authorOf = (path: string): number | undefined =>
+    writersOf([path], []).find(({ by }) => by === "owner")?.status.uid ??
+    (user !== 0 && isShared(files.root + path) ? user : undefined);
+  const authored = flagFiles.find((path) => authorOf(path) !== undefined);
   const author =
     uid !== undefined && !operators().includes(uid)
       ? uid
-      : writersOf(flagFiles, []).find(({ by }) => by === "owner")?.status.uid;
+      : authored === undefined
+        ? undefined
+        : authorOf(authored);
   return {
     ...member,
     ...(stranger && { distrust: writerText(stranger) }),
     ...(author !== undefined && { author }),
+    ...(authored !== undefined && { authored }),
   };
 }
 
