@@ -81,6 +81,9 @@ ${sharedText(options)}To investigate, open a shell on a node and run the doctor:
 ${options.apiServer === "" ? "" : "  kubectl get --raw '/readyz?verbose'\n"}
 Other commands, to run outside that shell:
   ${command} status | dashboard | hint | repair | check | solve | stop
+
+To copy a file from one node to another:
+  ${command} shell m2 "cat FILE" | ${command} shell m1 "cat > FILE"
 `);
 }
 
