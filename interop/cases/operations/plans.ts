@@ -161,9 +161,9 @@ async function follow(site: Site, seen: readonly Machine[], states: readonly str
     if (await until(() => serves(site), "a repair", 60_000, 1000).catch(() => false)) return true;
     steps = (await plan()).filter(({ waitSeconds }) => !waitSeconds);
   }
-  for (const [index, { text, command, on, verb, isDryRun }] of steps.entries()) {
+  for (const [index, { text, command, on, verb, isDryRun, askAgainWith }] of steps.entries()) {
+    if (askAgainWith?.flag === "--from") return false;
     check(command !== undefined, `a step without a command: ${text}`);
-    if (command!.includes("doctor collect")) return false;
     check(!command!.includes("--accept-loss"), `the doctor accepts a loss: ${command}`);
     const at = site.machines.findIndex(({ name }) => name === on);
     const { code, output } = await site.machines[at]!.run({ command: command! });

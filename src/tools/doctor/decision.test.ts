@@ -32,6 +32,13 @@ const judged = (observation: Observation) => diagnose(observation, FINDINGS);
 const printed = (observation: Observation): string => reportOf(observation, { width: 200 });
 const UNSEEN = { ...WELL, members: [{ endpoint: "10.0.0.1:2379", id: "", name: "", reachable: false }] };
 
+test("a healthy verdict says so if the other members of the settings have not joined", () => {
+  const [a] = WELL.members;
+  const alone = { ...WELL, members: [{ ...a!, memberList: a!.memberList!.slice(0, 1) }] };
+  const flags = { "initial-cluster": "a=https://a:2380,a=https://a:2381,b=https://b:2380" };
+  assert.match(judged(withNode(alone, { flags })).verdict, /only one member, whereas its settings list 2/);
+});
+
 test("a cluster is reported as healthy only if its members were seen", () => {
   assert.equal(judged(WELL).verdict, "No problem was found.");
   const gaps = [{ what: "a process", why: "it runs as user 7", advice: "name it", isSkipped: true }];

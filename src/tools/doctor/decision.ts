@@ -28,7 +28,13 @@ export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
       : withFault(faults, scene);
   const { attempt } = observation;
   const { status, verdict } = attempt && !complaint ? withAttempt(conclusion, attempt) : conclusion;
-  return { status, verdict: observation.isCutShort ? `${INCOMPLETE} ${verdict}` : verdict };
+  const unread = observation.gaps.flatMap(({ what, isNamed }) => (isNamed ? what : [])).join(", ");
+  const caveats = [
+    observation.isCutShort && INCOMPLETE,
+    unread &&
+      `This report is incomplete: ${unread} could not be read. Correct that first, and run the doctor again.`,
+  ];
+  return { status, verdict: [...caveats, verdict].filter(Boolean).join(" ") };
 }
 
 function withFault(faults: readonly Problem[], { observation, symptoms, complaint }: Scene): Conclusion {
@@ -109,7 +115,7 @@ function withoutFault(observation: Observation): Conclusion {
     : "No problem was found.";
   // One member's list is enough, because member.down reports each listed member that does not respond.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
-    return { status: "healthy", verdict };
+    return { status: "healthy", verdict: verdict + aloneText(observation) };
   if (members.some(({ reachable }) => reachable))
     return unknown("No fault was found, but some members could not be checked.");
   if (isControlPlaneObserved(observation) && sqlDatastore(observation) !== undefined)
@@ -130,6 +136,14 @@ function withoutFault(observation: Observation): Conclusion {
       ? " For a member that is started by hand, add its --data-dir: that works even if it is down."
       : "";
   return unknown(`Nothing could be checked. See the steps below.${hint}`);
+}
+
+/** A restore leaves one member until the others join. The flag may also be out of date, so this is not a fault. */
+function aloneText({ members, node }: Observation): string {
+  const names = new Set(node?.flags["initial-cluster"]?.split(",").map((pair) => pair.split("=")[0]));
+  return names.size > 1 && members.every(({ memberList }) => memberList?.length === 1)
+    ? ` The cluster has only one member, whereas its settings list ${names.size}. To add the others, run \`cairn member join\` on their machines.`
+    : "";
 }
 
 function isControlPlaneObserved({ kubernetes, eks }: Observation): boolean {

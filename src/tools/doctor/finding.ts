@@ -72,6 +72,8 @@ export type Question = {
   readonly values: readonly string[];
   /** The values are candidates, of which the operator chooses one. */
   readonly isChoice?: boolean;
+  /** For `--from`: the member on whose machine `cairn doctor collect` writes each of the files. */
+  readonly machines?: readonly string[];
 };
 
 export type Step = {

@@ -120,6 +120,8 @@ export type Gap = {
   readonly advice: string;
   /** The doctor has chosen not to examine this. A healthy verdict must say so. */
   readonly isSkipped?: boolean;
+  /** The user has named this file, so the verdict begins with its absence. */
+  readonly isNamed?: boolean;
 };
 
 /** How the cluster was found, and how printed commands reach it. */

@@ -13,6 +13,7 @@ export type Question = {
   readonly flag: string;
   readonly values: readonly string[];
   readonly isChoice?: boolean;
+  readonly machines?: readonly string[];
 };
 
 /** A step of the JSON report, as docs/doctor.md describes it. */
@@ -120,14 +121,19 @@ export async function followSteps(steps: readonly Step[], hooks: StepHooks): Pro
 }
 
 /** If the doctor does not know the machines whose files it needs, the operator does. */
-function withFiles(step: Step, machines: readonly string[]): Step[] {
-  if (step.askAgainWith?.flag !== "--from" || step.askAgainWith.values.length > 0) return [step];
+function withFiles(step: Step, known: readonly string[]): Step[] {
+  const { text, unless, askAgainWith } = step;
+  if (askAgainWith?.flag !== "--from") return [step];
+  const { machines = known, values: named } = askAgainWith;
   // `collect` replaces no file.
-  const values = machines.map((name) => `${name}-${Date.now()}.json.gz`);
-  return [
-    ...machines.map((on, at) => ({ text: step.text, on, command: `cairn doctor collect ${values[at]}` })),
-    { ...step, askAgainWith: { flag: "--from", values } },
-  ];
+  const values = named.length > 0 ? named : machines.map((name) => `${name}-${Date.now()}.json.gz`);
+  const collect = (on: string, at: number): Step => ({
+    text,
+    on,
+    command: `cairn doctor collect ${values[at]}`,
+    ...(unless !== undefined && { unless }),
+  });
+  return [...machines.map(collect), { text, askAgainWith: { flag: "--from", values } }];
 }
 
 function answerTo(question: Question, { machines, choose }: StepHooks): string | undefined {

@@ -243,6 +243,7 @@ export class Nodes {
     };
     const supervisor = supervisorOf(member);
     const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(directories) : [];
+    const isFilled = hasData(directory);
     const isWhole = (member.directory?.condition ?? "whole") === "whole";
     const needsData = root === "" && (!isWhole || isNewStore(viewOf(flags, members)));
     const [owned, peerUrls] = [{ ...member, ...directories }, flags["initial-advertise-peer-urls"] ?? ""];
@@ -266,9 +267,13 @@ export class Nodes {
       ),
       installation: installationOf(member, shown.dataDirectory, files),
       isRunning: pid !== undefined,
-      hasData: hasData(directory),
+      hasData: isFilled,
       filesystem: attempt("file system", () => filesystemView(directory)),
-      files: attempt("data directory", () => filesView(directory, directories.walDirectory)),
+      // That a directory is missing or empty is a fact, and not a gap.
+      files:
+        isFilled === false
+          ? undefined
+          : attempt("data directory", () => filesView(directory, directories.walDirectory)),
       memberBytes: bytesBelow(join(directory, "member")),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),

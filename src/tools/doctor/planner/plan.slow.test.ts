@@ -170,6 +170,42 @@ function run(states: readonly string[], at: number, hasBackup: boolean, areCutOf
   for (const box of world) assert.ok(writes(world, box) && box.disk!.revision === wanted, "not recovered");
 }
 
+/**
+ * This operator takes only the first step of each report, and goes where a refusal sends them. A question that gets
+ * the doctor new facts is the way out, as is a plan that changes data or members.
+ */
+function followFirstSteps(world: Box[], from: Box): void {
+  const visited = new Set<string>();
+  for (let here = from; ; ) {
+    const place = `${here.name} ${world.map(({ runs }) => runs)}`;
+    assert.ok(!visited.has(place), `the advice goes in a circle: ${[...visited].join("; ")}`);
+    visited.add(place);
+    const seen = world.map((box) => (box === here ? { ...box, isHidden: false } : box));
+    const copies = sight(seen, seen[world.indexOf(here)]).map(
+      (copy, at): Copy => (copy.state === "unseen" && world[at]!.runs ? { ...copy, reach: "runs" } : copy),
+    );
+    const actions = plan({ copies });
+    const [first] = actions;
+    if (first?.do !== "start" && first?.do !== "stop") return;
+    const box = world.find(({ name }) => name === first.on)!;
+    // A stop has a warning, and so is never the "Now:" of a report. The operator reads on.
+    if (first.do === "stop" && actions.some((one) => one.do === "join" || one.do === "restore")) return;
+    box.runs = first.do === "start" && box.disk?.cluster === "ours" && !box.disk.isDamaged;
+    if (first.do === "start" && !box.runs) here = box;
+  }
+}
+
+test("advice never goes in a circle, for an operator who follows only the first step and the refusals", () => {
+  for (const states of [2, 3, 5].flatMap((size) => multisets(size)))
+    for (const state of new Set(states.filter((one) => !one.startsWith("?")))) {
+      const world = worldOf(states);
+      assert.doesNotThrow(
+        () => followFirstSteps(world, world[states.indexOf(state)]!),
+        `${states}, from ${state}`,
+      );
+    }
+});
+
 for (const size of [1, 2, 3, 5])
   test(`no plan for ${size} members does harm, and the newest intact copy is restored by the second plan at the latest`, () => {
     for (const sorted of multisets(size))

@@ -83,6 +83,8 @@ type Parts = {
   /** All copies that need new data, including the foreign ones. */
   readonly bad: readonly Copy[];
   readonly unseen: readonly Copy[];
+  /** The members that are started without a further look. */
+  readonly tried: readonly Copy[];
   readonly voters: readonly string[];
 };
 
@@ -99,7 +101,10 @@ export function plan(situation: Situation): Action[] {
   const isDoubtful =
     own.length > 0 && (own.every(isEmpty) ? bad.length > 0 : foreign.length > 0 && !whole.some(isServing));
   if (isDoubtful && unseen.length > 0 && keep === undefined) return askFor(unseen);
-  const parts = { whole, own, foreign, bad, unseen, voters };
+  // A start that is refused sends the operator to the doctor on that machine. If the doctor there advised to start
+  // another unseen member, two members without data would send the operator back and forth.
+  const tried = bad.every(isRunning) ? [...whole, ...unseen] : whole;
+  const parts = { whole, own, foreign, bad, unseen, tried, voters };
   if (isQuorum(whole, voters)) return repair(parts, situation);
   // Members that this node cannot reach are part of a working quorum.
   if (whole.some(isServing) && unseen.length > 0) return collect(unseen);
@@ -222,7 +227,7 @@ function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefi
 
 /** For intact copies that form a quorum: their members are started, and the other members get the data from them. */
 function repair(parts: Parts, situation: Situation): Action[] {
-  const { whole, foreign, bad, unseen, voters } = parts;
+  const { whole, foreign, bad, unseen, tried, voters } = parts;
   const { copies, keep } = situation;
   const voting = whole.filter(({ name }) => voters.includes(name));
   const via =
@@ -230,13 +235,15 @@ function repair(parts: Parts, situation: Situation): Action[] {
   if (keep === undefined && !bad.every((one) => yields(one, whole[0]!))) return [choose(copies)];
   const look = lookAt(unseen.filter(({ name }) => voters.includes(name)));
   if (look.length > 0 && !whole.some(isServing)) return aroundCutOff(parts, situation);
-  const restart = [...stop(foreign), ...start([...whole, ...unseen], situation)];
+  const restart = [...stop(foreign.filter(isRunning)), ...start(tried, situation)];
   if (look.length > 0) return [...restart, ...look];
-  if (bad.length === 0) return [...restart, ...collect(unseen)];
+  const isDown = (one: Copy): boolean => !one.reach && !tried.includes(one) && voters.includes(one.name);
+  if (bad.length === 0 || unseen.some(isDown)) return [...restart, ...collect(unseen)];
   // etcd adds no member while another is down. `join` removes its own old entry.
   const down = [...bad.slice(1), ...inState("gone", copies)].filter(({ name }) => voters.includes(name));
   return [
-    ...restart,
+    ...stop(foreign),
+    ...start(tried, situation),
     ...stop(down.filter((one) => bad.includes(one) && !foreign.includes(one))),
     ...down.map(({ name }): Action => ({ do: "remove", on: via.name, member: name })),
     ...join(bad, via.name, whole[0]!, situation),
@@ -247,23 +254,24 @@ function repair(parts: Parts, situation: Situation): Action[] {
  * Starts the members whose machines respond, if they are a quorum, before anybody visits those that are cut off. Beside
  * a second history, a machine that is cut off may serve that one, so the visit comes first.
  */
-function aroundCutOff({ whole, foreign, unseen, voters }: Parts, situation: Situation): Action[] {
+function aroundCutOff({ whole, foreign, unseen, tried, voters }: Parts, situation: Situation): Action[] {
   const cutOff = unseen.filter(({ reach }) => reach === "cut-off");
-  const near = [...whole, ...unseen].filter((one) => !cutOff.includes(one));
+  const near = tried.filter((one) => !cutOff.includes(one));
   const starts = foreign.length === 0 && isQuorum(near, voters) ? start(near, situation) : [];
   if (starts.length > 0)
     return [...starts.map((one) => ({ ...one, cutOff: names(cutOff) })), ...lookAt(cutOff)];
-  return [...stop(foreign), ...lookAt(cutOff), ...(isQuorum(whole, voters) ? [] : askFor(unseen))];
+  const questions = [...lookAt(cutOff), ...(isQuorum(whole, voters) ? [] : askFor(unseen))];
+  return [...stop(foreign.filter(isRunning)), ...questions];
 }
 
 function regainQuorum(parts: Parts, situation: Situation): Action[] {
-  const { whole, own, foreign, bad, unseen, voters } = parts;
+  const { whole, own, foreign, bad, unseen, tried, voters } = parts;
   const { backup, copies, keep } = situation;
   // A member that was not seen may have the newest data, or be serving behind a broken network.
   if (unseen.length > 0) {
     if (own.length === 0 || !isQuorum([...whole, ...unseen], voters)) return askFor(unseen);
     if (lookAt(unseen).length > 0) return aroundCutOff(parts, situation);
-    return [...stop(foreign), ...start([...whole, ...unseen], situation), ...askFor(unseen)];
+    return [...stop(foreign.filter(isRunning)), ...start(tried, situation), ...askFor(unseen)];
   }
   // A salvage may have lost even the id of its cluster.
   const usable = (own.length > 0 ? own : bestFirst(inState("damaged", copies))).filter(
@@ -368,6 +376,10 @@ function names(copies: readonly Copy[]): string[] {
 
 function isServing({ state }: Copy): boolean {
   return state === "serving";
+}
+
+export function isRunning({ state }: Copy): boolean {
+  return state === "serving" || state === "waiting";
 }
 
 function isWhole({ state }: Copy): boolean {

@@ -118,6 +118,11 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   if (observation.node?.distribution !== "kubeadm")
     steps.push(...kubernetesSteps(observation, has("restore") || concern.kind === "split"));
   if (situation.keep && steps.some(({ losesData, command }) => losesData && command)) steps.push(BRING_BACK);
+  const { gone = [] } = actions.find((action) => action.do === "restore") ?? {};
+  if (gone.length > 0)
+    steps.push({
+      text: `replace ${gone.join(", ")}: run \`cairn member join\` on each new machine. Until then the cluster tolerates fewer failures.`,
+    });
   if (steps.length === 1) return steps;
   return steps.map((step, at) => ({
     ...step,

@@ -101,7 +101,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         return { ...step(`promote ${on} to a voting member.`, words, undefined, via), destructive: false };
       const old = known.state === "wiped" ? "" : " Its old data is renamed, not deleted.";
       const text = `join ${on} as a new member, with the data of ${action.via}.${old}`;
-      return step(text, words, action.loss, via);
+      const isHarmless = known.state === "wiped" && action.loss === undefined;
+      return { ...step(text, words, action.loss, via), destructive: !isHarmless };
     }
     case "restore": {
       const { backup, loss } = action;
@@ -172,23 +173,20 @@ function question(
   const time = observation.takenAt.slice(0, 19).replace(/\D/g, "");
   const archiveOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}-${time}.json.gz`;
   const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
-  const record = (on: string): Step => ({
-    text: names.includes(on)
-      ? `unless ${ALL_SERVE} now, record what ${on} holds: it was not seen, and may have the newest data.`
-      : `record ${on} too.`,
-    command: sh`cairn doctor collect ${archiveOf(on)}`,
-    on,
-    ...(names.includes(on) && { unless: ALL_SERVE }),
-  });
+  const isOne = names.length === 1;
   const texts = {
-    look: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
-    collect: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${archiveOf(name)}`)}`}\`.`,
-    "offer-rebuild": `only if the machines of ${listed} are off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
+    look: `look at ${isOne ? "the machine" : "the machines"} of ${listed}: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, ${gone}.`,
+    collect: `run the commands below on their machines, copy the files to one of them, and run \`${sh`cairn doctor ${all.map((name) => sh`--from ${archiveOf(name)}`)}`}\` there. The newest data may be on ${listed}. Skip this if ${ALL_SERVE}.`,
+    "offer-rebuild": `only if ${isOne ? `the machine of ${listed} is` : `the machines of ${listed} are`} off for good: ${gone}. It then says how to restore the cluster from the best copy that is left, or from a backup.`,
     "find-backup": `no usable copy was found on ${listed}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
   };
   const text = texts[action.do];
-  if (action.do === "collect")
-    return [...all.map(record), { text, askAgainWith: { flag: "--from", values: all.map(archiveOf) } }];
+  // This is one step, because an operator who takes only the first step of each report must get to the next plan.
+  if (action.do === "collect") {
+    const items = all.map((on) => `on ${on}: ${sh`cairn doctor collect ${archiveOf(on)}`}`);
+    const askAgainWith = { flag: "--from", values: all.map(archiveOf), machines: all };
+    return [{ text, items, unless: ALL_SERVE, askAgainWith }];
+  }
   if (action.do !== "find-backup") return [{ text, askAgainWith: { flag: "--gone", values: names } }];
   const items = candidateLines(situation.candidates ?? []);
   return [items.length === 0 ? { text } : { text: `${text} ${NOT_PROPOSED}`, items }];

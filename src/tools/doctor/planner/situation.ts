@@ -9,7 +9,7 @@ import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-f
 import { gauge } from "../facts/metrics-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
-import { bestFirst, type Copy, type Situation } from "./plan.ts";
+import { bestFirst, type Copy, isRunning, type Situation } from "./plan.ts";
 
 export type Machine = {
   readonly name: string;
@@ -64,14 +64,14 @@ export function situationOf(
 ): Situation {
   const { gone = [], keep } = observation.decided ?? {};
   const copies = withHistories(machines.map((machine) => copyOf(machine, machines))).map((copy, at): Copy => {
-    const { name, listed, peerUrls, view } = machines[at]!;
+    const { name, listed, peerUrls, view, node } = machines[at]!;
     const peer = peerAt(observation, peerUrls);
     const hasNeverRun =
       listed.length > 0 &&
       listed.every((one) => one.name === "") &&
       machines.some(({ view }) => view?.memberList?.includes(listed[0]!));
     // A member that responds is not gone, whatever the operator says.
-    const runs = runsAtPeerPort(peer);
+    const runs = runsAtPeerPort(peer) || (node?.isRunning === true && node.directory?.condition === "busy");
     if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
       return { ...copy, state: "gone" };
     const isUnusable = unusable.includes(name) && copy.state !== "wiped";
@@ -107,8 +107,7 @@ function withHistories(copies: readonly Copy[]): Copy[] {
     if (leader === copy) return copy;
     const { relation } = compareKnownParts(copy, leader!);
     // The members that run were not read at the same instant, so one may only seem to be ahead.
-    const isRunning = state === "serving" || state === "waiting";
-    const isApart = relation === "forked" || (relation === "ahead" && !isRunning);
+    const isApart = relation === "forked" || (relation === "ahead" && !isRunning(copy));
     return isApart ? { ...copy, history: `${history}/${hashes?.[0]?.hash ?? "earlier"}` } : copy;
   });
 }

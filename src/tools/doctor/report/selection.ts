@@ -1,6 +1,6 @@
 // Chooses the findings of the default report. The choice does not depend on the terminal, so JSON can state it.
 import type { Diagnosis } from "../diagnose.ts";
-import { SEVERITIES } from "../finding.ts";
+import { SEVERITIES, type Step } from "../finding.ts";
 import type { Problem } from "../order.ts";
 
 /** With the first finding, a list of this length leaves room for a repair of several steps. */
@@ -8,6 +8,7 @@ const LISTED_MAX = { afterFirst: 5, alone: 8 } as const;
 /** Findings that say nothing new beside one of these others. */
 const IMPLIED_BY: Readonly<Record<string, readonly string[]>> = {
   "member.down": ["quorum.lost"],
+  "quorum.not-serving": ["quorum.lost", "member.wiped"],
   "quorum.no-spare": ["member.down"],
   "db.quota-default": ["db.nospace"],
 };
@@ -46,6 +47,15 @@ export function selectFindings({ problems, advisories, verdict, status }: Diagno
     .slice(0, first ? LISTED_MAX.afterFirst : LISTED_MAX.alone);
   const omitted = (first ? later : advisories).filter((one) => isFault(one) && !kept.includes(one)).length;
   return { first, listed: named.filter((one) => kept.includes(one)), omitted, isOpen };
+}
+
+/**
+ * The steps without those that are needed only if a start fails. The command then sends the operator to the doctor on
+ * its machine, whose report begins with them.
+ */
+export function presentSteps(fix: readonly Step[]): readonly Step[] {
+  const end = fix.findIndex(({ unless }, at) => unless !== undefined && fix[at - 1]?.verb === "start");
+  return end < 0 || fix.slice(end).some(({ destructive }) => destructive) ? fix : fix.slice(0, end);
 }
 
 export function isFault({ occurrence }: Problem): boolean {

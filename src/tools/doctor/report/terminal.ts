@@ -9,7 +9,7 @@ import type { Gap, Target } from "../observation.ts";
 import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { isFault, type Selection, selectFindings } from "./selection.ts";
+import { isFault, presentSteps, type Selection, selectFindings } from "./selection.ts";
 import { escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
@@ -36,6 +36,8 @@ const STYLES = {
 } as const;
 type Paint = (style: keyof typeof STYLES, text: string) => string;
 const UNSEEN = "Could not look at";
+const IF_NO_START =
+  "If one does not start, run the doctor on its machine; if that is off for good, add `--gone NAME` here.";
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
 /** Context is added only up to the usual length. The maximum holds from 80 columns on, if the first step fits. */
 const REPORT_LINES = { usual: 20, max: 40 } as const;
@@ -96,7 +98,7 @@ function contextOf(page: Page, { first, isOpen }: Selection): [text: string | un
   const needsAccess = first === undefined || isOpen || gaps.some(({ isSkipped }) => isSkipped);
   return [
     [gapLines(page, needsAccess ? onePerReason(gaps) : [], 4), max],
-    [waited && wrapText(waited, width), max],
+    [waited && wrapText(waited, width), needsAccess || first?.stage === "slowness" ? max : usual],
     [symptomLines(page, drawn.slice(0, 3)), isOpen ? max : usual],
     [section(page, "What stands out", [...standsOut, ...(isWell ? [] : changes)], 2), isOpen ? max : usual],
     // During an incident the releases are left out: if they differ, a finding says so.
@@ -187,7 +189,8 @@ function symptomLines(page: Page, shown: ReturnType<typeof charts>): string {
 function problemLines(page: Page, problem: Problem, room: Room): string {
   const { width, here, target, paint } = page;
   const { names, verdict } = page.diagnosis;
-  const { severity, summary, evidence, against = [], fix, verify } = problem.occurrence;
+  const { severity, summary, evidence, against = [], fix: all, verify } = problem.occurrence;
+  const fix = page.all ? all : presentSteps(all);
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${headingOf(problem, names)}`)}  ${paint("dim", problem.finding.id)}`,
   ];
@@ -223,6 +226,7 @@ function problemLines(page: Page, problem: Problem, room: Room): string {
     if (command !== undefined)
       lines.push(paint(caution ? "destructive" : "command", `       ${shorten(command)}`));
   });
+  if (isWhole && fix.length < all.length) lines.push(wrapText(IF_NO_START, width, "  "));
   // A later run would plan for the state that these steps leave, and may not continue this procedure.
   const rest = `This is not the whole repair. Before you begin, run the doctor with --all for the ${countOf(fix.length - steps.length, "remaining step")}.`;
   lines.push(isWhole ? `  Then check: ${paint("command", shorten(verify))}` : wrapText(rest, width, "  "));

@@ -46,5 +46,11 @@ test("a member counts as running if any node has reached it", async () => {
   );
 });
 
+test("the verdict begins with a named file that is missing", async () => {
+  const folder = temporaryDirectory({ "/a": JSON.stringify(healthy()) });
+  const { verdict } = diagnose(await readSaved([`${folder}/a`, `${folder}/b`]), allFindings());
+  assert.ok(verdict.startsWith(`This report is incomplete: ${folder}/b could not be read.`), verdict);
+});
+
 test("a file that is not an archive, a log or a metrics page is refused", () =>
   assert.rejects(read("hello"), /--from takes/));

@@ -66,7 +66,9 @@ export async function readSaved(paths: readonly string[]): Promise<Observation> 
       logs.push(...found);
     }
   };
-  await eachFile(paths, use, (what, why) => gaps.push({ what, why, advice: ADVICE }));
+  await eachFile(paths, use, (what, why) =>
+    gaps.push({ what, why, advice: ADVICE, isNamed: paths.includes(what) }),
+  );
   if (archives.length + pages.length + logs.length === 0) {
     const reasons = gaps.map(({ what, why }) => `cannot read ${what}: ${why}`);
     throw new ExitError(DoctorExit.CouldNotLook, [...reasons, ADVICE].join("\n"));

@@ -32,6 +32,7 @@ export type Report = {
       readonly items?: readonly string[];
       readonly command?: string;
       readonly caution?: string;
+      readonly unless?: string;
       readonly destructive?: boolean;
       readonly losesData?: boolean;
     }[];
@@ -140,7 +141,10 @@ export function brokenLayout({ findings }: Report, text: string): string[] {
         /^(CAUTION|DANGER)/.test(shown) === Boolean(destructive || caution)
       );
     }),
-    "a repair that is cut says so": steps.length < fix.length === entry.includes("not the whole repair"),
+    "a repair that is cut says so":
+      steps.length < fix.length ===
+      (entry.includes("not the whole repair") ||
+        (fix[steps.length]?.unless !== undefined && entry.includes("run the doctor on its machine"))),
     "JSON says which findings are shown": findings.every(
       ({ id }) => isNamed(id) === findings.some((one) => one.id === id && one.isShown),
     ),

@@ -30,7 +30,7 @@ const BUMPED_REVISION = 1_000_000_000;
 /** After this time, the old cluster's clients have been restarted or have exited. */
 const RECENT_SECONDS = 86_400;
 const RESTART_CLIENTS =
-  "find the clients that have run since before the restore. If you can restart them all, nothing else is needed.";
+  "restart every program that uses etcd, such as the API servers. That is the whole repair: take the other steps only if you cannot restart them all.";
 
 export const dataFindings: readonly Finding[] = [
   {
@@ -268,9 +268,8 @@ function loweredRevision(observation: Observation): Judgement {
       cached > 0 && seen <= revision + SLACK_REVISIONS ? "info" : "warning",
       `a snapshot was restored without a higher revision: it is ${revision}`,
       evidence(
-        "revisions and entries of the log",
-        `${restored.status!.revision} and ${restored.status!.raftIndex}`,
-        "no more than entries",
+        "sign of a restore",
+        `the revision is ${restored.status!.revision}, but this cluster's log has had only ${restored.status!.raftIndex} entries, and each write needs one`,
       ),
       "clients that never saw the cluster before the restore are not affected",
     );

@@ -2,9 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { diagnose } from "../../diagnose.ts";
+import { logView } from "../../logs/log-view.ts";
 import type { Observation } from "../../observation.ts";
 import { occurrencesOf } from "../../testing/finding-cases.ts";
 import { healthy, withDown, withLog, withMember, withNode } from "../../testing/observe.ts";
+import { allFindings } from "../all.ts";
 
 test("a member that refuses connections is started; a silent one is stopped only if the network is not at fault", () => {
   const down = withDown(healthy(), "c");
@@ -24,6 +27,10 @@ test("a member that responds at its peer port is not started, even if its client
   const { summary, fix } = occurrencesOf("member.down", { ...withDown(healthy(), "c"), survey })[0]!;
   assert.equal(summary, "c runs, but its client port is closed");
   assert.ok(!fix.some(({ command }) => command?.includes("member start")));
+  assert.deepEqual(
+    findingOf("quorum.no-spare").check({ ...withDown(healthy(), "c"), survey }).occurrences,
+    [],
+  );
 });
 
 test('after the quorum is lost, a member that is down is not reported with "no other member may fail"', () => {
@@ -40,7 +47,7 @@ test("a wiped member that leads a cluster of one under another id is neither dow
     memberList: [{ ...memberList![0]!, id }],
     status: { ...status!, leader: id, revision: 2 },
   });
-  for (const other of ["member.down", "member.advertise", "member.removed-runs"])
+  for (const other of ["member.down", "quorum.no-spare", "member.advertise", "member.removed-runs"])
     assert.deepEqual(occurrencesOf(other, split), [], other);
   assert.match(occurrencesOf("member.cluster-id", split)[0]!.summary, /split: a is the only member/);
 });
@@ -60,5 +67,19 @@ test("a wiped member that lists only itself is never the source of a restore", (
     "member-wiped": 1,
   });
   const { fix } = occurrencesOf("member.wiped", alone)[0]!;
-  assert.match(fix[1]!.text, /^change nothing yet/);
+  assert.match(fix[0]!.text, /^change nothing yet/);
+});
+
+const STOPPED = { isRunning: false, hasData: false, distribution: "systemd" } as const;
+
+test("if a stopped member's data is missing, the verdict says so, and its repair has no needless warning", () => {
+  const log = logView(['{"level":"info","msg":"received signal; shutting down"}'], 0, false);
+  const { verdict } = diagnose(withNode(withDown(healthy(), "a"), { ...STOPPED, log }), allFindings());
+  assert.match(verdict, /^a is down, and its data directory \S+ is missing or empty\. Now: join a /);
+});
+
+test("the report on a machine without data starts no other member, and its first step leads to the next plan", () => {
+  const observation = withNode(withDown(withDown(healthy(), "a"), "b"), STOPPED);
+  const [first] = diagnose(observation, allFindings()).problems[0]!.occurrence.fix;
+  assert.deepEqual(first!.askAgainWith?.machines, ["b", "a"]);
 });

@@ -95,7 +95,13 @@ export const quorumFindings: readonly Finding[] = [
     cause: "A member was lost, and the others are just enough for a quorum.",
     check: withList((observation, facts) => {
       const { voters, up, quorum } = facts;
-      if (voters.length < 3 || up.length !== quorum) return undefined;
+      // A member whose client port is closed still votes, and one that has joined another cluster still answers.
+      const isMiscounted = voters.some((member) => {
+        const peer = peerAt(observation, member.peerUrls);
+        const isClosed = peer?.failure?.kind === "refused" && runsAtPeerPort(peer);
+        return !up.some(({ id }) => id === member.id) && (isClosed || standInOf(observation, member));
+      });
+      if (voters.length < 3 || up.length !== quorum || isMiscounted) return undefined;
       return {
         severity: "warning",
         summary: `${up.length} of ${voters.length} members answer, and all of them are needed`,
@@ -417,7 +423,7 @@ function memberDown(
     summary: `${name} does not answer${up.length === quorum && !isLearner ? ", and no other member may fail now" : ""}`,
     evidence: [
       evidence(clientUrls.join(", "), error),
-      ...(cutOff ? [evidence("members that have lost it too", cutOff)] : []),
+      ...(cutOff ? [evidence("members that cannot reach it either", cutOff)] : []),
     ],
     against: isBusy
       ? ["it still serves its metrics: its process runs, and is busy"]

@@ -6,15 +6,17 @@ import { wayToCairn } from "../../../host/procedure/preconditions.ts";
 import { switchSteps } from "../../advice/checked-steps.ts";
 import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
-import { etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
+import { isJournal } from "../../facts/journal-facts.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
-import type { Finding, Step } from "../../finding.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, logHit, memberHere, NO_LOG } from "../../judge.ts";
 import { reasonOf } from "../../logs/exit-reasons.ts";
 import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
+import { candidatesOf } from "../../planner/situation.ts";
 
 /** With these faults a member runs, but may serve the wrong data, or will not start again. */
 const WHILE_RUNNING: readonly ReasonId[] = ["mount", "manifest-twice", "cairn-directory"];
@@ -71,11 +73,15 @@ export const startFindings: readonly Finding[] = [
       "The member exits at each start: `tocommit(N) is out of range`, or `has already been bootstrapped`.",
     cause:
       "Its data directory was deleted or replaced by an older copy, and it was started under its old ID.",
-    check: unusable(
-      "member-wiped",
-      "was started without the data that the cluster knows it to have",
-      "if the old directory still exists, put it back and run `cairn member start --apply`; that is all.",
-    ),
+    check: (observation) => {
+      const logged = unusable(
+        "member-wiped",
+        "was started without the data that the cluster knows it to have",
+        putBackSteps(observation.node),
+      )(observation);
+      const empty = logged.occurrences.length === 0 ? withoutData(observation) : undefined;
+      return empty === undefined ? logged : { occurrences: [empty] };
+    },
   },
   {
     id: "data.wal-broken",
@@ -98,7 +104,7 @@ export const startFindings: readonly Finding[] = [
 ];
 
 /** The check for a log signature after which the member has to be replaced. `what` follows its name. */
-function unusable(signature: string, what: string, alternative?: string): Finding["check"] {
+function unusable(signature: string, what: string, first: readonly Step[] = []): Finding["check"] {
   return inLog(signature, (observation, { name, evidence: proof }) => {
     // The member runs, so these log lines are old.
     if (memberHere(observation)?.reachable) return undefined;
@@ -107,13 +113,45 @@ function unusable(signature: string, what: string, alternative?: string): Findin
       subject: name,
       summary: `${name} ${what}`,
       evidence: [proof],
-      fix: [
-        ...(alternative ? [{ text: alternative, on: name }] : []),
-        ...recoverySteps(observation, { kind: "unusable", member: name }),
-      ],
+      fix: [...first, ...recoverySteps(observation, { kind: "unusable", member: name })],
       verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
     };
   });
+}
+
+/** No step if the machine was searched, and no directory was found. */
+function putBackSteps(node: NodeView | undefined): Step[] {
+  const paths = candidatesOf(node).flatMap(({ path, isDirectory, distrust }) =>
+    isDirectory && !distrust ? path : [],
+  );
+  if (node === undefined || (paths.length === 0 && !node.isLogOnly)) return [];
+  const which =
+    paths.length > 0
+      ? `${paths.join(" or ")} is the directory that it last ran on`
+      : "the old directory still exists";
+  const text = `if ${which}, put it back and run \`cairn member start --apply\`; that is all.`;
+  return [{ text, on: node.memberName }];
+}
+
+/** A member that was stopped before its data was deleted has logged nothing but the signal. */
+function withoutData(observation: Observation): Occurrence | undefined {
+  const { node } = observation;
+  if (node?.hasData !== false || node.isRunning || memberHere(observation)?.reachable) return undefined;
+  const { memberName: name, dataDirectory } = node;
+  const { voters, learners } = cluster(observation);
+  const isMember = voters.length === 0 || [...voters, ...learners].some((one) => one.name === name);
+  const faults = faultsOf(node, observation);
+  const hasOtherCause = faults.some((one) => reasonOf(one).kind !== "symptom");
+  if (!isMember || faults.length === 0 || hasOtherCause || isJournal(observation)) return undefined;
+  return {
+    severity: "critical",
+    subject: name,
+    title: "A member has no data",
+    summary: `${name} is down, and its data directory ${dataDirectory} is missing or empty`,
+    evidence: faults.map((one) => evidence("its process", reasonOf(one).says)),
+    fix: recoverySteps(observation, { kind: "quorum" }),
+    verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
+  };
 }
 
 /** A cause and a mere symptom are separate findings, because order.ts ranks them differently. */
@@ -156,10 +194,10 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
         ? "A member does not serve"
         : undefined,
     summary: `${name} ${state} ${says} (${shortened(withoutAdvice(fault.text))})`,
-    evidence: faults.map(({ text, quote }) =>
+    evidence: faults.map(({ text, quote, reason }) =>
       quote === undefined
         ? evidence("on the machine", withoutAdvice(text))
-        : evidence("exit reason", quote, undefined, "last run"),
+        : evidence("exit reason", reason === "waiting" ? text : quote, undefined, "last run"),
     ),
     fix: steps(observation, node, fault),
     verify: etcdctl(observation, sh`endpoint health --cluster`),
