@@ -113,10 +113,11 @@ function section({ id, title, symptom, cause }: Finding): string {
   const steps = example.fix.map((step, at) => {
     const { text, command, on } = step;
     const place = on === undefined ? "" : ` (on ${on})`;
+    const items = (step.items ?? []).map((item) => `\n   - ${item}`).join("");
     const warning = warningOf(step) ? `**${warningOf(step)}** ` : "";
     const block =
       command === undefined ? "" : `\n   \`\`\`\n   ${command.replaceAll("\n", "\n   ")}\n   \`\`\``;
-    return `${at + 1}. ${warning}${withLinks(sentence(text))}${place}${block}`;
+    return `${at + 1}. ${warning}${withLinks(sentence(text))}${place}${items}${block}`;
   });
   return [...lines, `**Fix**:\n${steps.join("\n")}`, `**Verify**:\n\`\`\`\n${example.verify}\n\`\`\``].join(
     "\n\n",
