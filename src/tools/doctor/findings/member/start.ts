@@ -42,7 +42,7 @@ export const startFindings: readonly Finding[] = [
   },
   {
     id: "quorum.not-serving",
-    title: "The local member is stopped or waiting, and no other responds",
+    title: "The local member is stopped or waiting",
     symptom: "Connections are refused or hang, and the log has no fatal line.",
     cause: "The member was stopped or killed, or it has started and finds no majority.",
     check: judged((observation) => failedStart(observation, "symptom")),
