@@ -12,6 +12,8 @@ export type DataFault = {
   readonly name: string;
   readonly size: number;
   readonly truths: Truths;
+  /** What is true only if the members run etcd. */
+  readonly etcdTruths?: Truths;
   /** The keys of which no intact copy is left. */
   readonly destroyed?: string;
   /** The cluster may work despite this fault. It counts as repaired only after the remedy, or when this is true. */
@@ -27,7 +29,7 @@ const DIVERGED = ["data.hash-differs", "data.corrupt-alarm", "data.revision-fell
  */
 const STATES: Readonly<Record<string, { own?: Truths; all?: Truths; serves?: boolean }>> = {
   well: { serves: true },
-  stopped: {},
+  stopped: { own: ["quorum.not-serving"] },
   behind: {},
   frozen: {},
   // Packets to a machine that is switched off, or has left its address, are dropped.
@@ -78,7 +80,8 @@ function factsOf(states: string): Pick<DataFault, "size" | "truths"> {
     ...all,
   ]);
   const quorum = spare < 0 ? NO_QUORUM : spare === 0 ? ["quorum.no-spare"] : [];
-  return { size: members.length, truths: [...truths, ...quorum] };
+  const even = members.length % 2 === 0 ? ["member.even"] : [];
+  return { size: members.length, truths: [...truths, ...quorum, ...even] };
 }
 
 /** An operator who has logged in to the machine knows its new address. */
@@ -106,6 +109,10 @@ const plans = PLANS.map(
   (plan): DataFault => ({
     name: `plan: ${plan}`,
     ...factsOf(plan),
+    // A plan restarts every member, and etcd responds to no client until it has had a quorum since its start.
+    etcdTruths: factsOf(plan).truths.includes("quorum.lost")
+      ? statesOf(plan).flatMap((_, at) => on(`cp${at + 1}`, "member.down"))
+      : [],
     destroyed: /well|stopped/.test(plan) ? "" : plan.includes("behind") ? "c" : "bc",
     inject: (site) => injectFault(site, statesOf(plan), plan.includes("+backup")),
   }),

@@ -1,6 +1,8 @@
 // Plays one accident on machines of its own, reads the doctor's report of it, and has it repaired.
+
 import { until } from "../../../test/framework/until.ts";
 import { withInstallation } from "../../operator-errors/installation/build.ts";
+import { V3_7 } from "../../operator-errors/installation/versions.ts";
 import { LIMIT_MS, type Machine } from "../../operator-errors/machine.ts";
 import { repairAndJudge } from "../repair/outcome.ts";
 import { readReports } from "../reports.ts";
@@ -22,7 +24,13 @@ export function runDataIncident(
     await fault.inject(site);
     const left = site.machines.filter(({ isGone }) => !isGone);
     const terminals = left.map(terminalOf);
-    const readings = await readReports(terminals[0]!.run, [...fault.truths, ...setting.truths], options);
+    const { truths, etcdTruths = [] } = fault;
+    const known = [
+      ...truths,
+      ...(setting.installation.versions.includes(V3_7) ? etcdTruths : []),
+      ...setting.truths,
+    ];
+    const readings = await readReports(terminals[0]!.run, known, options);
     if (options["no-repair"]) return resultOf({}, [], { readings, repair: undefined });
     const { isBypassed } = fault;
     const repair = await repairAndJudge({
