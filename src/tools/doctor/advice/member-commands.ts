@@ -148,7 +148,12 @@ export function startStep(
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
 export function repairDirectoryStep(observation: Observation, name: string, text: string): Step {
-  return { text, command: cairnCommand(observation, name, sh`member repair-directory --apply`), on: name, verb: "repair-directory" };
+  return {
+    text,
+    command: cairnCommand(observation, name, sh`member repair-directory --apply`),
+    on: name,
+    verb: "repair-directory",
+  };
 }
 
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {

@@ -35,6 +35,7 @@ testFinding("backup.none", [
 
 testFinding("backup.old", [
   ["when it is of yesterday", kept({ modified: "2026-12-19T06:00:00.000Z" }), "warning"],
+  ["when the daily job is an hour late", kept({ modified: "2026-12-19T11:00:00.000Z" }), "fine"],
   ["when it is of last week", kept(LAST_WEEK), "critical"],
   ["when a single old file lies about", withNode(WELL, { snapshots: [{ ...NEWEST, ...LAST_WEEK }] }), "info"],
 ]);
@@ -53,12 +54,6 @@ testFinding("backup.store", [
   ["that has stopped", stored(LAST_WEEK.modified), "warning", "10 days ago"],
   ["that is empty", stored(), "critical"],
 ]);
-  },
-  {
-    finding: "backup.old",
-    when: "when the daily job is an hour late",
-    observation: kept({ modified: "2026-12-19T11:00:00.000Z" }),
-    says: "fine",
 
 for (const id of ["backup.none", "backup.old", "backup.broken", "backup.same-disk"])
   testFinding(id, [

@@ -28,7 +28,7 @@ test("a member that responds at its peer port is not started, even if its client
   assert.equal(summary, "c runs, but its client port is closed");
   assert.ok(!fix.some(({ command }) => command?.includes("member start")));
   assert.deepEqual(
-    findingOf("quorum.no-spare").check({ ...withDown(healthy(), "c"), survey }).occurrences,
+    occurrencesOf("quorum.no-spare", { ...withDown(healthy(), "c"), survey }),
     [],
   );
 });
