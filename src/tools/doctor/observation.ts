@@ -416,6 +416,8 @@ export type NodeView = Usage & {
   readonly apiServerLog?: LogView;
   /** Only searched for if `directory` is not intact, or the member serves a new store. */
   readonly spareCopies?: readonly Candidate[];
+  /** Those of the running member, if there are spare copies to compare them with. */
+  readonly oldestRows?: Candidate["oldestRows"];
   readonly deletedFile?: string;
   readonly snapshots?: readonly SnapshotFile[];
   /**

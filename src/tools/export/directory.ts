@@ -17,6 +17,7 @@ import { restoredIdentity } from "../host/copies/origin.ts";
 import type { MemberDirectories } from "../host/data-directory/facts.ts";
 import { locate } from "../host/data-directory/guards.ts";
 import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
+import { withDataDirectory } from "../host/data-directory/member-folder.ts";
 import {
   laterWritesAdvice,
   lossText,
@@ -38,7 +39,9 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
       lastIndex = 0,
       commitIndex = 0,
       members = [],
-    } = await exportSnapshot(directories, part);
+    } = await withDataDirectory(directories.dataDirectory, (dataDirectory) =>
+      exportSnapshot({ ...directories, dataDirectory }, part),
+    );
     fileCall("rename", part, () => renameSync(part, path));
     syncDirectory(dirname(path));
     output.out(printableLine(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.`));

@@ -18,7 +18,7 @@ export async function clean(procedure: Procedure): Promise<void> {
   requireOwnDirectories(local, procedure.invocation.flags);
   const { superseded, setAside, linked } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
   const steps = [...superseded, ...setAside].map(deletion);
-  const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local }).map(({ path }) => path)];
+  const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local })];
   for (const path of outside)
     print(
       `${path} has data too, and is outside the data directory. If it is an old copy that nothing uses, delete it yourself.`,

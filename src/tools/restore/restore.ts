@@ -184,8 +184,10 @@ class Restore {
   async #describeOtherCopies(): Promise<string | undefined> {
     const { local, print } = this.#procedure;
     const found = await inventoryOf(local);
-    const path = found.find((one) => isSamePath(one.path, this.#source.name))?.path ?? this.#source.name;
+    const file = found.find((one) => isSamePath(one.path, this.#source.name));
+    const path = file?.path ?? this.#source.name;
     const chosen = {
+      ...file,
       path,
       ...(this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts)),
     };

@@ -11,7 +11,7 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
-import { findDirectories, findSnapshots } from "../../host/copies/inventory.ts";
+import { findDirectories, findSnapshots, readHistory } from "../../host/copies/inventory.ts";
 import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
@@ -23,7 +23,7 @@ import type { LogSource, MemberFlagName, MemberFlags } from "../../host/settings
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { sum } from "../facts/api-view.ts";
-import { isNewStore } from "../facts/node-facts.ts";
+import { isNewlyRestored, isNewStore } from "../facts/node-facts.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
@@ -243,10 +243,14 @@ export class Nodes {
     };
     const supervisor = supervisorOf(member);
     const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(directories) : [];
-    const isFilled = hasData(directory);
+    const isFilled = hasData(directory, member.directory?.condition === "empty");
     const isWhole = (member.directory?.condition ?? "whole") === "whole";
-    const needsData = root === "" && (!isWhole || isNewStore(viewOf(flags, members)));
-    const [owned, peerUrls] = [{ ...member, ...directories }, flags["initial-advertise-peer-urls"] ?? ""];
+    const view = viewOf(flags, members);
+    const needsData = root === "" && (!isWhole || isNewStore(view) || isNewlyRestored(view));
+    const owned = { ...member, ...directories };
+    const peerUrls = (flags["initial-advertise-peer-urls"] ?? "http://localhost:2380").split(",");
+    const spareCopies = needsData ? await findDirectories(owned, peerUrls, backupDirectories) : [];
+    const isCompared = isNewStore(view) && spareCopies.some((one) => one.intact && !one.isSetAside);
     return known<NodeView>({
       hostname: hostname(),
       memberName: name,
@@ -286,7 +290,8 @@ export class Nodes {
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
       deletedFile: pid === undefined ? undefined : deletedFileOf(pid),
-      spareCopies: needsData ? await findDirectories(owned, peerUrls.split(",")) : [],
+      spareCopies,
+      oldestRows: isCompared ? (await readHistory(directories)).history.oldestRows : undefined,
       snapshots: findSnapshots(backupDirectories, owned, root),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
     });
@@ -343,9 +348,10 @@ function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
   return new Set(urls.map((url) => Number(/:(\d+)\/?$/.exec(url)?.[1] ?? 0)));
 }
 
-function hasData(directory: string): boolean | undefined {
+/** If no member was found in it, other files, such as a renamed `member`, are not its data. */
+function hasData(directory: string, isUnused: boolean): boolean | undefined {
   try {
-    return readdirSync(directory).some((name) => name !== "lost+found");
+    return readdirSync(directory).some((name) => (isUnused ? name === "member" : name !== "lost+found"));
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === "ENOENT" ? false : undefined;
   }

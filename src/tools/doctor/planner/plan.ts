@@ -300,6 +300,7 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
 function isBetter(backup: Backup, best: Copy, whole: readonly Copy[]): boolean {
   const lead = leadOf(backup, best);
   if (whole.length > 0) return lead > 0 && isRescueFile(backup.path);
+  if (backup.isDirectory && lead === 0) return true;
   return lead > 0 || (best.mayLackKeys === true && (lead === 0 || relationOf(backup, best) === "unknown"));
 }
 

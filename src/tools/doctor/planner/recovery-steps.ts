@@ -3,7 +3,7 @@
 
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
-import { candidateLines, propose } from "../../host/copies/choice.ts";
+import { candidateLines, type History, propose } from "../../host/copies/choice.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
@@ -55,11 +55,11 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
 
 /**
  * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
- * backup is older than the loss, so these steps change nothing.
+ * backup is older than the loss, so these steps change nothing. `earlier` is a copy from before the loss.
  */
-export function emptiedSteps(observation: Observation, node: NodeView): Step[] {
+export function emptiedSteps(observation: Observation, node: NodeView, earlier?: History): Step[] {
   const { memberName: on, dataDirectory } = node;
-  const backup = propose(candidatesOf(node));
+  const backup = propose(candidatesOf(node), earlier);
   const items = candidateLines(candidatesOf(node), backup);
   const { file = "", steps = [] } = backup ? fileOf(observation, on, backup) : {};
   const restore =

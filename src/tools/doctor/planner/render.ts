@@ -29,7 +29,7 @@ export const FIND_BACKUP =
 export const NOT_PROPOSED =
   "Restore one of these copies with `cairn restore` only if you know where it comes from:";
 const CHOOSE =
-  "choose the data to restore: the copies that were found may differ in history or owner. For another one, change the path in the command";
+  "choose the data to restore: no copy is known to be the newest of this cluster. For another one, change the path in the command";
 const DRY_RUN = "This dry run names what is lost. Then run the command that it prints";
 const ALL_SERVE = "all members serve";
 const MAY_REFUSE = "If data may be lost, the command lists it, and changes nothing until you accept that";
@@ -59,9 +59,11 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
 }
 
 /** A restore needs a snapshot file, so a directory is exported first. */
-export function fileOf(observation: Observation, on: string, { path, isDirectory }: Candidate) {
+export function fileOf(observation: Observation, on: string, { path, isDirectory, walDirectory }: Candidate) {
   if (!isDirectory) return { file: path, steps: [] };
-  const step = saveStep(observation, on, `make a snapshot of ${path}.`, sh`cairn export --data-dir ${path}`);
+  const text = `if ${path} is this member's data and was only moved, put it back while the member is stopped, and run the doctor again. Otherwise make a snapshot of it.`;
+  const wal = walDirectory === undefined ? [] : [sh` --wal-dir ${walDirectory}`];
+  const step = saveStep(observation, on, text, sh`cairn export --data-dir ${path}${wal}`);
   return { file: rescueFile(observation.takenAt), steps: [step] };
 }
 

@@ -89,7 +89,8 @@ export function situationOf(
   );
   // A member that has started empty shows nothing of the history that was lost.
   const member = bestFirst(copies).find(({ memberIds, revision }) => memberIds?.length && revision !== 1);
-  return { copies, candidates, backup: propose(candidates, member), keep };
+  const peerUrls = machines.flatMap((machine) => machine.peerUrls);
+  return { copies, candidates, backup: propose(candidates, member ?? { peerUrls }), keep };
 }
 
 /**

@@ -8,17 +8,23 @@ import { type Candidate, candidateLines, passedOver, propose, relationOf } from 
 
 type Known = Candidate & { readonly truth: number };
 
-/** History 2 was created again with the ids of history 0. */
+/** History 2 was created again with the ids and the peer URL of history 0. */
 function candidate(random: SeededRandom, at: number): Known {
   const truth = random.pick([0, 0, 0, 0, 1, 2]);
   const hours = random.below(60);
+  const kind = random.pick(["file", "file", "file", "packed", "directory", "set-aside"]);
+  const isRead = kind !== "packed" && !random.once(8);
   return {
     truth,
     path: `/backup/${random.pick(["nightly", "rescued"])}-${at}.db`,
     modified: new Date(hours * 3_600_000).toISOString(),
     revision: random.once(5) ? random.between(1, 60) : hours + 2,
     owner: random.once(8) ? 1 : 0,
-    ...(!random.once(8) && { memberIds: [`${truth % 2}`, `added-${at}`], oldestRows: { "2.0": truth } }),
+    ...(isRead && { memberIds: [`${truth % 2}`, `added-${at}`], oldestRows: { "2.0": truth } }),
+    ...(isRead && { peerUrls: [`http://host-${truth % 2}:2380`] }),
+    isPacked: kind === "packed",
+    isDirectory: kind === "directory" || kind === "set-aside",
+    isSetAside: kind === "set-aside",
     ...(random.once(8) && { distrust: "user 2 can change a\nb" }),
     ...(random.once(8) && { intact: false }),
   };
@@ -34,36 +40,54 @@ function forInventories(check: (found: Known[], random: SeededRandom) => void): 
 
 const hasData = ({ intact, revision }: Known): boolean => intact !== false && revision !== 1;
 
-test("only a trusted copy is proposed, and it is certain only if it contains all others and has their owner", () => {
+const WIPED = { peerUrls: ["http://host-0:2380"] };
+
+test("only a trusted copy is proposed, and it is certain only if it is the member's and nothing found may be later", () => {
   let certain = 0;
   forInventories((found, random) => {
-    const member = random.once(2) ? candidate(random, -1) : undefined;
-    const best = propose(found, member);
-    assert.equal(
-      best !== undefined,
-      found.some((one) => hasData(one) && !one.distrust),
-    );
-    assert.deepEqual(propose(found.toReversed(), member), best);
+    const damaged = random.once(2) ? candidate(random, -1) : undefined;
+    const best = propose(found, damaged ?? WIPED);
+    const isUsable = (one: Known): boolean => hasData(one) && !one.distrust && !one.isPacked;
+    assert.equal(best !== undefined, found.some(isUsable));
+    assert.deepEqual(propose(found.toReversed(), damaged ?? WIPED), best);
     if (best === undefined) return;
-    assert.ok(hasData(best) && !best.distrust);
+    assert.ok(isUsable(best));
+    assert.equal(propose(found)!.isCertain, false, "nothing is known of the member");
     if (!best.isCertain) return;
-    assert.ok(member === undefined || (member.memberIds && member.truth === best.truth));
+    assert.ok(best.memberIds && !best.isSetAside);
+    if (damaged !== undefined) assert.ok(damaged.memberIds && damaged.truth === best.truth);
+    else assert.ok(best.truth !== 1 && found.some((one) => !one.isDirectory && one.truth === best.truth));
     assert.deepEqual(passedOver(found, best, false), []);
     for (const one of found.filter((each) => hasData(each) && each.path !== best.path)) {
-      assert.ok(one.memberIds && best.memberIds && one.truth === best.truth && one.owner === best.owner);
-      assert.ok(!one.distrust && one.revision! <= best.revision! && one.modified <= best.modified);
+      const isRelated = one.memberIds !== undefined && one.truth === best.truth;
+      assert.ok(one.modified <= best.modified && (!isRelated || one.revision! <= best.revision!));
+      assert.ok(one.isSetAside || (!one.distrust && (isRelated || one.isPacked)));
       certain++;
     }
   });
   assert.ok(certain > 0);
 });
 
+test("the newest of a wiped member's own backups needs no choice, whichever trusted users own the older copies", () =>
+  forInventories((found) => {
+    const own = found.filter((one) => one.truth === 0 && one.memberIds && hasData(one) && !one.distrust);
+    const older = own.map((one) => ({ ...one, revision: 2 }));
+    const nightly = {
+      ...WIPED,
+      memberIds: ["0"],
+      path: "/backup/last.db",
+      modified: "2000-01-01",
+      revision: 3,
+    };
+    assert.deepEqual(propose([...older, nightly], WIPED), { ...nightly, isCertain: true });
+  }));
+
 test("the revisions of one history have no effect on the choice between histories", () =>
   forInventories((found) => {
     const raised = found.map((one) =>
       one.truth === 0 && hasData(one) ? { ...one, revision: one.revision! + 1e6 } : one,
     );
-    const [before, after] = [propose(found), propose(raised)];
+    const [before, after] = [propose(found, WIPED), propose(raised, WIPED)];
     assert.deepEqual([after?.path, after?.isCertain], [before?.path, before?.isCertain]);
   }));
 

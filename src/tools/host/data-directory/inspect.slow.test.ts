@@ -22,7 +22,7 @@ import {
   encodeInternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
 import { propose } from "../copies/choice.ts";
-import { findDirectories } from "../copies/inventory.ts";
+import { findDirectories, findSnapshots } from "../copies/inventory.ts";
 import { inspectBeforeChange } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
 import { deletedFileOf } from "./use.ts";
@@ -228,12 +228,36 @@ test(
     const log = `${own}.broken/member/cairn`;
     for (const name of fs.readdirSync(log)) fs.truncateSync(join(log, name), 10);
     const [url] = (await inspect(`${own}.bak`)).members![0]!.peerUrls;
-    fs.mkdirSync(`${own}/member.bak/snap`, { recursive: true });
+    const backups = temporaryDirectory();
+    fs.cpSync(`${own}.bak/member`, `${own}/member.bak`, { recursive: true });
     const find = (peerUrl: string) => findDirectories({ dataDirectory: own, walDirectory: "" }, [peerUrl]);
     const found = await find(url!);
     const suffixes = found.map(({ path }) => path.slice(own.length)).sort();
     assert.deepEqual(suffixes, [".bak", ".broken", ".open", "/member.bak"]);
-    assert.deepEqual([propose(found)?.path, propose(found)?.revision], [`${own}.bak`, 6]);
+    const intact = found
+      .filter((one) => one.intact)
+      .map(({ revision, oldestRows }) => [revision, oldestRows]);
+    assert.deepEqual(
+      intact,
+      [[6, intact[0]![1]], intact[0]],
+      "a renamed member is read like a data directory",
+    );
+    assert.ok(propose(found)?.intact);
+    const nested = ["2027/01/member", "2027/01/snapshot.db", "etcd.tar.gz"].map((name) =>
+      join(backups, name),
+    );
+    fs.mkdirSync(join(backups, "2027/01"), { recursive: true });
+    fs.renameSync(`${own}/member.bak`, nested[0]!);
+    for (const path of [...nested.slice(1), join(backups, "2027/01/mail.db.gz")]) fs.writeFileSync(path, "");
+    fs.truncateSync(nested[1]!, 4096 + 32);
+    const member = { dataDirectory: own, walDirectory: "" };
+    const all = [
+      ...findSnapshots([backups], member, ""),
+      ...(await findDirectories(member, [url!], [backups])),
+    ];
+    const paths = all.map(({ path }) => path).filter((path) => path.startsWith(backups));
+    assert.deepEqual(paths.sort(), [join(backups, "2027/01"), ...nested.slice(1)]);
+    fs.rmSync(`${own}.broken`, { recursive: true });
     assert.equal(propose(await find("http://10.9.9.9:2380")), undefined);
   },
 );

@@ -123,6 +123,19 @@ testFinding("data.revision-fell", [
   ],
 ]);
 
+const JUST_STARTED = withMetrics(ALONE, "a", { process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 });
+
+testFinding("data.revision-fell", [
+  [
+    "when a snapshot was restored beside a directory with later writes",
+    withNode(withStatus(JUST_STARTED, "a", { revision: 11, raftIndex: 4, raftTerm: 2 }), {
+      spareCopies: [{ ...MOVED, memberIds: [IDS.a] }],
+    }),
+    "warning",
+    "/var/lib/etcd.bak has later writes",
+  ],
+]);
+
 testFinding("data.emptied", [
   ["with kubeadm's objects", withNode(ALONE, { hasKubeadmObjects: true }), "fine"],
   ["when they were not counted", ALONE, "missing"],
@@ -149,6 +162,16 @@ testFinding("data.emptied", [
     "when a member has started empty beside its moved directory",
     withNode(withStatus(ALONE, "a", { revision: 1 }), { spareCopies: [MOVED] }),
     "critical",
+    "cairn export --data-dir /var/lib/etcd.bak",
+  ],
+  [
+    "when the new store has overtaken that directory, and was saved since",
+    withNode(withStatus(ALONE, "a", { revision: 95, raftIndex: 99, raftTerm: 2 }), {
+      spareCopies: [{ ...MOVED, memberIds: [IDS.a], oldestRows: { "2.0": 1 } }],
+      snapshots: [{ ...BACKUP, path: "/backup/new.db", memberIds: [IDS.a], oldestRows: { "2.0": 2 } }],
+      oldestRows: { "2.0": 2 },
+    }),
+    "warning",
     "cairn export --data-dir /var/lib/etcd.bak",
   ],
   [

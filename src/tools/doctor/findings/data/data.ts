@@ -2,7 +2,7 @@
 // and risky settings.
 
 import { sh } from "../../../../base/shell.ts";
-import { leadOf, propose } from "../../../host/copies/choice.ts";
+import { leadOf, passedOver, propose, relationOf, sharesMember } from "../../../host/copies/choice.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
@@ -10,7 +10,7 @@ import { evidence } from "../../evidence.ts";
 import { apiMetrics, highestBy } from "../../facts/api-view.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, historySeries, rate } from "../../facts/metrics-view.ts";
-import { isNewStore } from "../../facts/node-facts.ts";
+import { BUMPED_REVISION, isNewlyRestored, isNewStore } from "../../facts/node-facts.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -25,10 +25,10 @@ const APART_SECONDS = 60;
 const SLACK_REVISIONS = 100;
 /** A member may write between reporting its revision and its index. */
 const RACE_REVISIONS = 20;
-/** The usual --bump-revision. A restored cluster above this revision was restored correctly. */
-const BUMPED_REVISION = 1_000_000_000;
 /** After this time, the old cluster's clients have been restarted or have exited. */
 const RECENT_SECONDS = 86_400;
+/** A cluster that has outgrown its earlier data for this long was created again on purpose. */
+const ADOPTED_MILLIS = 7 * 86_400_000;
 const RESTART_CLIENTS =
   "restart every program that uses etcd, such as the API servers. That is the whole repair: take the other steps only if you cannot restart them all.";
 
@@ -191,7 +191,14 @@ function emptiedStore(observation: Observation): Judgement {
   const isEmptied = revision === 1 || node?.hasKubeadmObjects === false;
   // A member that starts empty gets its first id again. Other ids suggest that the cluster was created on purpose.
   const own = { memberIds: member?.memberList?.map(({ id }) => id), revision };
-  const copies = node?.spareCopies?.filter((one) => isEmptied || leadOf(one, own) > 0) ?? [];
+  const copies = (node?.spareCopies ?? []).filter((one) => {
+    const isApart = relationOf(one, { ...own, oldestRows: node?.oldestRows }) === "other";
+    const isRecent = Date.parse(observation.takenAt) - Date.parse(one.modified) < ADOPTED_MILLIS;
+    return (
+      !one.isSetAside &&
+      (isEmptied || leadOf(one, own) > 0 || (sharesMember(one, own) && isApart && isRecent))
+    );
+  });
   const copy = isNewStore(member) && !node?.hasKubeadmObjects ? propose(copies) : undefined;
   if (node !== undefined && copy !== undefined)
     return {
@@ -200,7 +207,7 @@ function emptiedStore(observation: Observation): Judgement {
       summary: `${node.memberName} serves a new store, and ${copy.path} has its earlier data`,
       evidence: [evidence("writes in the new store", `${revision - 1}`)],
       against: [`if the cluster was created again on purpose, only move ${copy.path} elsewhere`],
-      fix: emptiedSteps(observation, node),
+      fix: emptiedSteps(observation, node, copy),
       verify: sh`cairn doctor   # without data.emptied`,
     };
   if (node?.hasKubeadmObjects === undefined)
@@ -252,6 +259,16 @@ function loweredRevision(observation: Observation): Judgement {
         "at most etcd's",
       ),
       "the API server may keep some resources in another etcd (--etcd-servers-overrides)",
+    );
+  const here = members.find((one) => nameOf(one) === node?.memberName);
+  const own = { memberIds: here?.memberList?.map(({ id }) => id), revision };
+  const [ahead] = isNewlyRestored(here) ? passedOver(node?.spareCopies ?? [], own, true) : [];
+  if (ahead !== undefined && (uptimeSeconds(observation, here!) ?? 0) <= RECENT_SECONDS)
+    return found(
+      "warning",
+      `a snapshot was restored, and ${ahead.path} has later writes`,
+      evidence(`revision of ${ahead.path}`, `${ahead.revision}`, `at most ${revision}`),
+      `if those writes were given up on purpose, move ${ahead.path} elsewhere`,
     );
   // Every revision needs a log entry. If there are more revisions than entries, the log began with a restored snapshot.
   // The snapshot of a move from kine has no history, so compacted revisions do not count.

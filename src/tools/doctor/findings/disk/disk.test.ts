@@ -118,7 +118,8 @@ test("the only copy on a read-only volume is saved, and serves again after fsck"
 });
 
 test("on a new disk, the saved data is preferred to an older backup, and to a newer one of the new store", () => {
-  const old = { ...healthyNode().snapshots![0]!, memberIds: ["1"] };
+  const peerUrls = [healthyNode().flags["initial-advertise-peer-urls"]!];
+  const old = { ...healthyNode().snapshots![0]!, memberIds: ["1"], peerUrls };
   const rescued = { ...old, path: "/var/backups/rescued-1.db", modified: healthy().takenAt, revision: 900 };
   const snapshots = [old, rescued, { ...old, modified: "2026-12-20T12:01:00.000Z", revision: 200 }];
   const empty = {
