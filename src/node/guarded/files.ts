@@ -330,6 +330,11 @@ export function linkSync(from: string, to: string): void {
   between(from, to, fs.linkSync);
 }
 
+/** Windows needs no privilege for a junction, and other systems ignore that type. */
+export function linkDirectory(target: string, path: string): void {
+  at(path, "entry", (entry) => fs.symlinkSync(resolve(target), entry, "junction"));
+}
+
 export function syncDirectory(path: string): void {
   at(path, "target", fsyncDirectoryBlocking);
 }
