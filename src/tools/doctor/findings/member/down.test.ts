@@ -27,10 +27,7 @@ test("a member that responds at its peer port is not started, even if its client
   const { summary, fix } = occurrencesOf("member.down", { ...withDown(healthy(), "c"), survey })[0]!;
   assert.equal(summary, "c runs, but its client port is closed");
   assert.ok(!fix.some(({ command }) => command?.includes("member start")));
-  assert.deepEqual(
-    occurrencesOf("quorum.no-spare", { ...withDown(healthy(), "c"), survey }),
-    [],
-  );
+  assert.deepEqual(occurrencesOf("quorum.no-spare", { ...withDown(healthy(), "c"), survey }), []);
 });
 
 test('after the quorum is lost, a member that is down is not reported with "no other member may fail"', () => {
