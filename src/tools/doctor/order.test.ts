@@ -10,6 +10,7 @@ import { allFindings } from "./findings/all.ts";
 import { logView } from "./logs/log-view.ts";
 import type { NodeView, Observation } from "./observation.ts";
 import { ORDER } from "./order.ts";
+import { selectFindings } from "./report/selection.ts";
 import { ATTEMPTS, checkReport } from "./testing/attempts.ts";
 import { reportOf } from "./testing/finding-cases.ts";
 import {
@@ -248,4 +249,13 @@ test("no finding mistakes an operating system error for damaged data", () => {
       );
     assert.deepEqual([...errors, "unexpected EOF"].filter(isDamage), ["unexpected EOF"], message);
   }
+});
+
+test("the disk of a member that waits for the CPU is not called slow, but that of another member is", () => {
+  const starved = withNode(WELL, { cgroup: { ...WELL.node!.cgroup!, cpuThrottled: 0.9 } });
+  const listed = (name: string): string[] =>
+    selectFindings(
+      diagnose(withTimes(starved, name, "etcd_disk_wal_fsync_duration_seconds", 0.06), FINDINGS),
+    ).listed.map(({ finding }) => finding.id);
+  assert.deepEqual([listed("a"), listed("b")], [[], ["disk.fsync-slow"]]);
 });

@@ -66,6 +66,10 @@ export function isFault({ occurrence }: Problem): boolean {
 function followsFrom(effect: Problem, cause: Problem): boolean {
   const rank = ({ occurrence }: Problem): number => SEVERITIES.indexOf(occurrence.severity);
   if (IMPLIED_BY[effect.finding.id]?.includes(cause.finding.id)) return true;
-  if (effect.finding.id === "member.down") return cause.occurrence.subject === effect.occurrence.subject;
+  const isOfOneMember = cause.occurrence.subject === effect.occurrence.subject;
+  if (effect.finding.id === "member.down") return isOfOneMember;
+  // A member times its disk itself, so that time includes its wait for the CPU.
+  if (isOfOneMember && cause.finding.id === "cpu.starved" && /^disk\.(fsync|commit)-/.test(effect.finding.id))
+    return true;
   return effect.isSign && !cause.isSign && rank(cause) <= rank(effect);
 }
