@@ -253,7 +253,7 @@ test("no finding mistakes an operating system error for damaged data", () => {
 
 test("the disk of a member that waits for the CPU is not called slow, but that of another member is", () => {
   const starved = withNode(WELL, { cgroup: { ...WELL.node!.cgroup!, cpuThrottled: 0.9 } });
-  const listed = (name: string): string[] =>
+  const listed = (name: "a" | "b"): string[] =>
     selectFindings(
       diagnose(withTimes(starved, name, "etcd_disk_wal_fsync_duration_seconds", 0.06), FINDINGS),
     ).listed.map(({ finding }) => finding.id);
