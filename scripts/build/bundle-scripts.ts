@@ -54,7 +54,7 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
   } satisfies BuildOptions;
   const loader = await build({
     ...options,
-    entryPoints: ["dist/src/node/process/cached-script.js"],
+    entryPoints: ["dist/src/node/process/cached-script.js", "dist/src/node/process/start.js"],
     banner: { js: '"use strict"; const __url = require("node:url").pathToFileURL(__filename).href;' },
   });
   // A member reads these at its start, and runs them as text; see node/process/thread.ts.

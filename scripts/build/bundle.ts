@@ -69,8 +69,6 @@ const { metafile, outputFiles } = await build({
     doctor: "dist/src/tools/doctor/main.js",
     completion: "dist/src/completion.js",
     lab: "dist/src/tools/lab/main.js",
-    // Loaded by the scripts in bin/, before their command.
-    "process-one": "dist/src/node/process/process-one.js",
     // Loaded into the members of a lab, see tools/lab/engine/disk-faults.ts.
     "slow-disk": "dist/src/tools/lab/engine/slow-disk.js",
   },

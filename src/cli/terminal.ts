@@ -97,15 +97,16 @@ export async function askPassword(prompt: string): Promise<string> {
 async function typedLine(prompt: string): Promise<string> {
   const { spawnSync } = await import("node:child_process");
   const stty = (mode: string): boolean => spawnSync("stty", [mode], { stdio: "inherit" }).status === 0;
-  // Node restores the terminal when it exits.
   const interrupt = (): never => process.exit(INTERRUPTED);
   for (const signal of ENDING_SIGNALS) process.on(signal, interrupt);
   const hasStty = stty("-echo");
   if (!hasStty) process.stdin.setRawMode(true);
+  const restore = (): unknown => (hasStty ? stty("echo") : process.stdin.setRawMode(false));
+  process.once("exit", restore);
   process.stdout.write(prompt);
   const line = hasStty ? (await readUntil(/\n/, nextChunk)).text : await rawLine();
-  if (hasStty) stty("echo");
-  else process.stdin.setRawMode(false);
+  process.off("exit", restore);
+  restore();
   for (const signal of ENDING_SIGNALS) process.off(signal, interrupt);
   return line;
 }

@@ -17,7 +17,8 @@ function packageWith(main: string | undefined): string {
   if (main !== undefined) {
     mkdirSync(join(directory, "dist/bin"), { recursive: true });
     writeFileSync(join(directory, "dist/bin/etcd.cjs"), `(function () { ${main} })`);
-    cpSync(builtFile("dist/bin/cached-script.cjs"), join(directory, "dist/bin/cached-script.cjs"));
+    for (const file of ["dist/bin/cached-script.cjs", "dist/bin/start.cjs"])
+      cpSync(builtFile(file), join(directory, file));
   }
   return directory;
 }

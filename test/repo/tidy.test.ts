@@ -124,7 +124,7 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/completion.ts",
   "src/client/index.ts",
   "src/node/process/cached-script.ts",
-  "src/node/process/process-one.ts",
+  "src/node/process/start.ts",
   "src/server/embed/embed.ts",
   "src/tools/audit/main.ts",
   "src/tools/backup/main.ts",

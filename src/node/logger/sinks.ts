@@ -3,6 +3,7 @@
 // reported. Nothing here may throw into a caller.
 import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
+import { logDescriptor } from "../process/standard-streams.ts";
 import { type RotationConfig, rotateFile } from "./rotation.ts";
 
 /** Maximum size of the buffered lines. Further lines are dropped and counted. */
@@ -221,15 +222,15 @@ export function openSink(target: string, rotation: RotationConfig | undefined): 
   switch (target) {
     case "default":
     case "stderr":
-      return new DescriptorSink(2);
+      return new DescriptorSink(logDescriptor(2));
     case "stdout":
-      return new DescriptorSink(1);
+      return new DescriptorSink(logDescriptor(1));
     case "systemd/journal":
       if (!existsSync(JOURNAL_SOCKET)) {
         const reason = `dial unixgram ${JOURNAL_SOCKET}: connect: no such file or directory`;
         throw new Error(`can't find journal (${reason})`);
       }
-      return new JournalSink(new DescriptorSink(2));
+      return new JournalSink(new DescriptorSink(logDescriptor(2)));
     case "/dev/null":
       return { write() {}, flush: () => Promise.resolve(), flushSync() {}, close() {} };
     default:

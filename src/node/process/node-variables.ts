@@ -19,6 +19,20 @@ export function hideNodeVariables(): void {
   for (const name of given) delete process.env[name];
 }
 
+/**
+ * The shell line in bin/ removes these variables before Node reads them. It saves each under another name, with "=" before
+ * the value if the variable was set.
+ */
+export function hideSavedVariables(): void {
+  const hidden = { ...Reflect.get(globalThis, HIDDEN) };
+  for (const name of ["NODE_EXTRA_CA_CERTS", "NODE_TLS_REJECT_UNAUTHORIZED"]) {
+    const saved = process.env[`CAIRN_SAVED_${name}`];
+    delete process.env[`CAIRN_SAVED_${name}`];
+    if (saved) hidden[name] = saved.slice(1);
+  }
+  Reflect.set(globalThis, HIDDEN, hidden);
+}
+
 /** Returns the environment with the hidden variables. */
 export function userEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, ...Reflect.get(globalThis, HIDDEN) };

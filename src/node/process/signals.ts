@@ -1,10 +1,11 @@
 // Handles process exit: SIGTERM and SIGINT stop the server gracefully, a second signal terminates it immediately, and
 // an uncaught exception, which is a bug, exits with code 2. The process must never exit before all log lines are
-// written. For process 1, process-one.ts covers the time before the server runs.
+// written. For process 1, start.ts covers the time before the server runs.
 
 import { AssertionError } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { NodeLogger } from "../logger/logger.ts";
+import { restoreDefaultAction } from "./inherited-signals.ts";
 
 type StopSignal = "SIGTERM" | "SIGINT";
 
@@ -41,12 +42,12 @@ export function handleSignals(
       logger.warn("graceful shutdown timed out; check this member's disk", {
         timeout: `${stopMillis / 1000}s`,
       });
-      endWithSignal(signal, logger, receive);
+      endWithSignal(signal, logger);
     }, stopMillis).unref();
     stop()
       .then(() => logger.flush())
       .then(
-        () => endWithSignal(signal, logger, receive),
+        () => endWithSignal(signal, logger),
         (error: unknown) => endOnBug(logger, "graceful shutdown failed", error),
       );
   };
@@ -54,11 +55,10 @@ export function handleSignals(
   process.on("SIGINT", receive);
 }
 
-function endWithSignal(signal: StopSignal, logger: NodeLogger, receive: (signal: StopSignal) => void): void {
+function endWithSignal(signal: StopSignal, logger: NodeLogger): void {
   logger.flushSync();
   if (process.pid === 1) process.exit(0);
-  process.off("SIGTERM", receive);
-  process.off("SIGINT", receive);
+  restoreDefaultAction(signal);
   process.kill(process.pid, signal);
 }
 

@@ -39,7 +39,7 @@ test("any uncaught error makes the process exit with the exit code of a Go panic
 
 test("a closed output pipe is not reported as an error", () => {
   assert.deepEqual(run('throw Object.assign(new Error("write EPIPE"), { code: "EPIPE" })'), {
-    code: 1,
+    code: process.platform === "win32" ? 141 : null,
     stderr: "",
   });
 });

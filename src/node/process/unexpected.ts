@@ -5,6 +5,7 @@ import { writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { printableLines } from "../../base/printable.ts";
 import { preventExitDeadlock } from "./exit-deadlock.ts";
+import { endByClosedPipe } from "./inherited-signals.ts";
 
 /** Exit code of a panic in Go. */
 const PANIC_EXIT_CODE = 2;
@@ -19,7 +20,7 @@ export function reportUnexpected(program: string): void {
 
 export function endUnexpected(program: string, error: unknown): never {
   // The reader of the output has closed the pipe, which is not an error.
-  if (error instanceof Error && "code" in error && error.code === "EPIPE") process.exit(1);
+  if (error instanceof Error && "code" in error && error.code === "EPIPE") endByClosedPipe();
   const isDebug = (process.env["CAIRN_DEBUG"] ?? "") !== "" || process.argv.includes("--debug");
   try {
     writeSync(2, printableLines(unexpectedText(program, error, isDebug)));

@@ -4,6 +4,7 @@ import type { Output } from "../../cli/command.ts";
 import { COMPLETE, complete } from "../../cli/completion.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
+import { endByClosedPipe } from "../../node/process/inherited-signals.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { etcdctl } from "./commands.ts";
 
@@ -36,7 +37,7 @@ export async function main(args: readonly string[]): Promise<number> {
 /** Runs the command line of this process and then exits, which also closes open sessions and watches. */
 export async function runProcess(): Promise<void> {
   reportUnexpected("etcdctl");
-  process.stdout.on("error", () => process.exit(1));
+  process.stdout.on("error", ({ code }) => (code === "EPIPE" ? endByClosedPipe() : process.exit(1)));
   const code = await main(process.argv.slice(2));
   // Writes to a pipe are asynchronous, and process.exit() would discard the rest of the output.
   await written(process.stdout);

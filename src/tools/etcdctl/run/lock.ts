@@ -1,6 +1,5 @@
 // The commands lock and elect: hold a lock or the leadership until a signal, the exit of the child command, or the loss
 // of the session.
-import { spawn } from "node:child_process";
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
@@ -11,6 +10,7 @@ import { Session } from "../../../client/concurrency/session.ts";
 import { canceled, RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
+import { spawnUserCommand } from "../../../node/process/user-command.ts";
 import { show } from "../show.ts";
 import { shownRange } from "./get.ts";
 
@@ -35,10 +35,7 @@ function runCommand(
   environment: Record<string, string>,
 ): Promise<Ended | undefined> {
   return new Promise((resolve) => {
-    const child = spawn(command[0]!, command.slice(1), {
-      env: { ...environment, ...userEnvironment() },
-      stdio: ["ignore", "inherit", "inherit"],
-    });
+    const child = spawnUserCommand(command, { ...environment, ...userEnvironment() });
     child.on("error", () =>
       resolve({
         code: Exit.Error,

@@ -1,5 +1,4 @@
 // The command watch: prints events, or runs a command for each. With -i it reads watch requests from stdin.
-import { spawn } from "node:child_process";
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
@@ -10,6 +9,7 @@ import { readLine } from "../../../cli/terminal.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Watcher, watchError } from "../../../client/services/watch.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
+import { spawnUserCommand } from "../../../node/process/user-command.ts";
 import { createWatchResponse, type WatchResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
 import { fieldsHeader, fieldsKv, show, simpleKv } from "../show.ts";
@@ -102,10 +102,7 @@ function createWatchHeader(): object {
 
 async function runCommand(command: readonly string[], environment: Record<string, string>): Promise<void> {
   const error = await new Promise<string | undefined>((resolve) => {
-    const child = spawn(command[0]!, command.slice(1), {
-      env: { ...userEnvironment(), ...environment },
-      stdio: ["ignore", "inherit", "inherit"],
-    });
+    const child = spawnUserCommand(command, { ...userEnvironment(), ...environment });
     child.on("error", () => resolve(`exec: ${goQuote(command[0]!)}: executable file not found in $PATH`));
     child.on("exit", (code, signal) => {
       if (code === 0) resolve(undefined);

@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { shellWords } from "../../../base/shell.ts";
 import { NOBODY } from "../../../node/guarded/user.ts";
 import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
+import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { Refusal } from "./plan.ts";
 
 export type Outcome =
@@ -24,7 +25,12 @@ function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.
 /** Never rejects. `problem` has the command line and the last line of its error output. */
 export function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
   const [program, ...args] = command;
-  const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
+  const options = {
+    timeout: Math.ceil(seconds * 1000),
+    maxBuffer: OUTPUT_BYTES_MAX,
+    env: userEnvironment(),
+    ...rightsFor(program!),
+  };
   return new Promise((resolve) => {
     const child = execFile(program!, args, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.

@@ -2,6 +2,7 @@
 // terminal and with a timeout that also covers its child processes. The credentials are only kept in memory.
 
 import { errorText } from "../../../../base/error-text.ts";
+import { userEnvironment } from "../../../../node/process/node-variables.ts";
 import type { Gap } from "../../observation.ts";
 import { type Ended, runChild } from "../child.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
@@ -44,7 +45,7 @@ async function run(plugin: ExecPlugin, timeoutMillis: number): Promise<Ended> {
   const spec = { interactive: false, ...(cluster === undefined ? {} : { cluster: clusterInfo(cluster) }) };
   const info = JSON.stringify({ apiVersion, kind: "ExecCredential", spec });
   const ended = await runChild([command, ...args], {
-    env: { ...process.env, ...env, KUBERNETES_EXEC_INFO: info },
+    env: { ...userEnvironment(), ...env, KUBERNETES_EXEC_INFO: info },
     waitMillis: timeoutMillis,
     totalMillis: STRETCH_MAX * timeoutMillis,
     keepsStdout: true,

@@ -1,0 +1,105 @@
+// A process shares its standard descriptors with other processes. Node makes them non-blocking, so that the others'
+// writes fail, and resets the terminal's modes when it exits, even under a pager. This file prevents both (decision 035).
+import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import type * as Net from "node:net";
+import type * as Tty from "node:tty";
+
+const NAMES = ["stdin", "stdout", "stderr"] as const;
+const load = (name: string): unknown => createRequire(process.execPath)(name);
+/** Opened once, however many loggers the process creates. */
+const logDescriptors = new Map<number, number>();
+
+export function isTerminal(fd: number): boolean {
+  return isDevice(fd) && (load("node:tty") as typeof Tty).isatty(fd);
+}
+
+/** Unlike isatty(), this is also true for a terminal that has hung up. */
+function isDevice(fd: number): boolean {
+  try {
+    return fstatSync(fd).isCharacterDevice();
+  } catch {
+    return false;
+  }
+}
+
+/** Node resets no descriptor that is closed, so the terminal is closed after the last listener of "exit". */
+export function keepTerminalModes(): void {
+  let isCrashing = false;
+  process.on("uncaughtExceptionMonitor", () => {
+    // Node prints such an error after the listeners have run.
+    isCrashing = process.listenerCount("uncaughtException") === 0;
+  });
+  const { emit } = process;
+  process.emit = ((...args: unknown[]) => {
+    const result = Reflect.apply(emit, process, args);
+    if (args[0] === "exit" && !isCrashing) for (const fd of [0, 1, 2].filter(isDevice)) closeSync(fd);
+    return result;
+  }) as typeof emit;
+}
+
+/** From now on, the first use of process.stdin, stdout or stderr leaves the flags of the shared descriptor as they are. */
+export function keepDescriptorFlags(): void {
+  for (const [fd, name] of NAMES.entries()) {
+    const original = Object.getOwnPropertyDescriptor(process, name)!;
+    if (original.get === undefined) continue;
+    let stream: object | undefined;
+    const get = (): object => {
+      stream ??= openStream(fd, () => original.get!.call(process));
+      return stream;
+    };
+    Object.defineProperty(process, name, { ...original, get });
+  }
+}
+
+function openStream(fd: number, openShared: () => object): object {
+  const own = fd === 0 ? undefined : reopenPipe(fd);
+  if (own !== undefined) {
+    const { Socket } = load("node:net") as typeof Net;
+    return Object.assign(new Socket({ fd: own, readable: false, writable: true }), { fd });
+  }
+  // A write then waits for the reader, as in Go. Node reads only when input has arrived.
+  const wasBlocking = isBlocking(fd);
+  const stream = openShared();
+  if (wasBlocking) setBlocking(stream, true);
+  return stream;
+}
+
+/**
+ * Returns a non-blocking descriptor of the same pipe, whose flags are this process's own. Linux has none for a socket, or
+ * for another user's pipe.
+ */
+function reopenPipe(fd: number): number | undefined {
+  try {
+    if (!fstatSync(fd).isFIFO()) return undefined;
+    return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
+  } catch {
+    return undefined;
+  }
+}
+
+function isBlocking(fd: number): boolean {
+  try {
+    const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, "utf8"))!;
+    return (Number.parseInt(flags!, 8) & constants.O_NONBLOCK) === 0;
+  } catch {
+    return false;
+  }
+}
+
+/** Node has no public function for this. A file has no handle, and Node does not change its flags. */
+function setBlocking(stream: object, shouldBlock: boolean): void {
+  Reflect.get(stream, "_handle")?.setBlocking?.(shouldBlock);
+}
+
+/**
+ * Returns the descriptor through which a log writes to stdout or stderr. A reader that has stopped must not keep a member
+ * from exiting, so a socket or a pipe that cannot be opened again does become non-blocking.
+ */
+export function logDescriptor(fd: 1 | 2): number {
+  if (process.platform !== "linux") return fd;
+  const own = logDescriptors.get(fd) ?? reopenPipe(fd);
+  if (own !== undefined) logDescriptors.set(fd, own);
+  else if (!isDevice(fd)) setBlocking(process[NAMES[fd]], false);
+  return own ?? fd;
+}
