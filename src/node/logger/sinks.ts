@@ -3,7 +3,7 @@
 // reported. Nothing here may throw into a caller.
 import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import { logDescriptor } from "../process/standard-streams.ts";
+import { logDescriptor } from "../host/standard-streams.ts";
 import { type RotationConfig, rotateFile } from "./rotation.ts";
 
 /** Maximum size of the buffered lines. Further lines are dropped and counted. */

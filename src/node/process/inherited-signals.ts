@@ -1,6 +1,6 @@
 // Keeps SIGHUP and SIGINT ignored if the caller has ignored them, as Go's runtime does for these two. Node resets them
 // before any script runs, so the shell line in bin/ passes on what it saw (decision 035).
-import { isTerminal } from "./standard-streams.ts";
+import { isTerminal } from "../host/standard-streams.ts";
 
 export type InheritedSignal = "SIGHUP" | "SIGINT";
 

@@ -1,9 +1,10 @@
 // The start-up step of every program, in the npm package and in the executable. It undoes what Node does to the state
 // that a process inherits, so that a shell and its other commands see what they see of a Go program (decision 035).
 // It runs before every command, so it must load no module that Node has not loaded already.
+
+import { keepDescriptorFlags, keepTerminalModes } from "../host/standard-streams.ts";
 import { ignoreInheritedSignals, restoreDefaultAction } from "./inherited-signals.ts";
 import { hideSavedVariables } from "./node-variables.ts";
-import { keepDescriptorFlags, keepTerminalModes } from "./standard-streams.ts";
 
 /** Node's exit code for an ES module that waits for something that can no longer happen. */
 const UNFINISHED_EXIT_CODE = 13;

@@ -3,8 +3,8 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
+import { isTerminal } from "../host/standard-streams.ts";
 import { ignoredSignals } from "./inherited-signals.ts";
-import { isTerminal } from "./standard-streams.ts";
 
 const SHELL = "/bin/sh";
 

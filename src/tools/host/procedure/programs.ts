@@ -15,22 +15,17 @@ const OUTPUT_BYTES_MAX = 256 << 20;
 
 /** A program that another user can replace, such as a member's executable, gets neither root's rights nor its variables. */
 function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.ProcessEnv } {
-  if (process.geteuid?.() !== 0 || !program.includes("/")) return {};
+  if (process.geteuid?.() !== 0 || !program.includes("/")) return { env: userEnvironment() };
   const writers = otherWriters(program, privilegedUsers());
   const [uid, ...more] = new Set(writers.map(({ by, status }) => (by === "owner" ? status.uid : NOBODY)));
-  if (uid === undefined) return {};
+  if (uid === undefined) return { env: userEnvironment() };
   return { uid: more.length === 0 ? uid : NOBODY, gid: NOBODY, env: { PATH: process.env["PATH"] } };
 }
 
 /** Never rejects. `problem` has the command line and the last line of its error output. */
 export function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
   const [program, ...args] = command;
-  const options = {
-    timeout: Math.ceil(seconds * 1000),
-    maxBuffer: OUTPUT_BYTES_MAX,
-    env: userEnvironment(),
-    ...rightsFor(program!),
-  };
+  const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
     const child = execFile(program!, args, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.

@@ -6,7 +6,7 @@ import type * as Net from "node:net";
 import type * as Tty from "node:tty";
 
 const NAMES = ["stdin", "stdout", "stderr"] as const;
-const load = (name: string): unknown => createRequire(process.execPath)(name);
+const load = (name: string): unknown => createRequire(import.meta.url)(name);
 /** Opened once, however many loggers the process creates. */
 const logDescriptors = new Map<number, number>();
 
