@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { startCairn } from "../testkit/index.ts";
-import { Client, compare } from "./index.ts";
+import { Client, compare, op } from "./index.ts";
 import { reportsProgressInOrder } from "./services/watch-progress.ts";
 import { checkedSnapshot } from "./snapshot.ts";
 import { behaviours } from "./testing/behaviours.ts";
@@ -26,9 +26,60 @@ test("mistakes that would write the wrong data throw a TypeError", async () => {
   await assert.rejects(client.put("a", 1 as never), /not number: use String/);
   await assert.rejects(client.txn({ if: [] } as never), /not "if"/);
   assert.throws(() => new Client({ timeoutMillis: Number.NaN }), /timeoutMillis must be/);
-  await assert.rejects(client.session(5 as never), /ttlSeconds: 10/);
-  await assert.rejects(client.tryLock("l", { ttl: 5 } as never), /ttlSeconds: 10/);
+  await assert.rejects(client.session(5 as never), /must be an object with ttlSeconds/);
+  await assert.rejects(client.tryLock("l", { ttlSeconds: 0 }), /ttlSeconds: 10/);
   assert.throws(() => compare.version("a", ">=" as never, 1), /not ">="/);
+});
+
+test("every call rejects an unknown option, and changes nothing", async () => {
+  const wrong = { ttl: 5 } as never;
+  const own = client.namespace("options/");
+  const election = own.election("e");
+  const leadership = await election.campaign("a");
+  const informer = await own.informer("from/");
+  const mirror = await own.mirror("from/", own.namespace("to/"));
+  const calls = [
+    ...(["get", "delete", "list", "count", "watch", "informer", "lock", "tryLock"] as const).map(
+      (name) => () => own[name]("a", wrong),
+    ),
+    ...[own, informer, mirror].map((each) => () => each.sync(wrong)),
+    () => own.put("a", "", wrong),
+    () => own.scan("a", wrong).next(),
+    () => own.txn({}, wrong),
+    () => own.stm(() => {}, wrong),
+    () => own.stm((stm) => stm.put("a", "", wrong)),
+    () => own.session(wrong),
+    () => own.mirror("a", client, wrong),
+    () => own.kv.put("a", "", wrong),
+    () => election.campaign("a", wrong),
+    () => election.leader(wrong),
+    () => election.observe(wrong).next(),
+    () => leadership.proclaim("b", wrong),
+    () => startCairn(wrong),
+  ];
+  const immediate = [
+    () => own.snapshot(wrong),
+    () => op.get("a", wrong),
+    () => op.put("a", "", wrong),
+    () => op.delete("a", wrong),
+    () => compare.version("a", "=", 1, wrong),
+    () => new Client({ tls: wrong }),
+    () => cairn.client(wrong),
+    () => cairn.faults.refuseWrites(wrong),
+  ];
+  const expected = { name: "TypeError", message: /has no option "ttl"; its options are \w/ };
+  const { revision } = await own.list();
+  for (const call of calls) await assert.rejects(call, expected, String(call));
+  for (const call of immediate) assert.throws(call, expected, String(call));
+  for (const service of [own.kv, own.lease, own.cluster, own.maintenance, own.auth]) {
+    const methods = Object.getOwnPropertyNames(service.constructor.prototype);
+    for (const name of methods.filter((each) => each !== "constructor")) {
+      const call = async () => await Reflect.get(service, name)(wrong, wrong, wrong, wrong);
+      await assert.rejects(call, expected, name);
+    }
+  }
+  assert.equal((await own.list()).revision, revision);
+  await own.close();
 });
 
 test("no call waits forever for an unreachable server", async () => {

@@ -1,5 +1,7 @@
 // The public client for Cairn and etcd. This file only connects the parts, and documents them for users.
+
 import { concatBytes, EMPTY, equalBytes } from "../base/bytes.ts";
+import { knownOptions, type OptionNames } from "./arguments.ts";
 import { Resources } from "./background.ts";
 import { Election } from "./concurrency/election.ts";
 import { acquire, type Lock, type LockOptions } from "./concurrency/lock.ts";
@@ -17,13 +19,30 @@ import {
 import type { FollowOptions } from "./follow/follower.ts";
 import { Informer } from "./follow/informer.ts";
 import { Mirror } from "./follow/mirror.ts";
-import { type Bytes, type RangeOptions, toBytes } from "./keys.ts";
+import { type Bytes, RANGE_OPTIONS, type RangeOptions, toBytes } from "./keys.ts";
+import {
+  AUTH_OPTIONS,
+  CALL_OPTIONS,
+  CLUSTER_OPTIONS,
+  KV_OPTIONS,
+  LEASE_OPTIONS,
+  LOCK_OPTIONS,
+  MAINTENANCE_OPTIONS,
+  withKnownOptions,
+} from "./option-names.ts";
 import { type ClientOptions, transportOptions } from "./options.ts";
 import { type DeleteResult, type PutResult, type TxnResult, txnResult } from "./results.ts";
 import { Auth } from "./services/auth.ts";
 import { Cluster } from "./services/cluster.ts";
 import { type KeyServices, keyServices } from "./services/key-services.ts";
-import type { DeleteOptions, GetOptions, Kv, PutOptions, Transaction } from "./services/kv.ts";
+import {
+  type DeleteOptions,
+  GET_OPTIONS,
+  type GetOptions,
+  type Kv,
+  type PutOptions,
+  type Transaction,
+} from "./services/kv.ts";
 import type { Lease } from "./services/lease.ts";
 import { Maintenance } from "./services/maintenance.ts";
 import { Watch } from "./services/watch.ts";
@@ -33,6 +52,20 @@ import { type PendingWatcher, pendingWatcher, Watcher, type WatchOptions } from 
 
 export type ReadOptions = Pick<GetOptions, "revision" | "serializable"> & CallOptions;
 export type ListOptions = Omit<GetOptions, "prefix" | "countOnly"> & CallOptions;
+
+const { prefix: _prefix, countOnly: _countOnly, ...PAGE_OPTIONS } = GET_OPTIONS;
+const READ_OPTIONS: OptionNames<ReadOptions> = { revision: true, serializable: true, ...CALL_OPTIONS };
+const LIST_OPTIONS: OptionNames<ListOptions> = { ...PAGE_OPTIONS, ...CALL_OPTIONS };
+const FOLLOW_OPTIONS: OptionNames<FollowOptions> = { onInterrupted: true };
+const WATCH_OPTIONS: OptionNames<WatchOptions> = {
+  ...RANGE_OPTIONS,
+  revision: true,
+  prevKv: true,
+  only: true,
+  signal: true,
+  timeoutMillis: true,
+  onInterrupted: true,
+};
 
 /** The state that a namespace shares with its parent client. */
 class Parent {
@@ -47,7 +80,8 @@ class Parent {
 
 /**
  * A client for one cluster of Cairn or of etcd 3.4 to 3.7. It connects with the first call, and reconnects by itself.
- * Keys and values are strings (UTF-8) or bytes. Calls reject with an {@link RpcError}.
+ * Keys and values are strings (UTF-8) or bytes. Calls reject with an {@link RpcError}, or with a TypeError for an
+ * unknown option.
  *
  * @example
  * ```ts
@@ -92,11 +126,11 @@ export class Client {
     this.#prefix = parent?.prefix ?? EMPTY;
     this.#closed = parent === undefined ? new AbortController() : parent.client.#closed;
     this.#services = keyServices(this.#rpc, this.#watch, this.#prefix, this.#closed.signal);
-    this.kv = this.#services.kv;
-    this.lease = this.#services.lease;
-    this.cluster = new Cluster(this.#rpc);
-    this.maintenance = new Maintenance(this.#rpc);
-    this.auth = new Auth(this.#rpc);
+    this.kv = withKnownOptions(this.#services.kv, KV_OPTIONS);
+    this.lease = withKnownOptions(this.#services.lease, LEASE_OPTIONS);
+    this.cluster = withKnownOptions(new Cluster(this.#rpc), CLUSTER_OPTIONS);
+    this.maintenance = withKnownOptions(new Maintenance(this.#rpc), MAINTENANCE_OPTIONS);
+    this.auth = withKnownOptions(new Auth(this.#rpc), AUTH_OPTIONS);
   }
 
   /**
@@ -111,7 +145,11 @@ export class Client {
    * ```
    */
   get(key: Bytes, options?: ReadOptions): PendingEntry {
-    return pendingEntry(this.kv.get(key, options).then(({ kvs }) => entryOf(kvs[0])));
+    const read = async () => {
+      const { kvs } = await this.#services.kv.get(key, knownOptions("get", options, READ_OPTIONS));
+      return entryOf(kvs[0]);
+    };
+    return pendingEntry(read());
   }
 
   /** Writes one key. A write that may have arrived is never sent again: see {@link RpcError.maybeApplied}. */
@@ -136,6 +174,7 @@ export class Client {
    * ```
    */
   async list(prefix: Bytes = "", options?: ListOptions): Promise<Listing> {
+    knownOptions("list", options, LIST_OPTIONS);
     const entries: Entry[] = [];
     let revision = 0;
     for await (const page of this.kv.pages(prefix, byPrefix(options))) {
@@ -147,11 +186,13 @@ export class Client {
 
   /** Like `list`, but keeps only one page in memory. Throws if the revision being read is compacted during the scan. */
   async *scan(prefix: Bytes = "", options?: ListOptions): AsyncGenerator<Entry, void, undefined> {
+    knownOptions("scan", options, LIST_OPTIONS);
     for await (const { kvs } of this.kv.pages(prefix, byPrefix(options))) yield* entriesOf(kvs);
   }
 
   /** Counts the keys with a prefix, or of a range as in `list`. */
   async count(prefix: Bytes = "", options?: ReadOptions & Omit<RangeOptions, "prefix">): Promise<number> {
+    knownOptions("count", options, { rangeEnd: true, fromKey: true, ...READ_OPTIONS });
     return (await this.kv.get(prefix, { ...byPrefix(options), countOnly: true })).count;
   }
 
@@ -185,8 +226,9 @@ export class Client {
    * });
    * ```
    */
-  stm<T>(body: (stm: Stm) => T | Promise<T>, options?: StmOptions): Promise<T> {
-    return runStm(this.#services, body, options);
+  async stm<T>(body: (stm: Stm) => T | Promise<T>, options?: StmOptions): Promise<T> {
+    knownOptions("stm", options, { attemptsMax: true, ...CALL_OPTIONS });
+    return await runStm(this.#services, body, options);
   }
 
   /**
@@ -204,8 +246,10 @@ export class Client {
    */
   watch(key: Bytes, options: WatchOptions = {}): PendingWatcher {
     const timeoutMillis = options.timeoutMillis ?? this.#rpc.options.timeoutMillis ?? 0;
-    const start = async () =>
-      this.#resources.own(new Watcher(this.#services, key, options)).started(timeoutMillis);
+    const start = async () => {
+      knownOptions("watch", options, WATCH_OPTIONS);
+      return await this.#resources.own(new Watcher(this.#services, key, options)).started(timeoutMillis);
+    };
     return pendingWatcher(start());
   }
 
@@ -222,6 +266,7 @@ export class Client {
    * ```
    */
   async informer(prefix: Bytes = "", options: FollowOptions = {}): Promise<Informer> {
+    knownOptions("informer", options, FOLLOW_OPTIONS);
     return await this.#resources.own(new Informer(this.#services, prefix, options)).started();
   }
 
@@ -237,6 +282,7 @@ export class Client {
    * ```
    */
   async session(options?: SessionOptions & CallOptions): Promise<Session> {
+    knownOptions("session", options, { ttlSeconds: true, ...CALL_OPTIONS });
     const session = await Session.open(this.#services, checkedSessionOptions(options));
     // Do not revoke an ended session: its lease is either being revoked already, or was orphaned and must stay.
     const close = (): Promise<void> => (session.signal.aborted ? session.done : session.close());
@@ -261,7 +307,7 @@ export class Client {
    */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
     return (await acquire(this.#services, this.#resources, {
-      ...checkedSessionOptions(options),
+      ...checkedSessionOptions(knownOptions("lock", options, LOCK_OPTIONS)),
       name,
       value: "",
       waits: true,
@@ -271,7 +317,7 @@ export class Client {
   /** Takes a lock if it is free. Resolves with undefined if it is not. */
   async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
     return await acquire(this.#services, this.#resources, {
-      ...checkedSessionOptions(options),
+      ...checkedSessionOptions(knownOptions("tryLock", options, LOCK_OPTIONS)),
       name,
       value: "",
       waits: false,
@@ -320,6 +366,7 @@ export class Client {
    * ```
    */
   async mirror(prefix: Bytes, destination: Client, options: FollowOptions = {}): Promise<Mirror> {
+    knownOptions("mirror", options, FOLLOW_OPTIONS);
     const from = concatBytes([this.#prefix, toBytes(prefix)]);
     const to = concatBytes([destination.#prefix, toBytes(prefix)]);
     if (destination.#rpc === this.#rpc && equalBytes(to.subarray(0, from.length), from))
@@ -340,7 +387,7 @@ export class Client {
    * ```
    */
   snapshot(options?: CallOptions): AsyncGenerator<Uint8Array, void, undefined> {
-    return checkedSnapshot(this.maintenance.snapshot(options));
+    return checkedSnapshot(this.maintenance.snapshot(knownOptions("snapshot", options, CALL_OPTIONS)));
   }
 
   /** The endpoints in use. */
@@ -356,8 +403,8 @@ export class Client {
   /**
    * Adds the client URLs that the members advertise, if they belong to this cluster. The configured endpoints are kept.
    */
-  sync(options?: CallOptions): Promise<void> {
-    return this.cluster.learnEndpoints(options);
+  async sync(options?: CallOptions): Promise<void> {
+    await this.cluster.learnEndpoints(knownOptions("sync", options, CALL_OPTIONS));
   }
 
   /** Logs in now instead of with the first call, so that a wrong password is reported immediately. */

@@ -1,6 +1,8 @@
 // Converts keys, prefixes and ranges into the form of the API.
+
 import { EMPTY } from "../base/bytes.ts";
 import { prefixEnd, ZERO_BYTE } from "../base/key-range.ts";
+import type { OptionNames } from "./arguments.ts";
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array;
@@ -23,6 +25,8 @@ export type RangeOptions = {
   readonly prefix?: boolean;
   readonly fromKey?: boolean;
 };
+
+export const RANGE_OPTIONS: OptionNames<RangeOptions> = { rangeEnd: true, prefix: true, fromKey: true };
 
 export function rangeOf(
   key: Bytes,

@@ -1,5 +1,7 @@
 // The options of the public client, and their defaults: no call waits forever unless the user configures that.
+import { knownOptions, type OptionNames } from "./arguments.ts";
 import type { ClientOptions as TransportOptions } from "./transport/rpc.ts";
+import type { TlsOptions } from "./transport/secure-context.ts";
 
 /**
  * The options of `new Client`.
@@ -40,19 +42,41 @@ const DEFAULTS = {
   keepaliveTimeMillis: 10_000,
   keepaliveTimeoutMillis: 5000,
 };
-const NAMES = [
-  ...["endpoints", "tls", "username", "password", "token", ...Object.keys(DEFAULTS)],
-  ...["sendBytesMax", "receiveBytesMax", "clock", "onFailedAttempt"],
-];
+const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
+  endpoints: true,
+  tls: true,
+  username: true,
+  password: true,
+  token: true,
+  timeoutMillis: true,
+  connectTimeoutMillis: true,
+  keepaliveTimeMillis: true,
+  keepaliveTimeoutMillis: true,
+  sendBytesMax: true,
+  receiveBytesMax: true,
+  clock: true,
+  onFailedAttempt: true,
+  dial: false,
+};
+const TLS_OPTIONS: OptionNames<TlsOptions> = {
+  ca: true,
+  cert: true,
+  key: true,
+  caFile: true,
+  certFile: true,
+  keyFile: true,
+  serverName: true,
+  insecureSkipVerify: true,
+  checkRenewed: false,
+  selectCas: false,
+};
 
 export function transportOptions(given: ClientOptions | string | readonly string[] = {}): TransportOptions {
   const options = (
     typeof given === "string" || Array.isArray(given) ? { endpoints: given } : given
   ) as ClientOptions;
-  // Reject unknown options: with a misspelt `endpoints`, the client would connect to the wrong cluster.
-  const unknown = Object.keys(options).find((name) => !NAMES.includes(name) && name !== "dial");
-  if (unknown !== undefined)
-    throw new TypeError(`a Client has no option "${unknown}"; its options are ${NAMES.join(", ")}`);
+  knownOptions("a Client", options, CLIENT_OPTIONS);
+  knownOptions("tls", options.tls, TLS_OPTIONS);
   for (const name of Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[]) {
     const millis = options[name] ?? 0;
     // Reject NaN, which a missing environment variable can produce, because it would disable the timeout.

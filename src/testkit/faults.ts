@@ -1,6 +1,8 @@
 // Injects faults into a test cluster; types.ts documents each fault. Faults act inside the members, so no credentials
 // are needed.
+
 import { type EtcdError, errors } from "../base/errors.ts";
+import { knownOptions } from "../client/arguments.ts";
 import { RequestField } from "../member/requests/request.ts";
 import { encodeCompactionRequest } from "../wire/generated/etcdserverpb.ts";
 import type { Clients } from "./clients.ts";
@@ -29,7 +31,8 @@ export function faultsOf(cluster: Cluster, clients: Clients): Faults {
       checkMillis(millis);
       for (const host of member === undefined ? hosts : [cluster.hostOf(member)]) host.flushes.set(millis);
     },
-    refuseWrites: (options = {}) => refusals.add(options),
+    refuseWrites: (options = {}) =>
+      refusals.add(knownOptions("refuseWrites", options, { times: true, prefix: true, error: true })),
     compact: (revision) => compact(cluster, revision),
     changeLeader: (to) => changeLeader(cluster, to),
     heal() {

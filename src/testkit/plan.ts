@@ -1,6 +1,8 @@
 // Turns the options of startCairn into the configuration of each member, and rejects those that cannot work.
+
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { knownOptions } from "../client/arguments.ts";
 import { newCluster } from "../member/membership/initial-cluster.ts";
 import { nodeDigest } from "../node/digest.ts";
 import { nodeRandom } from "../node/random.ts";
@@ -18,7 +20,15 @@ const RESERVED_FLAG =
  */
 const DEFAULT_FLAGS = ["--grpc-keepalive-interval=0s", "--grpc-keepalive-min-time=0s", "--bcrypt-cost=4"];
 
-export function checkOptions({ members, storage, time, dataDir, flags }: CairnOptions): void {
+export function checkOptions(options: CairnOptions): void {
+  const { members, storage, time, dataDir, flags } = knownOptions("startCairn", options, {
+    members: true,
+    storage: true,
+    dataDir: true,
+    time: true,
+    flags: true,
+    log: true,
+  });
   checkChoice("members", members, [1, 3, 5]);
   checkChoice("storage", storage, ["memory", "disk"]);
   checkChoice("time", time, ["flowing", "manual"]);

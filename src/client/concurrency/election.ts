@@ -1,7 +1,9 @@
 // Elections: a lock whose holder publishes a value that others can read and observe.
+import { knownOptions } from "../arguments.ts";
 import { type Resources, whenAborted } from "../background.ts";
 import { type Entry, type PendingEntry, pendingEntry } from "../entry.ts";
 import type { Bytes } from "../keys.ts";
+import { CALL_OPTIONS, LOCK_OPTIONS } from "../option-names.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { op } from "../services/kv.ts";
 import type { CallOptions } from "../transport/rpc.ts";
@@ -34,9 +36,11 @@ export class Election {
 
   /** Becomes a candidate with this value, and waits until elected. Rejects like {@link Client.lock}. */
   async campaign(value: Bytes, options?: LockOptions): Promise<Leadership> {
+    knownOptions("campaign", options, LOCK_OPTIONS);
     const request = { ...checkedSessionOptions(options), name: this.#name, value, waits: true };
     const lock = (await acquire(this.#services, this.#resources, request))!;
     const proclaim = async (next: Bytes, call?: CallOptions): Promise<void> => {
+      knownOptions("proclaim", call, CALL_OPTIONS);
       const success = [op.put(lock.key, next, { lease: lock.lease })];
       const { succeeded } = await this.#services.kv.txn({ compare: [lock.isOwner], success }, call);
       if (!succeeded) throw new LostError("election: not leader");
@@ -46,7 +50,8 @@ export class Election {
 
   /** Reads the leader's key and value; undefined if there is no candidate. `createRevision` is the fencing token. */
   leader(options?: CallOptions): PendingEntry {
-    return pendingEntry(this.#queue.first(options));
+    const read = async () => await this.#queue.first(knownOptions("leader", options, CALL_OPTIONS));
+    return pendingEntry(read());
   }
 
   /**
@@ -56,6 +61,7 @@ export class Election {
   async *observe(options?: {
     readonly signal?: AbortSignal;
   }): AsyncGenerator<Entry | undefined, void, undefined> {
+    knownOptions("observe", options, { signal: true });
     const stop = new AbortController();
     const done = new Promise((resolve) => whenAborted(stop.signal, resolve));
     this.#resources.own({ done, close: async () => stop.abort() });

@@ -29,10 +29,9 @@ const MARGIN_SHARE = 0.1;
 /** How long `close` tries to revoke the lease. If that fails, the lease expires. */
 const REVOKE_MILLIS = 2000;
 
-/** Validates the options, because a TTL passed as the wrong argument would otherwise be silently ignored. */
+/** Validates the TTL, because the server would silently raise one that is not positive to its minimum. */
 export function checkedSessionOptions<T extends SessionOptions>(options: T | undefined): T | undefined {
-  if (options === undefined) return undefined;
-  if (typeof options === "object" && !("ttl" in options) && (options.ttlSeconds ?? 1) > 0) return options;
+  if ((options?.ttlSeconds ?? 1) > 0) return options;
   throw new TypeError("the TTL must be a positive number of seconds, such as { ttlSeconds: 10 }");
 }
 

@@ -1,7 +1,9 @@
 // Software transactional memory: a function reads at one revision and buffers its writes. The writes are committed only
 // if no key that was read has changed. A commit whose outcome is unknown must never be retried.
+
 import { copyBytes, latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { Code, errors } from "../../base/errors.ts";
+import { knownOptions } from "../arguments.ts";
 import { backoffMillis, pause } from "../background.ts";
 import { Entry, entryOf, type PendingEntry, pendingEntry } from "../entry.ts";
 import { canceled, RpcError } from "../errors.ts";
@@ -51,7 +53,8 @@ class Attempt implements Stm {
     return pendingEntry(this.#reads.get(name)!);
   }
 
-  put(key: Bytes, value: Bytes, { lease = 0n } = {}): void {
+  put(key: Bytes, value: Bytes, options?: Parameters<Stm["put"]>[2]): void {
+    const { lease = 0n } = knownOptions("put", options, { lease: true }) ?? {};
     const kv = {
       key: copyBytes(toBytes(key)),
       value: copyBytes(toBytes(value)),

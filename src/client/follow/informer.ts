@@ -1,6 +1,8 @@
 // An in-memory copy of the keys with a prefix. A reader must never see a partial transaction, a partial listing, or
 // data from an informer that has stopped.
+
 import { copyBytes, equalBytes, latin1FromBytes } from "../../base/bytes.ts";
+import { knownOptions } from "../arguments.ts";
 import { notify } from "../background.ts";
 import { deleteEvent, Entry, type Listing, listingOf, putEvent, type WatchEvent } from "../entry.ts";
 import { fingerprint } from "../history.ts";
@@ -96,8 +98,8 @@ export class Informer {
    * Resolves when the copy has every change that was made before the call. Costs the server one pass over the
    * prefix. Rejects with an RpcError after `timeoutMillis` (10,000).
    */
-  sync(options?: { readonly timeoutMillis?: number }): Promise<void> {
-    return this.#follower.sync(options?.timeoutMillis);
+  async sync(options?: { readonly timeoutMillis?: number }): Promise<void> {
+    await this.#follower.sync(knownOptions("sync", options, { timeoutMillis: true })?.timeoutMillis);
   }
 
   close(): Promise<void> {

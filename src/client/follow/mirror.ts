@@ -1,6 +1,8 @@
 // Copies a prefix to another cluster or namespace, and keeps it current. It must never delete a key that it has not
 // written.
+
 import type { RequestOp } from "../../wire/generated/etcdserverpb.ts";
+import { knownOptions } from "../arguments.ts";
 import { notify, retrying } from "../background.ts";
 import type { WatchEvent } from "../entry.ts";
 import { RpcError } from "../errors.ts";
@@ -50,8 +52,8 @@ export class Mirror {
    * Resolves when the destination has every change that was made before the call. Rejects with an RpcError after
    * `timeoutMillis` (10,000).
    */
-  sync(options?: { readonly timeoutMillis?: number }): Promise<void> {
-    return this.#follower.sync(options?.timeoutMillis);
+  async sync(options?: { readonly timeoutMillis?: number }): Promise<void> {
+    await this.#follower.sync(knownOptions("sync", options, { timeoutMillis: true })?.timeoutMillis);
   }
 
   close(): Promise<void> {

@@ -38,9 +38,9 @@ import {
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
-import { leaseId, wholeNumber, wrongArgument } from "../arguments.ts";
+import { knownOptions, leaseId, type OptionNames, wholeNumber, wrongArgument } from "../arguments.ts";
 import { RpcError } from "../errors.ts";
-import { type Bytes, type RangeOptions, rangeOf, toBytes } from "../keys.ts";
+import { type Bytes, RANGE_OPTIONS, type RangeOptions, rangeOf, toBytes } from "../keys.ts";
 import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 /** The object that sends the calls: the transport, or a namespace that wraps it. */
@@ -70,6 +70,28 @@ export type PutOptions = {
 };
 
 export type DeleteOptions = RangeOptions & { readonly prevKv?: boolean };
+
+export const GET_OPTIONS: OptionNames<GetOptions> = {
+  ...RANGE_OPTIONS,
+  limit: true,
+  revision: true,
+  sortOrder: true,
+  sortTarget: true,
+  serializable: true,
+  keysOnly: true,
+  countOnly: true,
+  minModRevision: true,
+  maxModRevision: true,
+  minCreateRevision: true,
+  maxCreateRevision: true,
+};
+export const PUT_OPTIONS: OptionNames<PutOptions> = {
+  lease: true,
+  prevKv: true,
+  ignoreValue: true,
+  ignoreLease: true,
+};
+export const DELETE_OPTIONS: OptionNames<DeleteOptions> = { ...RANGE_OPTIONS, prevKv: true };
 
 /** A transaction. Use {@link compare} and {@link op} to build its parts. */
 export type Transaction = {
@@ -131,13 +153,19 @@ export function deleteRequest(key: Bytes, options: DeleteOptions = {}): DeleteRa
 /** Builds the operations of a transaction. */
 export const op = {
   get: (key: Bytes, options?: GetOptions): RequestOp => ({
-    request: { case: "requestRange", value: rangeRequest(key, options) },
+    request: { case: "requestRange", value: rangeRequest(key, knownOptions("op.get", options, GET_OPTIONS)) },
   }),
   put: (key: Bytes, value: Bytes, options?: PutOptions): RequestOp => ({
-    request: { case: "requestPut", value: putRequest(key, value, options) },
+    request: {
+      case: "requestPut",
+      value: putRequest(key, value, knownOptions("op.put", options, PUT_OPTIONS)),
+    },
   }),
   delete: (key: Bytes, options?: DeleteOptions): RequestOp => ({
-    request: { case: "requestDeleteRange", value: deleteRequest(key, options) },
+    request: {
+      case: "requestDeleteRange",
+      value: deleteRequest(key, knownOptions("op.delete", options, DELETE_OPTIONS)),
+    },
   }),
   txn: (txn: Transaction): RequestOp => ({ request: { case: "requestTxn", value: txnRequest(txn) } }),
 } as const;
@@ -160,7 +188,7 @@ function compareOf(
   if (!(sign in SIGNS)) throw new TypeError(`a comparison is "=", "!=", "<" or ">", not "${sign}"`);
   if (union.case !== "value" && union.case !== "lease") wholeNumber(union.case, union.value);
   const compare = createCompare();
-  Object.assign(compare, rangeOf(key, range));
+  Object.assign(compare, rangeOf(key, knownOptions("compare", range, RANGE_OPTIONS)));
   compare.target = target;
   compare.result = SIGNS[sign];
   compare.targetUnion = union;
