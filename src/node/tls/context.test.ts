@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { connect as tlsConnect } from "node:tls";
+import { createSecureContext, connect as tlsConnect } from "node:tls";
 import { type Logger, silentLogger } from "../../ports/logger.ts";
 import { Listener } from "../listener/listener.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
@@ -61,6 +61,23 @@ async function open(tls: TlsContext): Promise<Listener> {
   listeners.push(listener);
   return listener;
 }
+
+test("every key exchange group of etcd is accepted, if this Node has it", async () => {
+  const { port } = await open(new TlsContext(tlsOptions(server), logger));
+  const hybrids = ["X25519MLKEM768", "SecP256r1MLKEM768", "SecP384r1MLKEM1024"].filter((ecdhCurve) => {
+    try {
+      return Boolean(createSecureContext({ ecdhCurve }));
+    } catch {
+      return false;
+    }
+  });
+  for (const ecdhCurve of [...hybrids, "X25519", "P-256", "P-384", "P-521"]) {
+    const options = { ecdhCurve, ALPNProtocols: ["h2"], rejectUnauthorized: false };
+    const socket = tlsConnect({ host: "127.0.0.1", port, ...options });
+    await assert.doesNotReject(once(socket, "secureConnect"), ecdhCurve);
+    socket.destroy();
+  }
+});
 
 test("a mismatched key pair is not loaded, and the log says why", async () => {
   const own = await certificate("mismatched");

@@ -15,6 +15,15 @@ import { type Expiry, WatchedCas, warnIfExpired } from "./watched-cas.ts";
 import { WatchedFile } from "./watched-file.ts";
 import { WatchedRevocations } from "./watched-revocations.ts";
 
+/**
+ * OpenSSL 3.5's default groups, and the two hybrids with NIST curves that Go also accepts. A slash separates levels of
+ * preference, "*" marks the key shares of an outgoing connection, and "?" a group that may be missing, as in FIPS mode.
+ */
+const GROUPS =
+  "?*X25519MLKEM768:?SecP256r1MLKEM768:?SecP384r1MLKEM1024/?*X25519:?secp256r1/?X448:?secp384r1:?secp521r1/?ffdhe2048:?ffdhe3072";
+/** Older releases have neither ML-KEM nor that syntax. */
+const HAS_ML_KEM = /^(3\.([5-9]|\d\d)|[4-9])\./.test(process.versions.openssl);
+
 export type TlsOptions = {
   readonly certFile: string;
   readonly keyFile: string;
@@ -113,6 +122,7 @@ export class TlsContext {
       honorCipherOrder: true,
       secureOptions: this.requiresClientCertificate ? VERIFYING_OPTIONS : SECURE_OPTIONS,
     };
+    if (HAS_ML_KEM) built.ecdhCurve = GROUPS;
     if (maxVersion !== undefined) built.maxVersion = maxVersion;
     if (ciphers !== undefined) built.ciphers = withTls13(ciphers);
     try {
