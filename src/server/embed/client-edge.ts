@@ -60,10 +60,10 @@ type Shared = GatewayOptions & Pick<GrpcServerOptions, "clock">;
 
 export class ClientEdge {
   readonly grpc: GrpcServer;
+  readonly gateway: Gateway;
   readonly #options: ClientEdgeOptions;
   readonly #listeners: ClientListeners;
   readonly #handlers: Handlers;
-  readonly #gateway: Gateway;
 
   /** Throws a StartError if the file descriptor limit leaves no descriptors for connections. */
   constructor(options: ClientEdgeOptions) {
@@ -74,8 +74,8 @@ export class ClientEdge {
     const separateHttp = config.listenClientHttpUrls.length > 0;
     const shared = sharedByProtocols(options);
     member.replica.counters.onLimit = shared.memory.onLimit;
-    this.#gateway = new Gateway(shared);
-    const http = httpOptions(options, this.#gateway);
+    this.gateway = new Gateway(shared);
+    const http = httpOptions(options, this.gateway);
     const client = createClientHandler(http);
     this.grpc = grpcServer(options, shared, separateHttp, separateHttp ? undefined : plainBridge(client));
     this.#handlers = {
@@ -147,7 +147,7 @@ export class ClientEdge {
 
   async close(): Promise<void> {
     await this.#listeners.close();
-    this.#gateway.close();
+    this.gateway.close();
     await this.grpc.drain(DRAIN_MILLIS);
     this.#listeners.closeHttpConnections();
   }

@@ -163,3 +163,21 @@ test("memory is reported by part, and a running thread is counted", () =>
     for (const part of ["index", "log_entries", "block_cache", "heap_old", "heap_code"])
       assert.ok(reading(text, `cairn_memory_bytes{part="${part}"}`)! > 0, part);
   }));
+
+test("the gateway's messages count as client traffic, with their size in protobuf, as in etcd", () =>
+  withServer([], async (_client, server) => {
+    const post = (path: string, body: object) =>
+      fetch(`http://127.0.0.1:${server.clientPorts[0]}/v3/${path}`, {
+        method: "POST",
+        body: JSON.stringify(body),
+      });
+    const traffic = async (direction: string): Promise<number> =>
+      reading(await scrape(server), `etcd_network_client_grpc_${direction}_bytes_total`)!;
+    await (await post("kv/put", { key: btoa("a"), value: btoa("x".repeat(10_000)) })).text();
+    await (await post("kv/range", { key: btoa("a") })).text();
+    // etcd 3.7 reports these numbers. Its 10,073 sent bytes depend on the ids in the headers.
+    assert.equal(await traffic("received"), 10_009);
+    assert.ok(Math.abs((await traffic("sent")) - 10_073) <= 8);
+    await (await post("lease/keepalive", { ID: "1" })).text();
+    assert.equal(await traffic("received"), 10_011);
+  }));

@@ -143,7 +143,7 @@ async function startParts(
   const health = new HealthService();
   const parts = { config, member, health, tls, metrics, processMetrics, logger, tracing, audit, args };
   const edge = await openEdge({ ...parts, listeners, memory: world.clientMemory }, peers);
-  registerTransport(metrics, edge.grpc.stats);
+  registerTransport(metrics, edge.grpc.stats, edge.gateway.traffic);
   const stopVolumes = await registerVolumes(metrics, { data: config.dataDir, wal: config.walDir });
   const following = followMemoryLimit(member.replica, world.clientMemory, metronome);
   processMetrics.serving();

@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { LocalCall } from "../../service/local-call.ts";
 import { containCall } from "../../service/pipeline.ts";
 import type { MethodDescriptor } from "../../wire/descriptor.ts";
-import type { MethodStats } from "../grpc/stats.ts";
+import type { MethodStats, TransportStats } from "../grpc/stats.ts";
 import type { Exchange } from "./exchange.ts";
 import { metadataOf, timeoutOf } from "./metadata.ts";
 import { type MessageLimits, RequestMessages } from "./request-messages.ts";
@@ -23,6 +23,8 @@ export type CallParts = MessageLimits & {
   readonly uploads: Uploads;
   /** Limits the unread responses of all calls, both before and after their conversion to JSON. */
   readonly unread: InputAccount;
+  /** Counts the messages as protobuf, as etcd does, whose gateway is a gRPC client of its own member. */
+  readonly traffic: Pick<TransportStats, "bytesReceived" | "bytesSent">;
 };
 
 /** A timer with a longer delay would fire immediately. */
@@ -109,7 +111,7 @@ export class GatewayCall {
 
   /** Starts the method's side of the call. */
   #begin(timeout: number): LocalCall {
-    const { clock, memory, unread } = this.#parts;
+    const { clock, memory, unread, traffic } = this.#parts;
     const { stats } = this.#route;
     const local: LocalCall = new LocalCall({
       metadata: metadataOf(this.#exchange.headers),
@@ -117,6 +119,7 @@ export class GatewayCall {
       deadline: clock.now() + timeout,
       memory,
       onPart: (part, last) => {
+        traffic.bytesSent += part.length;
         if (last) stats.sent++;
         if (!this.#writer.part(part, last)) local.pause();
       },
@@ -149,7 +152,7 @@ export class GatewayCall {
         this.#stop(message, false);
         return;
       }
-      this.#route.stats.received++;
+      this.#countRequest(message.length);
       handle(message);
     };
     const end = (): void => {
@@ -167,8 +170,8 @@ export class GatewayCall {
       local,
       requests,
       messages: this.#messages,
-      received: () => {
-        this.#route.stats.received++;
+      received: (bytes) => {
+        this.#countRequest(bytes);
         this.#parts.uploads.end(this.#upload);
       },
       refuse: (error) => this.#stop(error, false),
@@ -180,6 +183,11 @@ export class GatewayCall {
       streamed.work();
     };
     exchange.read(streamed, false);
+  }
+
+  #countRequest(bytes: number): void {
+    this.#route.stats.received++;
+    this.#parts.traffic.bytesReceived += bytes;
   }
 
   /** Closes the stream of a slow reader. It must not end normally, because responses are missing. */

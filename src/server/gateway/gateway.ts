@@ -31,6 +31,7 @@ export type GatewayOptions = {
 };
 
 export class Gateway {
+  readonly traffic: CallParts["traffic"] = { bytesReceived: 0, bytesSent: 0 };
   readonly #parts: CallParts;
   readonly #routes = new Map<string, Route>();
   readonly #clientRequests: ClientRequests;
@@ -47,6 +48,7 @@ export class Gateway {
       memory,
       maxReceiveBytes,
       unread,
+      traffic: this.traffic,
       account: memory.unfinished,
       queue: new InputQueue(clock),
       uploads: new Uploads(clock, memory, maxReceiveBytes),

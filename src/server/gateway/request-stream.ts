@@ -12,7 +12,7 @@ export type StreamParts = {
   readonly requests: RequestStream;
   readonly messages: RequestMessages;
   /** Called for each request. */
-  received(): void;
+  received(bytes: number): void;
   /** Fails the call with an error. */
   refuse(error: EtcdError): void;
 };
@@ -65,7 +65,7 @@ export class StreamedRequests implements BodyReader {
       return false;
     }
     if (!isEtcdError(next)) {
-      received();
+      received(next.length);
       requests.message(next);
     } else if (next.code === Code.InvalidArgument) {
       // As in etcd, an invalid request closes the request side, and the response stream continues.

@@ -217,13 +217,15 @@ export function clientRequestCounters(metrics: Metrics): (stream: boolean, versi
   };
 }
 
-/** Bytes received and sent on client connections. */
+/** Bytes received and sent on gRPC connections of clients, and in the messages of the JSON gateway. */
 export function registerTransport(
   metrics: Metrics,
-  stats: { readonly bytesReceived: number; readonly bytesSent: number },
+  ...sources: readonly { readonly bytesReceived: number; readonly bytesSent: number }[]
 ): void {
-  metrics.observed("counter", "etcd_network_client_grpc_received_bytes_total", "", () => stats.bytesReceived);
-  metrics.observed("counter", "etcd_network_client_grpc_sent_bytes_total", "", () => stats.bytesSent);
+  const total = (name: "bytesReceived" | "bytesSent") => () =>
+    sources.reduce((sum, each) => sum + each[name], 0);
+  metrics.observed("counter", "etcd_network_client_grpc_received_bytes_total", "", total("bytesReceived"));
+  metrics.observed("counter", "etcd_network_client_grpc_sent_bytes_total", "", total("bytesSent"));
 }
 
 function registerRepairs(metrics: MetricsRegistry, { repairer, replica }: Member): void {
