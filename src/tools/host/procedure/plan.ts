@@ -4,6 +4,7 @@
 import { hostname } from "node:os";
 import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { sleep, systemClock } from "../../../client/clock.ts";
+import { outliveTerminal } from "./hang-up.ts";
 
 /** Prints one line. */
 export type Print = (line: string) => void;
@@ -82,7 +83,7 @@ export function enforce(refusal: Refusal | undefined): void {
   if (refusal !== undefined) throw refusal;
 }
 
-/** Prints the plan, and with --apply carries it out. */
+/** Prints the plan, and with --apply carries it out, to its end even if the terminal goes away. */
 export async function runPlan(
   {
     steps,
@@ -118,6 +119,7 @@ export async function runPlan(
     }
     if (loss !== undefined && !acceptsLoss)
       throw new Refusal("this plan gives up data, and needs --accept-loss", confirmed);
+    outliveTerminal();
     print("");
   }
   for (const [at, { text, run }] of steps.entries()) {

@@ -1,6 +1,7 @@
 // Runs the node's own programs, such as systemctl, crictl and kubectl.
 
 import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
 import { shellWords } from "../../../base/shell.ts";
 import { NOBODY } from "../../../node/guarded/user.ts";
 import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
@@ -22,21 +23,48 @@ function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.
   return { uid: more.length === 0 ? uid : NOBODY, gid: NOBODY, env: { PATH: process.env["PATH"] } };
 }
 
-/** Never rejects. `problem` has the command line and the last line of its error output. */
-export function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
-  const [program, ...args] = command;
+const SHELL = "/bin/sh";
+const NOT_FOUND = "ENOENT";
+/**
+ * A terminal that goes away sends SIGHUP to our children too, and Node cannot start one with a signal ignored. A session
+ * of its own would protect a child as well, but Ctrl-C would not reach it, and sudo could not ask for a password.
+ */
+const IGNORING_HANG_UP = `trap '' HUP; command -v "$0" >/dev/null || { printf ${NOT_FOUND} >&2; exit 127; }; exec "$0" "$@"`;
+/** One dropped connection causes up to two signals: one from the login shell, and one from the kernel. */
+const HANG_UPS_MAX = 2;
+
+/**
+ * Never rejects. `problem` has the command line and the last line of its error output. The command must be safe to
+ * repeat, like the step that runs it: SIGHUP still ends a program that has only just started, or that resets the signal.
+ */
+export async function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
+  for (let hangUps = 0; ; hangUps++) {
+    const { outcome, isHungUp } = await runOnce(command, seconds);
+    if (!isHungUp || hangUps === HANG_UPS_MAX) return outcome;
+  }
+}
+
+function runOnce(
+  command: readonly string[],
+  seconds: number,
+): Promise<{ outcome: Outcome; isHungUp?: boolean }> {
+  const [program] = command;
+  const [file, ...args] = existsSync(SHELL) ? [SHELL, "-c", IGNORING_HANG_UP, ...command] : command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
-    const child = execFile(program!, args, options, (error, output, errors) => {
+    const child = execFile(file!, args, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.
-      if (error === null && child.stdout!.readableEnded) return resolve({ ok: true, output });
-      const isMissing = error?.code === "ENOENT";
+      if (error === null && child.stdout!.readableEnded) return resolve({ outcome: { ok: true, output } });
+      const isMissing = error?.code === NOT_FOUND || (error?.code === 127 && errors.endsWith(NOT_FOUND));
       const reason = isMissing
         ? `${program} is not installed`
         : error === null || error.killed
           ? `no result within ${seconds} s`
           : errors.trim().split("\n").at(-1) || `exit code ${error.code}`;
-      resolve({ ok: false, problem: `${shellWords(command)} failed: ${reason}`, isMissing });
+      const problem = `${shellWords(command)} failed: ${reason}`;
+      // A shell reports the signal that ended its command as 128 plus its number.
+      const isHungUp = error?.signal === "SIGHUP" || error?.code === 129;
+      resolve({ outcome: { ok: false, problem, isMissing }, isHungUp });
     });
   });
 }
