@@ -48,11 +48,13 @@ function runOnce(
   command: readonly string[],
   seconds: number,
 ): Promise<{ outcome: Outcome; isHungUp?: boolean }> {
-  const [program] = command;
-  const [file, ...args] = existsSync(SHELL) ? [SHELL, "-c", IGNORING_HANG_UP, ...command] : command;
+  const [program, ...args] = command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
-    const child = execFile(file!, args, options, (error, output, errors) => {
+    const [file, words] = existsSync(SHELL)
+      ? [SHELL, ["-c", IGNORING_HANG_UP, ...command]]
+      : [program!, args];
+    const child = execFile(file, words, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.
       if (error === null && child.stdout!.readableEnded) return resolve({ outcome: { ok: true, output } });
       const isMissing = error?.code === NOT_FOUND || (error?.code === 127 && errors.endsWith(NOT_FOUND));
