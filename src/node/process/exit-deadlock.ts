@@ -4,14 +4,17 @@ import { createRequire } from "node:module";
 import type * as V8 from "node:v8";
 import type * as Vm from "node:vm";
 
-/** V8's limit is 8 MiB or more above the old generation of an empty Node, so most runs of etcdctl need no collection. */
-const BELOW_LIMIT_BYTES = 10 << 20;
+/**
+ * V8's limit stays 8 MiB or more above the old generation. With the external memory that is counted here, Node and a
+ * loaded program hold over 6 MiB. A short command holds up to 13 MiB with TLS, so it needs no collection.
+ */
+const BELOW_LIMIT_BYTES = 14 << 20;
 const load = createRequire(import.meta.url);
 
 /** From now on, process.exit() first collects garbage, which releases a waiting helper and raises the limit. */
 export function preventExitDeadlock(): void {
   process.once("exit", collect);
-  // A process that runs out of work tears its heap down first, and cannot hang.
+  // A process that runs out of work has already waited for the helpers, so a collection would come too late.
   process.once("beforeExit", () => process.off("exit", collect));
 }
 
