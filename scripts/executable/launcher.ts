@@ -90,10 +90,12 @@ async function start(): Promise<unknown> {
   registerHooks({ resolve, load });
   // import() in an executable's main script can load only Node's built-in modules.
   const importAsset = requireAsset("./import.cjs") as (url: string) => Promise<unknown>;
-  if (process.env["NODE_EXTRA_CA_CERTS"]) distrustExtraCas();
+  const program = chooseProgram();
+  // etcdctl has no library that uses the default CAs, and parsing them would take longer than its request.
+  if (process.env["NODE_EXTRA_CA_CERTS"] && program !== "etcdctl") distrustExtraCas();
   hideNodeVariables();
   if (process.env[DISK_DELAY_VARIABLE] !== undefined) await importAsset("./dist/bin/slow-disk.js");
-  return requireAsset(`./bin/${chooseProgram()}`);
+  return requireAsset(`./bin/${program}`);
 }
 
 // A failure becomes an uncaught exception, as it is in a script.

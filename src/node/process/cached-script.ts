@@ -83,7 +83,8 @@ function readCache(bundle: URL, source: Buffer): Buffer | undefined {
   try {
     const file = readOwnFile(cacheOf(bundle));
     const code = file.subarray(0, -CHECKSUM_BYTES);
-    return checksum(source, code).equals(file.subarray(-CHECKSUM_BYTES)) ? code : undefined;
+    // In the executable, nothing can replace the source or its cache alone.
+    return IS_EXECUTABLE || checksum(source, code).equals(file.subarray(-CHECKSUM_BYTES)) ? code : undefined;
   } catch {
     return undefined;
   }

@@ -9,11 +9,14 @@ import { packageRoot } from "./package-root.ts";
 /** True in Cairn's single executable, false in another program's executable that embeds Cairn. */
 export const IS_EXECUTABLE: boolean = import.meta.url.startsWith(EXECUTABLE_ROOT);
 
-/** Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. */
+/**
+ * Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. Never write to the
+ * result, because it may be the executable's read-only memory.
+ */
 export function readOwnFile(url: URL): Buffer {
   if (!IS_EXECUTABLE) return readFileSync(url);
-  const { getAsset } = createRequire(import.meta.url)("node:sea") as { getAsset(key: string): ArrayBuffer };
-  return Buffer.from(getAsset(url.href.slice(EXECUTABLE_ROOT.length)));
+  const sea = createRequire(import.meta.url)("node:sea") as { getRawAsset(key: string): ArrayBuffer };
+  return Buffer.from(sea.getRawAsset(url.href.slice(EXECUTABLE_ROOT.length)));
 }
 
 /** Returns the beginning of a command line that runs `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
