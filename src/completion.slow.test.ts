@@ -29,7 +29,7 @@ test("the commands are those of cairn --help, and their subcommands and flags th
     const children = (await offered(`${command} `)).filter(() => command !== "completion");
     const paths = [[command], ...children.map((child) => [command, child])];
     const helps = runLines(
-      [command === "version" ? "completion" : command, "main"],
+      [command, "main"],
       paths.map((path) => [...path, "--help"]),
     );
     const listed = /^Available Commands:\n(.*?)\n\n/ms.exec(helps[0]!.stdout)?.[1] ?? "";

@@ -1,17 +1,14 @@
-// The full command tree of `cairn`, and what has no tool of its own: shell completion, `cairn version`, and the error for
+// The full command tree of `cairn`, and what has no tool of its own: shell completion, and the error for
 // an unknown command. Neither a completion nor a suggestion may ever run a command.
 
-import { CAIRN_RELEASE, SERVER_VERSION } from "./base/version.ts";
 import { commandSuggestion, pairSuggestion } from "./cli/advice.ts";
 import { args, Command, type CommandSpec } from "./cli/command.ts";
 import { COMPLETE, complete, completionScript } from "./cli/completion.ts";
 import { Exit } from "./cli/exit.ts";
 import type { FlagSpec } from "./cli/flag.ts";
-import { outputFlag, wantsJson } from "./cli/output-flag.ts";
 import { runCommands } from "./cli/run-commands.ts";
 import { FEATURE_GATE_NAMES } from "./config/feature-gates.ts";
 import { FLAGS, type FlagDefinition } from "./config/flag-table.ts";
-import { versionText } from "./config/parse.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { ROOT as AUDIT } from "./tools/audit/main.ts";
 import { ROOT as BACKUP } from "./tools/backup/main.ts";
@@ -26,6 +23,7 @@ import { ROOT as LAB } from "./tools/lab/main.ts";
 import { ROOT as MEMBER } from "./tools/member/main.ts";
 import { ROOT as RESTORE } from "./tools/restore/main.ts";
 import { ROOT as RESTORE_KEYS } from "./tools/restore-keys/main.ts";
+import { ROOT as VERSION } from "./tools/version/main.ts";
 
 /** Importing etcdctl's own list would bundle all of etcdctl a second time. */
 const ETCDCTL_COMMANDS =
@@ -52,17 +50,7 @@ etcdctl and etcdutl have a completion command too.`,
   choices: SHELLS,
   run: ({ args: [shell], output }) => output.out(completionScript(shell!, "cairn")),
 };
-const VERSION: CommandSpec = {
-  use: "version",
-  short: "Shows Cairn's version, and the etcd version it is compatible with",
-  args: args.none,
-  flags: [outputFlag()],
-  run({ flags, output }) {
-    const versions = { cairn: CAIRN_RELEASE, etcd: SERVER_VERSION, node: process.versions.node };
-    output.out(wantsJson(flags) ? `${JSON.stringify(versions, undefined, 2)}\n` : versionText("cairn"));
-  },
-};
-const ROOT: CommandSpec = { use: "cairn", commands: [COMPLETION, VERSION] };
+const ROOT: CommandSpec = { use: "cairn", commands: [COMPLETION] };
 
 function serverFlag({ name, kind, usage, choices }: FlagDefinition): FlagSpec {
   const gates = FEATURE_GATE_NAMES.flatMap((gate) => [`${gate}=true`, `${gate}=false`]);
@@ -91,6 +79,7 @@ export function cairnTree(): Command {
     RESTORE,
     RESTORE_KEYS,
     ROOT,
+    VERSION,
   ].flatMap((root) =>
     root.commands!.map((command) => ({
       ...command,
@@ -129,7 +118,7 @@ function rejectCommand(word: string, next = ""): number {
 }
 
 export async function main(args: readonly string[]): Promise<number> {
-  if (args[0] === "completion" || args[0] === "version") return await runCommands(ROOT, args);
+  if (args[0] === "completion") return await runCommands(ROOT, args);
   if (args[0] !== COMPLETE) return rejectCommand(args[0]!, args[1]);
   reportUnexpected("cairn completion");
   process.stdout.write(await completeCairn(args.slice(1)));

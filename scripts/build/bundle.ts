@@ -66,6 +66,7 @@ const { metafile, outputFiles } = await build({
     cert: "dist/src/tools/cert/main.js",
     journal: "dist/src/tools/journal/main.js",
     dashboard: "dist/src/tools/dashboard/main.js",
+    version: "dist/src/tools/version/main.js",
     doctor: "dist/src/tools/doctor/main.js",
     completion: "dist/src/completion.js",
     lab: "dist/src/tools/lab/main.js",
