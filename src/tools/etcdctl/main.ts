@@ -47,6 +47,8 @@ export async function runProcess(): Promise<void> {
 
 function written(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => {
-    stream.write("", () => resolve());
+    // Even an empty write fails on a terminal that has closed. An earlier write's error is emitted before the next turn.
+    if (stream.writableLength === 0) setImmediate(resolve);
+    else stream.write("", () => resolve());
   });
 }
