@@ -22,6 +22,8 @@ export interface Command {
    * command waits for the reader of its long output. A `short` command is only seen to end.
    */
   readonly kind: "member" | "watch" | "lock" | "held" | "short";
+  /** Its stderr goes to its stdout, as with `2>&1`. */
+  readonly isMerged?: boolean;
 }
 
 export interface Situation {
@@ -52,7 +54,8 @@ const COMMANDS = {
   watch: { program: "etcdctl", args: ["watch", "--rev=1", "{key}"], kind: "watch" },
   lock: { program: "etcdctl", args: ["lock", "{key}", "--"], kind: "lock" },
   "long get": { program: "etcdctl", args: ["get", "long"], kind: "held" },
-  "long etcdutl": { program: "etcdutl", args: ["iterate-bucket", "{snapshot}", "key"], kind: "held" },
+  // No command of etcdutl prints much, but this one repeats its argument.
+  "long etcdutl": { program: "etcdutl", args: ["help", "x".repeat(20_000)], kind: "held", isMerged: true },
   get: short("etcdctl", "get", "long"),
   "put from stdin": short("etcdctl", "put", "{key}"),
   "failed get": short("etcdctl", "get", "long", "--rev=1000000000"),

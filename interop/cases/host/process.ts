@@ -99,6 +99,9 @@ async function compare(site: Site, trial: Trial): Promise<string[]> {
   const real = await observe(site, trial, "real");
   if (real["status"]!.includes("never"))
     return [`${trial.name}: the trial is wrong, as etcd ${real["status"]}`];
+  const hasRun = Object.keys(real).some((fact) => fact.endsWith("during the run"));
+  if (trial.kind !== "short" && !hasRun && real["status"] !== "SIGPIPE")
+    return [`${trial.name}: the trial is wrong, as etcd ended at once with ${real["status"]}`];
   const named = namedFacts(site, trial);
   const isStatusKnown = named["status"] !== undefined && trial.steps !== undefined;
   const awaits = isStatusKnown ? reactionOf(named["status"]!) : trial.awaits;

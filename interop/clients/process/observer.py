@@ -49,7 +49,9 @@ class Streams:
         self.master = self.terminal = None
         self.is_held = KIND == "held"
         for descriptor, kind in [*enumerate(TRIAL["streams"]), (EXTRA_DESCRIPTOR, "pipe")]:
-            if kind != "closed":
+            if descriptor == 2 and TRIAL.get("isMerged"):
+                self.given[2] = self.given[1]
+            elif kind != "closed":
                 self.given[descriptor] = self.open(descriptor, kind)
 
     def open(self, descriptor, kind):
