@@ -81,16 +81,20 @@ const SHORT = (Object.keys(COMMANDS) as CommandName[]).filter((name) => COMMANDS
 /** The standard signals without their second names, and one real-time signal. */
 const SIGNALS = [...Object.keys(constants.signals).filter((name) => !/^SIG(IOT|POLL)$/.test(name)), "40"];
 
+const PRINTS_STACKS = /^SIG(QUIT|ILL|TRAP|ABRT|BUS|FPE|SEGV|STKFLT|SYS)$/;
+
 /** From the signal table of Go's runtime, which keeps only SIGHUP, SIGINT and the stop signals ignored. */
 function reactionOfGo(command: CommandName, signal: string, isIgnored: boolean): Situation["awaits"] {
   if (/^SIG(STOP|TSTP|TTIN|TTOU)$/.test(signal)) return isIgnored ? undefined : "stop";
   if (command === "lock" && /^SIG(INT|TERM)$/.test(signal)) return undefined;
   if (command === "etcd" && signal === "SIGINT") return "end";
   if (/^SIG(HUP|INT)$/.test(signal)) return isIgnored ? undefined : "end";
-  return /^SIG(QUIT|ILL|TRAP|ABRT|BUS|FPE|KILL|SEGV|TERM|STKFLT|SYS)$/.test(signal) ? "end" : undefined;
+  return /^SIG(KILL|TERM)$/.test(signal) || PRINTS_STACKS.test(signal) ? "end" : undefined;
 }
 
 function signalTrials(command: CommandName, signal: string): Trial[] {
+  // Go could not print its stacks to the pipe that holds the command, so it would never end.
+  if (command === "long etcdutl" && PRINTS_STACKS.test(signal)) return [];
   const steps = [signal];
   const usual = trials([command], signal, { steps, awaits: reactionOfGo(command, signal, false) });
   if (signal === "SIGKILL" || signal === "SIGSTOP") return usual;

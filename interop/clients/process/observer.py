@@ -59,7 +59,7 @@ class Streams:
             if self.terminal is None:
                 self.master, self.terminal = os.openpty()
                 fcntl.ioctl(self.terminal, termios.TIOCSCTTY, 0)
-                self.readers[1] = self.master
+                self.readers[1 if TRIAL["streams"][1] == "terminal" else 2] = self.master
             return self.terminal
         if kind in ("full", "null"):
             return os.open(f"/dev/{kind}", os.O_RDWR)
@@ -163,7 +163,7 @@ class Program:
     def is_ready(self):
         if KIND == "member":
             # etcd serves a moment before it handles signals, and it logs this line afterwards.
-            is_logged = TRIAL["streams"][2] != "pipe" or b"init daemon" in streams.output[2]
+            is_logged = TRIAL["streams"][2] not in ("pipe", "terminal") or b"init daemon" in b"".join(streams.output.values())
             return is_logged and put("ready")
         if KIND == "watch":
             return b"ready" in streams.output[1]
