@@ -156,9 +156,14 @@ class Program:
         return False
 
     def send(self, number):
+        def is_settled():
+            """The executable keeps SIGUSR1 blocked, so that signal stays pending."""
+            status = status_of(self.pid)
+            return not (int(status["ShdPnd"], 16) & ~int(status["SigBlk"], 16)) >> (number - 1) & 1
+
         if not self.has_ended():
             os.kill(self.pid, number)
-            self.until("takes the signal", lambda: not int(status_of(self.pid)["ShdPnd"], 16) >> (number - 1) & 1)
+            self.until("takes the signal", is_settled)
 
     def is_ready(self):
         if KIND == "member":
