@@ -14,10 +14,10 @@ import { spawnUserCommand } from "../../../node/process/user-command.ts";
 import { show } from "../show.ts";
 import { shownRange } from "./get.ts";
 
-/** Returns a controller that aborts on SIGINT or SIGTERM. */
+/** Returns a controller that aborts on SIGINT or SIGTERM. As in etcdctl, a second signal does not end a lock under its job. */
 function onSignal(): AbortController {
   const abort = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => abort.abort(canceled()));
+  for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => abort.abort(canceled()));
   return abort;
 }
 

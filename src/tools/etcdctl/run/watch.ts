@@ -124,6 +124,8 @@ async function printWatch(context: Context, watcher: Watcher, command: readonly 
     }
     await showResponse(context, response);
     if (command.length === 0) continue;
+    // The command shares a pipe that may still be taking the events.
+    if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write("", resolve));
     for (const event of response.events) {
       await runCommand(command, {
         ETCD_WATCH_REVISION: integer(response.header?.revision ?? 0),
