@@ -27,11 +27,14 @@ export function leaseId(id: bigint): bigint {
  */
 export type OptionNames<T> = { readonly [Name in keyof Required<NonNullable<T>>]: boolean };
 
+/** Like NoInfer, which the declarations cannot use, because TypeScript has it only since 5.4. */
+export type NotInferred<T> = [T][T extends unknown ? 0 : never];
+
 /**
  * Returns the options, or throws a TypeError if `call` lacks one of them. An option that is ignored changes what a call
  * means: `put(key, value, { ttl: 5 })` would write a permanent key.
  */
-export function knownOptions<T>(call: string, options: T, names: NoInfer<OptionNames<T>>): T {
+export function knownOptions<T>(call: string, options: T, names: NotInferred<OptionNames<T>>): T {
   if (options === undefined || options === null) return options;
   const isObject = typeof options === "object" && !Array.isArray(options);
   const unknown = isObject ? Object.keys(options).find((name) => !Object.hasOwn(names, name)) : undefined;

@@ -1,6 +1,6 @@
 // The options that the calls of the public client accept. They are checked where a user's call enters, because the
 // client's own layers pass one object on to several calls, each of which takes its part.
-import { knownOptions, type OptionNames } from "./arguments.ts";
+import { knownOptions, type NotInferred, type OptionNames } from "./arguments.ts";
 import type { LockOptions } from "./concurrency/lock.ts";
 import type { Auth } from "./services/auth.ts";
 import type { Cluster } from "./services/cluster.ts";
@@ -93,7 +93,7 @@ export const AUTH_OPTIONS: ServiceOptions<Auth> = {
 /** Returns a view of the service whose methods reject unknown options. A method that returns a stream throws at once. */
 export function withKnownOptions<Service extends object>(
   service: Service,
-  table: NoInfer<ServiceOptions<Service>>,
+  table: NotInferred<ServiceOptions<Service>>,
 ): Service {
   const methods = service as Record<string, Method>;
   const view = Object.create(service);

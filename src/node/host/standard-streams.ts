@@ -6,12 +6,11 @@ import type * as Net from "node:net";
 import type * as Tty from "node:tty";
 
 const NAMES = ["stdin", "stdout", "stderr"] as const;
-const load = (name: string): unknown => createRequire(import.meta.url)(name);
 /** Opened once, however many loggers the process creates. */
 const logDescriptors = new Map<number, number>();
 
 export function isTerminal(fd: number): boolean {
-  return isDevice(fd) && (load("node:tty") as typeof Tty).isatty(fd);
+  return isDevice(fd) && (createRequire(import.meta.url)("node:tty") as typeof Tty).isatty(fd);
 }
 
 /** Unlike isatty(), this is also true for a terminal that has hung up. */
@@ -55,7 +54,7 @@ export function keepDescriptorFlags(): void {
 function openStream(fd: number, openShared: () => object): object {
   const own = fd === 0 ? undefined : reopenPipe(fd);
   if (own !== undefined) {
-    const { Socket } = load("node:net") as typeof Net;
+    const { Socket } = createRequire(import.meta.url)("node:net") as typeof Net;
     return Object.assign(new Socket({ fd: own, readable: false, writable: true }), { fd });
   }
   // A write then waits for the reader, as in Go. Node reads only when input has arrived.
