@@ -154,7 +154,7 @@ async function tour(page: string, title: string, failing: readonly string[], mor
 
 async function readmeTour(): Promise<void> {
   const stdout = await tour("README.md", "Try it in ten minutes", ["cairn lab shell m1 'cairn doctor'"]);
-  match(stdout, /^The disk of m1 takes \d+ ms for an fsync\..*a much slower disk/ms, "the verdict");
+  match(stdout, /^The disk of m1 takes \d+ ms for an fsync\..*disk\.fsync-slow/ms, "the verdict");
   match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
   match(stdout, /^All three members are serving requests/m, "the repair");
   match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");

@@ -59,7 +59,8 @@ const MEMBER_PROBE = `const vm = require("node:vm");
   };
   const { getCacheUsage } = require("internal/test/binding").internalBinding("builtins");
   process.on("newListener", (event) => {
-    if (event !== "SIGTERM") return;
+    // The start-up step also listens for a moment, before the bundle is loaded.
+    if (event !== "SIGTERM" || isRejected === undefined) return;
     const compiled = [...getCacheUsage().compiledWithoutCache];
     const heapLimit = require("node:v8").getHeapStatistics().heap_size_limit;
     require("node:fs").writeSync(1, JSON.stringify({ isRejected, compiled, heapLimit }));
