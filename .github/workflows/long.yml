@@ -38,7 +38,8 @@ jobs:
         include: ${{ fromJSON(needs.plan.outputs.parts) }}
     # GitHub's runners have only cgroup v2. Without a runner of your own, the parts that need cgroup v1 are skipped.
     runs-on: ${{ matrix.needsNodes && vars.NODES_RUNNER || 'ubuntu-24.04' }}
-    timeout-minutes: 150
+    # A part may take two hours, and the programs that it needs may have to be built first.
+    timeout-minutes: 180
     container:
       image: node:20-bookworm
       options: --privileged --init --cgroupns=host

@@ -1,5 +1,5 @@
 // The parts of `npm run long`: the checks that take too long for each commit. Interop cases name their part themselves, so
-// only the campaigns are listed here. A part should end within 45 minutes on two cores; split it when it does not.
+// only the campaigns are listed here. A part should end within two hours on two cores; split it when it does not.
 import { allCases, type DeclaredCase } from "../../interop/catalog.ts";
 import type { Suite } from "../../test/framework/case.ts";
 import * as needs from "../../test/framework/needs.ts";
@@ -14,11 +14,11 @@ export interface Part {
   readonly sample: string;
 }
 
-type Campaign = Omit<Suite, "longOptions"> & Pick<Part, "steps" | "sample">;
+/** Its steps follow the cases with the same schedule. Without a `sample`, one of those cases is the part's sample. */
+type Campaign = Omit<Suite, "longOptions"> & Pick<Part, "steps"> & Partial<Pick<Part, "sample">>;
 
 const TEST = "dist/scripts/check/test.js";
 const SEEDED = "node dist/scripts/fuzz/seeded.js --seed $SEED";
-const BENCH = "node dist/bench/run.js --pairs 1 --only";
 const INTEROP = "node dist/interop/run.js --seed $SEED";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
 const seeded = (words: string): string => campaign(`${words} --seed $SEED`);
@@ -51,61 +51,43 @@ export const CAMPAIGNS: readonly Campaign[] = [
     sample: sim("--seeds 1"),
   },
   {
-    schedule: "weekly/seeded",
-    covers: [],
-    steps: [
-      `${SEEDED} --minutes 10`,
-      `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
-      `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
-      `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
-    ],
-    sample: `${SEEDED} --minutes 0 store.fuzz`,
-  },
-  {
     schedule: "weekly/simulated-faults",
     covers: ["src/member/health/", "src/member/damage/", "src/sim/"],
     steps: [
-      "--damage --minutes 12",
-      "--damage --together --minutes 4",
-      "--degraded --minutes 4",
-      "--liveness --minutes 15",
-    ].map(sim),
+      sim("--damage --minutes 12"),
+      sim("--damage --together --minutes 4"),
+      sim("--degraded --minutes 4"),
+      sim("--liveness --minutes 15"),
+      "node dist/src/sim/scenarios/year.slow.test.js --long",
+      campaign("planted"),
+      "node dist/bench/budget/run.js --planted",
+    ],
     sample: sim("--liveness --seeds 1"),
   },
   {
     schedule: "weekly/fuzzers",
     covers: ["scripts/fuzz/"],
     steps: [
-      "edge --minutes 5",
-      "calls --minutes 5",
-      "calls --minutes 5 --members 3",
-      "cost --minutes 20",
-    ].map(seeded),
+      seeded("edge --minutes 5"),
+      seeded("calls --minutes 5"),
+      seeded("calls --minutes 5 --members 3"),
+      seeded("cost --minutes 20"),
+      `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
+      `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
+      `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
+    ],
     sample: seeded("calls --minutes 0 --conversations 1"),
   },
   {
-    schedule: "weekly/year",
-    covers: [],
-    steps: ["node dist/src/sim/scenarios/year.slow.test.js --long"],
-    sample: `node ${TEST} src/sim/scenarios/year`,
-  },
-  {
-    schedule: "weekly/planted",
-    covers: ["src/sim/"],
-    steps: [campaign("planted"), "node dist/bench/budget/run.js --planted"],
-    sample: campaign("planted --only 'a compare of a value'"),
-  },
-  {
-    schedule: "weekly/lab",
+    schedule: "weekly/doctor",
     covers: ["src/tools/lab/", "src/tools/lab-state/"],
     steps: ["bin/cairn lab run --all"],
     sample: "bin/cairn lab run disk-slow",
   },
   {
-    schedule: "weekly/etcd-suites",
+    schedule: "weekly/api",
     covers: ["interop/conformance/"],
     steps: ["node dist/interop/conformance/run.js"],
-    sample: "node dist/interop/conformance/run.js --quick TestKVPut",
   },
   {
     schedule: "weekly/power-cuts",
@@ -121,14 +103,18 @@ export const CAMPAIGNS: readonly Campaign[] = [
     sample: seeded("sound-directories --match cairn --seeds 1 --directories 1"),
   },
   {
-    schedule: "weekly/networks",
-    covers: ["interop/networks/", "interop/go/network/", "src/server/peer/"],
-    needs: needs.PACKET_SWITCH,
+    schedule: "weekly/failover",
+    covers: [
+      ...["src/member/health/", "bench/grid/", "bench/recovery/", "interop/go/crowd/"],
+      ...["src/server/peer/", "interop/networks/", "interop/go/network/"],
+    ],
+    needs: [...needs.PACKET_SWITCH, needs.CGROUPS, needs.LOOP_DEVICES],
     steps: [
+      campaign("grid"),
+      campaign("recovery"),
       seeded("networks scenarios --seeds 15"),
       ...["kubernetes", "partition", "bench"].map((comparison) => campaign(`networks ${comparison}`)),
     ],
-    sample: seeded("networks scenarios --seeds 1"),
   },
   {
     schedule: "weekly/operator-errors",
@@ -138,44 +124,18 @@ export const CAMPAIGNS: readonly Campaign[] = [
     sample: seeded("operator-errors --loopback --seeds 1"),
   },
   {
-    schedule: "weekly/benchmark-days",
-    covers: [],
-    steps: [`${BENCH} idle,day,postgres`],
-    sample: `${BENCH} day-small --quick`,
-  },
-  {
-    schedule: "weekly/benchmarks",
-    covers: [],
-    steps: [`${BENCH} put,txn,stm,kubernetes,range,list,watch,lease,million,cluster,start`],
-    sample: `${BENCH} put-1000 --quick`,
-  },
-  {
-    schedule: "weekly/grid",
-    covers: ["src/member/health/", "bench/grid/", "bench/recovery/", "interop/go/crowd/"],
-    needs: [needs.ROOT, needs.CGROUPS, needs.LOOP_DEVICES],
-    steps: [campaign("grid"), campaign("recovery")],
-    sample: campaign("grid reads-hung-two-kill"),
-  },
-  {
-    schedule: "weekly/accidents",
-    covers: DOCTOR,
-    needs: needs.NETWORK,
-    steps: [seeded("accidents --minutes 35")],
-    sample: seeded("accidents --seeds 1"),
-  },
-  {
     schedule: "weekly/incidents",
     covers: DOCTOR,
-    needs: [...new Set([...needs.NETWORK, ...needs.PACKET_SWITCH, needs.CGROUPS])],
-    steps: [seeded("incidents --each --minutes 35")],
+    needs: [...needs.PACKET_SWITCH, needs.CGROUPS],
+    steps: [seeded("incidents --each --minutes 35"), seeded("accidents --minutes 35")],
     sample: seeded("incidents --match ^disk --seeds 1"),
   },
   {
-    schedule: "weekly/request-path",
+    schedule: "weekly/distributions",
     covers: DOCTOR,
     needs: needs.NODES,
     steps: [seeded("request-path --seeds 8"), seeded("request-path --seeds 5 --cairn")],
-    sample: seeded("request-path --match kubeadm --seeds 1"),
+    sample: seeded("request-path --match ^kubeadm --seeds 1"),
   },
 ];
 

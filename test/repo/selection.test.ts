@@ -60,7 +60,7 @@ test("a change of the conditions selects their cases, and one of a document the 
   const { files, byHand } = plan("src/member/health/conditions.ts");
   for (const file of ["cluster/conditions", "cluster/degraded-member", "cluster/small-member"])
     assert.ok(files.includes(file), file);
-  assert.match(byHand.join(), /npm run long -- .*\bgrid\b/);
+  assert.match(byHand.join(), /npm run long -- .*\bfailover\b/);
   assert.ok(plan("docs/backup.md").files.includes("backup/backup"));
   assert.deepEqual(plan("deploy/helm/README.md").files, []);
 });
@@ -96,6 +96,11 @@ test("every case has its own name, and is in exactly one step of npm run long", 
 test("every campaign is in a part, and a host without cgroup v1 skips no case that it could run", async () => {
   const parts = await allParts();
   assert.equal(new Set(parts.map(({ name }) => name)).size, parts.length, "a part has two schedules");
+  assert.equal(
+    new Set(CAMPAIGNS.map(({ schedule }) => schedule)).size,
+    CAMPAIGNS.length,
+    "a part is listed twice",
+  );
   const steps = parts.flatMap((part) => part.steps).join("\n");
   const campaigns = readFileSync(projectFile("scripts/check/campaign.ts"), "utf8");
   for (const name of campaigns.match(/(?<=^ {2}\[")[\w-]+/gm)!)

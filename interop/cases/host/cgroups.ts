@@ -74,7 +74,7 @@ export const cases: readonly Case[] = [
     longOnly: true,
     limitMs: LIMIT_MILLIS,
     needs: GUEST,
-    schedule: "weekly/guest",
+    schedule: "weekly/release",
     run: inGuest,
   },
 ];

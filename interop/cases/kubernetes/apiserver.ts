@@ -328,17 +328,19 @@ async function writesWithout(
   await until(async () => load.created > again + 40, `writes with ${name} back`);
 }
 
+const everydayCase: Case = {
+  name: "kube-apiserver: nodes, paging, watch, conflicts and custom resources work",
+  limitMs: 900_000,
+  run: (settings) => withKubernetes(settings, true, everyday),
+};
+
 export const apiserverCases: readonly Case[] = [
   {
     name: "kube-apiserver: three members over TLS lose no write while each of them fails in turn",
     limitMs: 900_000,
     run: losingMembers,
   },
-  {
-    name: "kube-apiserver: nodes, paging, watch, conflicts and custom resources work",
-    limitMs: 900_000,
-    run: (settings) => withKubernetes(settings, true, everyday),
-  },
+  everydayCase,
   {
     name: "kube-apiserver: kill -9 of the server under load loses no acknowledged write",
     longOnly: true,
@@ -366,4 +368,7 @@ export const suite: Suite = {
   schedule: "weekly/kubernetes",
   covers: ["src/service/", "src/member/watch/", "src/core/watch/"],
 };
-export const cases: readonly Case[] = [...apiserverCases, restoredCase];
+export const cases: readonly Case[] = [...apiserverCases, restoredCase].map((one) => ({
+  ...one,
+  isSample: one === everydayCase,
+}));

@@ -299,7 +299,7 @@ export const cases: readonly Case[] = [
       "control plane: under random faults, no write, lease or leadership is lost, and nothing grows",
       soak,
     ),
-    // Slow growth shows only in one long run, so this part takes twice as long as the others.
+    // Slow growth shows only in one long run, which takes most of its part's time.
     schedule: "weekly/soak",
     longOptions: "--executable --minutes 90 --fault-seconds 200",
   },

@@ -197,7 +197,7 @@ const onNodes = nodeCase({
 });
 
 export const suite: Suite = {
-  schedule: "weekly/first-year",
+  schedule: "weekly/kubeadm",
   needs: [EARLIER_BUILD],
   covers: ["src/tools/member/", "src/tools/cert/", "src/tools/restore/"],
 };

@@ -92,7 +92,7 @@ async function outages({ subject, quick }: Settings): Promise<void> {
 }
 
 export const suite: Suite = {
-  schedule: "weekly/runaway",
+  schedule: "weekly/soak",
   covers: ["src/service/admission/", "src/member/consensus/", "src/member/requests/"],
 };
 
@@ -102,6 +102,7 @@ export const cases: readonly Case[] = [
     limitMs: 600_000,
     alone: true,
     longOnly: true,
+    isSample: true,
     run: outages,
   },
 ];

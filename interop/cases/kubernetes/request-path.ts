@@ -58,7 +58,6 @@ export const suite: Suite = { schedule: "weekly/distributions", covers: ["src/to
 export const cases: readonly Case[] = [
   nodeCase({
     name: "the doctor finds a broken manifest, a stopped kubelet and a stopped runtime behind a load balancer",
-    isSample: true,
     run: async (nodes) => {
       await install(nodes, "kubeadm");
       for (const fault of FAULTS) await play(nodes, fault);

@@ -227,7 +227,7 @@ async function run({ subject }: Settings, mode: Mode): Promise<void> {
 }
 
 export const suite: Suite = {
-  schedule: "weekly/runaway",
+  schedule: "weekly/soak",
   needs: [MICROMAMBA],
   longOptions: "--jobs 1",
   covers: ["src/core/apply/", "src/member/upkeep/"],

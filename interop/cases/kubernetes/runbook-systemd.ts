@@ -120,7 +120,7 @@ export async function underSystemd(nodes: Nodes, operator: Operator): Promise<vo
 }
 
 export const suite: Suite = {
-  schedule: "weekly/restores-cairn",
+  schedule: "weekly/runbook-cairn",
   covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/"],
 };
 export const cases: readonly Case[] = [

@@ -485,7 +485,7 @@ const GROUPS: readonly { title: string; part: string; count?: number; scenarios:
   ];
 
 export const suite: Suite = {
-  schedule: "weekly/restores-cairn",
+  schedule: "weekly/runbook-cairn",
   covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/", "src/tools/doctor/planner/"],
 };
 export const cases: readonly Case[] = [
@@ -496,10 +496,10 @@ export const cases: readonly Case[] = [
     run: (nodes) => playAll(nodes, "cairn", ["snapshot"]),
   }),
   ...(["cairn", "etcd"] as const).flatMap((server) =>
-    GROUPS.map(({ title, part, count = 3, scenarios }) =>
+    GROUPS.map(({ title, count = 3, scenarios }) =>
       nodeCase({
         name: `runbook: ${title}, on ${server}`,
-        schedule: `weekly/${part}-${server}`,
+        schedule: `weekly/runbook-${server}`,
         count,
         run: (nodes) => playAll(nodes, server, scenarios),
       }),
@@ -507,7 +507,7 @@ export const cases: readonly Case[] = [
   ),
   nodeCase({
     name: "runbook: the only member loses its data, on etcd",
-    schedule: "weekly/restores-etcd",
+    schedule: "weekly/runbook-etcd",
     isSample: true,
     count: 1,
     run: wipedOnlyMember,

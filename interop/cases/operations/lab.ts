@@ -192,7 +192,7 @@ async function killRun(signal: "SIGINT" | "SIGKILL"): Promise<void> {
 }
 
 export const suite: Suite = {
-  schedule: "weekly/lab",
+  schedule: "weekly/doctor",
   covers: [
     "src/tools/lab/",
     "src/tools/lab-state/",

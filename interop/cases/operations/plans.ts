@@ -332,7 +332,7 @@ const stateCases: readonly Case[] = PLANS.flatMap((plan, at) =>
 );
 
 export const suite: Suite = {
-  schedule: "weekly/plans",
+  schedule: "weekly/procedures",
   covers: ["src/tools/doctor/", "src/tools/host/", "src/tools/member/", "src/tools/restore/"],
 };
 export const cases: readonly Case[] = [...stateCases, ...choiceCases];

@@ -425,7 +425,7 @@ const plainCases: readonly Case[] = [
 ];
 
 export const suite: Suite = {
-  schedule: "weekly/postgres-faults",
+  schedule: "weekly/postgres",
   needs: [POSTGRES],
   covers: ["src/member/journal/", "src/node/postgres/"],
 };

@@ -221,7 +221,7 @@ function failovers(mode: PatroniMode, { subject, failovers: rounds }: Settings):
 }
 
 export const suite: Suite = {
-  schedule: "weekly/postgres-faults",
+  schedule: "weekly/postgres",
   needs: [MICROMAMBA, PYTHON],
   covers: ["src/member/journal/", "src/node/postgres/"],
 };

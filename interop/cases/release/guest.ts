@@ -200,7 +200,7 @@ async function playAll(guest: Guest): Promise<void> {
 }
 
 export const suite: Suite = {
-  schedule: "weekly/guest",
+  schedule: "weekly/release",
   covers: ["deploy/", "src/node/host/", "src/tools/member/sandbox/"],
 };
 export const cases: readonly Case[] = [
