@@ -451,38 +451,25 @@ async function playAll(
     });
 }
 
-const GROUPS: readonly { title: string; part: string; count?: number; scenarios: readonly ScenarioName[] }[] =
-  [
-    {
-      title: "a restart, a partition, a wiped member, a removed member and a full disk",
-      part: "runbook",
-      scenarios: [
-        "restart",
-        "partition",
-        "wiped member",
-        "wiped first member",
-        "removed member",
-        "full disk",
-      ],
-    },
-    {
-      title: "two restores from one snapshot, one under a running pod, and one from a backup",
-      part: "restores",
-      scenarios: ["snapshot twice", "running pod", "backup"],
-    },
-    {
-      title:
-        "the doctor's first sentence for a stopped member, two nodes off, a lowered revision and a split",
-      part: "restores",
-      scenarios: ["stopped member", "two nodes off", "lowered revision", "separate restores"],
-    },
-    {
-      title: "changed addresses, and two nodes that are gone for good",
-      part: "runbook",
-      count: 5,
-      scenarios: ["one address", "all addresses", "two nodes gone"],
-    },
-  ];
+const GROUPS: readonly { title: string; count?: number; scenarios: readonly ScenarioName[] }[] = [
+  {
+    title: "a restart, a partition, a wiped member, a removed member and a full disk",
+    scenarios: ["restart", "partition", "wiped member", "wiped first member", "removed member", "full disk"],
+  },
+  {
+    title: "two restores from one snapshot, one under a running pod, and one from a backup",
+    scenarios: ["snapshot twice", "running pod", "backup"],
+  },
+  {
+    title: "the doctor's first sentence for a stopped member, two nodes off, a lowered revision and a split",
+    scenarios: ["stopped member", "two nodes off", "lowered revision", "separate restores"],
+  },
+  {
+    title: "changed addresses, and two nodes that are gone for good",
+    count: 5,
+    scenarios: ["one address", "all addresses", "two nodes gone"],
+  },
+];
 
 export const suite: Suite = {
   schedule: "weekly/runbook-cairn",
