@@ -8,6 +8,8 @@ export interface Part {
   readonly name: string;
   readonly schedule: string;
   readonly needs: readonly needs.Need[];
+  /** All that its cases and its campaign cover. */
+  readonly covers: readonly string[];
   /** Shell commands, which find the first seed in $SEED. */
   readonly steps: readonly string[];
   /** A command that runs only one case or seed of the part. */
@@ -162,6 +164,7 @@ export async function allParts(): Promise<Part[]> {
       name,
       schedule,
       needs: [...new Set([...cases.flatMap((one) => one.needs), ...(other?.needs ?? [])])],
+      covers: [...new Set([...cases, other].flatMap((one) => one?.covers ?? []))],
       steps: [...stepsOf(cases), ...(other?.steps ?? [])],
       sample: other?.sample ?? `${INTEROP} --quick ${sample!.id}`,
     };

@@ -4,11 +4,13 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { allCases } from "../../interop/catalog.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { CGROUP_V1, lackOf } from "../../test/framework/needs.ts";
 import { projectRoot } from "../../test/framework/paths.ts";
+import { changedPaths, outdatedBy } from "../ci/changed.ts";
 import { allParts, type Part } from "./long-parts.ts";
-import { REPORT, RESULTS_DIR, Results, reportOf } from "./results.ts";
+import { git, REPORT, RESULTS_DIR, Results, reportOf } from "./results.ts";
 
 const parts = await allParts();
 const USAGE = `npm run long -- [PART...] [options]   runs these parts, those that are "nightly" or "weekly", or all
@@ -17,6 +19,8 @@ const USAGE = `npm run long -- [PART...] [options]   runs these parts, those tha
   --list         prints the steps of the parts, and what they need
   --json         prints the parts, for a workflow
   --report       writes ${REPORT}, from the results of .ci/run and of the parts on this commit
+  --since COMMIT with --report, also uses the results of COMMIT and of the commits after it, for the stages and parts that
+                 cover nothing which has changed since. After a fix, only the others have to run again
   --again        also runs the steps that have passed on this commit; by default, a run resumes
   --seed N       the first seed of the random steps (derived from the commit)
   --results DIR  where results and output are kept (${RESULTS_DIR})
@@ -31,6 +35,7 @@ const { values, positionals: names } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     ...{ sample: flag, list: flag, json: flag, report: flag, again: flag },
+    since: { type: "string" },
     seed: { type: "string" },
     results: { type: "string", default: RESULTS_DIR },
   },
@@ -90,9 +95,22 @@ async function run(chosen: readonly Part[], results: Results): Promise<void> {
 }
 
 async function writeReport(results: Results): Promise<void> {
-  const { stages } = await import(pathToFileURL(join(projectRoot, "scripts/ci/stages.mjs")).href);
-  const names = stages(1).map(({ name }: { name: string }) => name);
-  writeFileSync(join(projectRoot, REPORT), reportOf(results, names, parts));
+  const module = await import(pathToFileURL(join(projectRoot, "scripts/ci/stages.mjs")).href);
+  const stages: { name: string; covers: string[] }[] = module.stages(1);
+  const since = values.since ?? "HEAD";
+  if (values.since !== undefined && git("merge-base", "--is-ancestor", since, "HEAD") === undefined)
+    refuse(USAGE, `--since must name an ancestor of this commit, which ${since} is not.`);
+  const parents = git("log", "--first-parent", "--abbrev=8", "--format=%p", `${since}..HEAD`) ?? "";
+  const cases = await allCases();
+  const earlier = (parents.match(/^\w+/gm) ?? []).map((commit) => ({
+    results: new Results(resolve(values.results), commit),
+    outdated: outdatedBy(changedPaths(commit), stages, cases, parts),
+  }));
+  const names = stages.map(({ name }) => name);
+  writeFileSync(
+    join(projectRoot, REPORT),
+    reportOf([{ results, outdated: new Set() }, ...earlier], names, parts),
+  );
   console.log(`Wrote ${REPORT} for ${results.commit}.`);
 }
 

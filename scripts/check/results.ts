@@ -1,5 +1,5 @@
 // Keeps the results of `.ci/run` and `npm run long` outside the repository, and writes docs/test-report.md from them. The
-// report must never show a result of another commit.
+// report shows a result of an earlier commit only if it names that commit, and the check covers nothing that has changed.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -23,18 +23,26 @@ export interface Result {
   readonly hasFailedBefore?: boolean;
 }
 
+export function git(...argv: string[]): string | undefined {
+  const { status, stdout } = spawnSync("git", argv, { cwd: projectRoot, encoding: "utf8" });
+  return status === 0 ? stdout.trim() : undefined;
+}
+
+function currentCommit(): string {
+  const changes = git("status", "--porcelain", "--", ".", `:!${REPORT}`);
+  const head = git("rev-parse", "--short=8", "HEAD");
+  return head && changes === "" ? head : `${head || "0"}-dirty`;
+}
+
 /** The results of one commit. Each has a name: `stage-check`, `api-1` for a part's first step, or `api-sample`. */
 export class Results {
   /** Ends with `-dirty` if a file has changed since, or if git cannot tell. */
   readonly commit: string;
   readonly directory: string;
 
-  constructor(parent = RESULTS_DIR) {
-    const git = (...argv: string[]): string | undefined =>
-      spawnSync("git", argv, { cwd: projectRoot, encoding: "utf8" }).stdout?.trim();
-    const changes = git("status", "--porcelain", "--", ".", `:!${REPORT}`);
-    const head = git("rev-parse", "--short=8", "HEAD");
-    this.commit = head && changes === "" ? head : `${head || "0"}-dirty`;
+  /** `earlier` is the short hash of another commit than the checked-out one. */
+  constructor(parent = RESULTS_DIR, earlier?: string) {
+    this.commit = earlier ?? currentCommit();
     this.directory = join(parent, this.commit);
     mkdirSync(this.directory, { recursive: true });
   }
@@ -51,41 +59,70 @@ export class Results {
   }
 }
 
-/** The cells "Result", "Tests" and "Minutes" for steps of which some may not have run. */
-function cellsOf(steps: readonly (Result | undefined)[]): string {
-  const known = steps.filter((one): one is Result => one !== undefined && one.outcome !== "not run");
-  if (known.length === 0) return "not run | |";
-  const sum = (field: "passed" | "seconds"): number => known.reduce((all, one) => all + one[field], 0);
-  const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps passed`;
-  const rerun = known.some((one) => one.hasFailedBefore) ? ", **after a failure**" : "";
-  const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed + rerun;
-  return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)}`;
+/** A commit's results, and the stages and parts for which they no longer count. */
+export interface Revision {
+  readonly results: Pick<Results, "commit" | "get">;
+  readonly outdated: ReadonlySet<string>;
 }
 
+type Found = Result & { readonly commit: string; readonly failedOn: readonly string[] };
+
+/** The newest result of a step, unless a later change has made it void. */
+function find(history: readonly Revision[], row: string, name: string): Found | undefined {
+  const runs = history.flatMap(({ results, outdated }) => {
+    const result = results.get(name);
+    if (result === undefined || result.outcome === "not run") return [];
+    return { ...result, commit: results.commit, isVoid: outdated.has(row) };
+  });
+  const failedOn = runs
+    .filter((run) => run.outcome === "FAILED" || run.hasFailedBefore)
+    .map((run) => run.commit);
+  return runs[0] === undefined || runs[0].isVoid ? undefined : { ...runs[0], failedOn };
+}
+
+const listOf = (commits: readonly string[]): string =>
+  [...new Set(commits)].map((one) => `\`${one}\``).join(", ");
+
+/** The cells "Result", "Tests", "Minutes" and "Commit" for steps of which some may not have run. */
+function cellsOf(steps: readonly (Found | undefined)[]): string {
+  const known = steps.filter((one) => one !== undefined);
+  if (known.length === 0) return "not run | | |";
+  const sum = (field: "passed" | "seconds"): number => known.reduce((all, one) => all + one[field], 0);
+  const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps passed`;
+  const failedOn = listOf(known.flatMap((one) => one.failedOn));
+  const rerun = failedOn && `, **after a failure** on ${failedOn}`;
+  const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed + rerun;
+  const commits = listOf(known.map(({ commit }) => commit));
+  return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)} | ${commits}`;
+}
+
+/** `history` begins with the commit that the report is about, and goes back from there. */
 export function reportOf(
-  results: Pick<Results, "commit" | "get">,
+  history: readonly Revision[],
   stages: readonly string[],
   parts: readonly Part[],
 ): string {
-  const ofStages = stages.map((name) => results.get(`stage-${name}`));
+  const ofStages = stages.map((name) => find(history, `stage-${name}`, `stage-${name}`));
   const rowOf = ({ name, schedule, steps, needs }: Part): string => {
-    const whole = steps.map((_, at) => results.get(`${name}-${at + 1}`));
-    const sample = whole.some(Boolean) ? undefined : results.get(`${name}-sample`);
+    const whole = steps.map((_, at) => find(history, name, `${name}-${at + 1}`));
+    const sample = whole.some(Boolean) ? undefined : find(history, name, `${name}-sample`);
     const cells = sample === undefined ? cellsOf(whole) : `sample ${cellsOf([sample])}`;
     return `| \`${name}\` | ${schedule}${needs.includes(CGROUP_V1) ? ", needs cgroup v1" : ""} | ${cells} |`;
   };
+  const earlier =
+    "\nA row with an earlier commit did not run again, because none of the files that it declares to cover has changed since.";
   return `# Test report
 
-This page records what ran on commit \`${results.commit}\`, on ${availableParallelism()} CPUs. \`npm run long -- --report\` writes it from your own runs.
+This page records the tests of commit \`${history[0]!.results.commit}\`, on ${availableParallelism()} CPUs. \`npm run long -- --report\` writes it from your own runs.${history.length > 1 ? earlier : ""}
 A sample is a single case or seed of a part, and says nothing about the others. [The test suite](test-suite.md) describes the checks.
 
-| Stage of \`.ci/run\` | Result | Tests passed | Minutes |
-|---|---|---|---|
+| Stage of \`.ci/run\` | Result | Tests passed | Minutes | Commit |
+|---|---|---|---|---|
 ${stages.map((name, at) => `| \`${name}\` | ${cellsOf([ofStages[at]])} |`).join("\n")}
 | all | ${cellsOf(ofStages)} |
 
-| Part of \`npm run long\` | Schedule | Result | Tests passed | Minutes |
-|---|---|---|---|---|
+| Part of \`npm run long\` | Schedule | Result | Tests passed | Minutes | Commit |
+|---|---|---|---|---|---|
 ${parts.map(rowOf).join("\n")}
 `;
 }

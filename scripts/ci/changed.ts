@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import type { DeclaredCase } from "../../interop/catalog.ts";
 import { CGROUP_V1 } from "../../test/framework/needs.ts";
-import { CAMPAIGNS } from "../check/long-parts.ts";
+import { CAMPAIGNS, type Part } from "../check/long-parts.ts";
 
 type Covering = { readonly covers: readonly string[] };
 
@@ -26,19 +26,23 @@ function isCovered(path: string, { covers }: Covering): boolean {
 const isSeeded = (path: string): boolean =>
   existsSync(path) && /FUZZ_SEED|fuzz-runs|forEachSeed/.test(readFileSync(path, "utf8"));
 
+const isTest = (path: string): boolean => path.endsWith(".test.ts");
+
+function isAnyUnknown(sources: readonly string[], checks: readonly Covering[]): boolean {
+  const all = [...checks, ...CAMPAIGNS];
+  return sources.some((path) => !path.endsWith(".md") && !all.some((one) => isCovered(path, one)));
+}
+
 /** `paths` are relative to the root of the repository. */
 export function planFor(
   paths: readonly string[],
   stages: readonly (Covering & { readonly name: string })[],
   cases: readonly DeclaredCase[],
 ): Plan {
-  const tests = paths.filter((path) => path.endsWith(".test.ts"));
+  const tests = paths.filter(isTest);
   const sources = paths.filter((path) => !tests.includes(path));
   const isAffected = (one: Covering): boolean => sources.some((path) => isCovered(path, one));
-  const hasUnknown = sources.some(
-    (path) =>
-      !path.endsWith(".md") && ![...stages, ...cases, ...CAMPAIGNS].some((one) => isCovered(path, one)),
-  );
+  const hasUnknown = isAnyUnknown(sources, [...stages, ...cases]);
   const always = ["check", "slow", ...(tests.some(isSeeded) ? ["fuzz"] : [])];
   // The cases on kubeadm nodes take hours.
   const filesOf = (onNodes: boolean): string[] => {
@@ -51,6 +55,25 @@ export function planFor(
     .map(([script, words]) => `npm run ${script} -- ${words.join(" ")}`);
   const needed = stages.filter((stage) => hasUnknown || always.includes(stage.name) || isAffected(stage));
   return { stages: needed.map(({ name }) => name), files: filesOf(false), byHand };
+}
+
+/** The stages, as in `stage-check`, and the parts of `npm run long` whose results a change of `paths` makes void. */
+export function outdatedBy(
+  paths: readonly string[],
+  stages: readonly (Covering & { readonly name: string })[],
+  cases: readonly DeclaredCase[],
+  parts: readonly Part[],
+): Set<string> {
+  const sources = paths.filter((path) => !isTest(path));
+  const isAffected = (one: Covering): boolean => sources.some((path) => isCovered(path, one));
+  const hasUnknown = isAnyUnknown(sources, [...stages, ...cases]);
+  const ofCases = cases
+    .filter((one) => !one.longOnly && isAffected(one))
+    .map((one) => (one.needs.includes(CGROUP_V1) ? "nodes" : "interop"));
+  return new Set([
+    ...[...planFor(paths, stages, cases).stages, ...ofCases].map((name) => `stage-${name}`),
+    ...parts.filter((part) => hasUnknown || isAffected(part)).map(({ name }) => name),
+  ]);
 }
 
 /** The paths that have changed since the current branch left `base`, committed or not. Throws if git fails. */

@@ -8,7 +8,7 @@ import { allCases, isSelected } from "../../interop/catalog.ts";
 import { allParts, CAMPAIGNS, type Part } from "../../scripts/check/long-parts.ts";
 import { type Result, Results, reportOf } from "../../scripts/check/results.ts";
 import { buildFor, selectTests } from "../../scripts/check/test-files.ts";
-import { planFor } from "../../scripts/ci/changed.ts";
+import { outdatedBy, planFor } from "../../scripts/ci/changed.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
 import { temporaryDirectory } from "../../src/node/testing/temporary-directory.ts";
 import { CGROUP_V1, lackOf, type Need, programs } from "../framework/needs.ts";
@@ -124,6 +124,16 @@ test("a missing tool is named with its remedy, and only the kind of host excuses
   });
 });
 
+const ROWS = /^\| (`|all).*/gm;
+const partNamed = (name: string): Part => ({
+  name,
+  schedule: "weekly",
+  needs: [],
+  covers: [],
+  steps: ["", ""],
+  sample: "",
+});
+
 test("the report tells a whole part from a sample, a failure and a part that has not run to its end", () => {
   const outcomes = {
     "stage-check": "passed",
@@ -139,18 +149,16 @@ test("the report tells a whole part from a sample, a failure and a part that has
     const outcome = outcomes[name as keyof typeof outcomes];
     return outcome && { step: name, seed: "1", outcome, seconds: 60, passed: 7 };
   };
-  const parts = [..."abcde"].map(
-    (name): Part => ({ name, schedule: "weekly", needs: [], steps: ["", ""], sample: "" }),
-  );
-  assert.deepEqual(reportOf({ commit: "abc", get }, ["check", "nodes"], parts).match(/^\| (`|all).*/gm), [
-    "| `check` | passed | 7 | 1.0 |",
-    "| `nodes` | not run | | |",
-    "| all | 1 of 2 steps passed | 7 | 1.0 |",
-    "| `a` | weekly | passed | 14 | 2.0 |",
-    "| `b` | weekly | sample passed | 7 | 1.0 |",
-    "| `c` | weekly | **failed** | 14 | 2.0 |",
-    "| `d` | weekly | 1 of 2 steps passed | 7 | 1.0 |",
-    "| `e` | weekly | not run | | |",
+  const history = [{ results: { commit: "abc", get }, outdated: new Set<string>() }];
+  assert.deepEqual(reportOf(history, ["check", "nodes"], [..."abcde"].map(partNamed)).match(ROWS), [
+    "| `check` | passed | 7 | 1.0 | `abc` |",
+    "| `nodes` | not run | | | |",
+    "| all | 1 of 2 steps passed | 7 | 1.0 | `abc` |",
+    "| `a` | weekly | passed | 14 | 2.0 | `abc` |",
+    "| `b` | weekly | sample passed | 7 | 1.0 | `abc` |",
+    "| `c` | weekly | **failed** | 14 | 2.0 | `abc` |",
+    "| `d` | weekly | 1 of 2 steps passed | 7 | 1.0 | `abc` |",
+    "| `e` | weekly | not run | | | |",
   ]);
 });
 
@@ -158,7 +166,43 @@ test("the report shows a failure, however often the step passes afterwards", () 
   const results = new Results(temporaryDirectory());
   for (const outcome of ["FAILED", "passed", "passed"] as const)
     results.set("stage-check", { step: "check", seed: "1", outcome, seconds: 60, passed: 7 });
-  assert.match(reportOf(results, ["check"], []), /`check` \| passed, \*\*after a failure/);
+  const report = reportOf([{ results, outdated: new Set() }], ["check"], []);
+  assert.match(report, /`check` \| passed, \*\*after a failure/);
+});
+
+test("the report keeps an earlier result only if no later change covers it, and names its commit", () => {
+  const directory = temporaryDirectory();
+  const revision = (commit: string, outcomes: Record<string, Result["outcome"]>, outdated: string[]) => {
+    const results = new Results(directory, commit);
+    for (const [name, outcome] of Object.entries(outcomes))
+      results.set(`${name}-sample`, { step: name, seed: "1", outcome, seconds: 60, passed: 7 });
+    return { results, outdated: new Set(outdated) };
+  };
+  const history = [
+    revision("new", { fixed: "passed" }, []),
+    revision("old", { kept: "passed", fixed: "FAILED", changed: "passed", open: "FAILED" }, [
+      "fixed",
+      "changed",
+    ]),
+  ];
+  assert.deepEqual(
+    reportOf(history, [], ["kept", "fixed", "changed", "open"].map(partNamed)).match(ROWS)!.slice(1),
+    [
+      "| `kept` | weekly | sample passed | 7 | 1.0 | `old` |",
+      "| `fixed` | weekly | sample passed, **after a failure** on `old` | 7 | 1.0 | `new` |",
+      "| `changed` | weekly | not run | | | |",
+      "| `open` | weekly | sample **failed** | 7 | 1.0 | `old` |",
+    ],
+  );
+});
+
+test("a change makes void the results of what covers it, and an unknown path those of everything", async () => {
+  const parts = await allParts();
+  const outdated = (path: string): string[] => [...outdatedBy([path], stages(1), cases, parts)];
+  assert.deepEqual(outdated("CHANGELOG.md"), ["stage-check", "stage-slow"]);
+  for (const name of ["stage-nodes", "kubeadm", "runbook-cairn"])
+    assert.ok(outdated("interop/cases/kubernetes/runbook.ts").includes(name), name);
+  assert.equal(outdated("src/new/part.ts").length, stages(1).length + parts.length);
 });
 
 test("npm test builds the tools and the bundle only for tests that need them", () => {
