@@ -17,6 +17,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
   ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
   ["accidents", "interop/incidents/data/run", "the doctor's repairs of data and membership"],
+  ["kubernetes", "interop/kubernetes-conformance/run", "Kubernetes' conformance suite, on real workers"],
   ["request-path", "interop/incidents/path/run", "the doctor, on generated faults in front of etcd"],
 ];
 const USAGE = `npm run campaign -- NAME [options]   runs one campaign; NAME --help lists its options

@@ -133,6 +133,18 @@ export const CAMPAIGNS: readonly Campaign[] = [
     sample: seeded("incidents --match ^disk --seeds 1"),
   },
   {
+    schedule: "weekly/kubernetes-conformance",
+    covers: [
+      "interop/kubernetes-conformance/",
+      "interop/clients/workloads/",
+      "interop/pinned/kubernetes-e2e/",
+      "interop/pinned/sample-apiserver/",
+    ],
+    needs: needs.NODES,
+    steps: [campaign("kubernetes")],
+    sample: campaign("kubernetes --match 'deployment should support rollover'"),
+  },
+  {
     schedule: "weekly/distributions",
     covers: DOCTOR,
     needs: needs.NODES,

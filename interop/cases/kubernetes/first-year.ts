@@ -30,10 +30,11 @@ import {
   startWriters,
   written,
 } from "../../../test/framework/nodes/writers.ts";
+import { makeRunDir } from "../../../test/framework/paths.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 import { earlierImageArchive } from "../../../test/framework/process/release.ts";
+import { listTests, runTests } from "../../kubernetes-conformance/shards.ts";
 import { EARLIER_BUILD, earlierCommit } from "../storage/earlier-version.ts";
-import { runApiMachineryTests } from "./api-machinery.ts";
 import { configureImage, renewCertificates, runningImage, upgrade } from "./nodes.ts";
 
 /** kubeadm changes an image only for one with a higher tag. */
@@ -156,6 +157,20 @@ async function resetAll(nodes: Nodes): Promise<void> {
     "",
     "the Secret in a new cluster",
   );
+}
+
+/** The part `kubernetes-conformance` has one member. Here, these tests meet three API servers and three members. */
+async function runApiMachineryTests(nodes: Nodes): Promise<void> {
+  const needsAnImage = /AdmissionWebhook|CustomResource(ConversionWebhook|FieldSelectors)|Aggregator /;
+  const tests = (await listTests()).filter(
+    ({ title }) => title.startsWith("[sig-api-machinery]") && !needsAnImage.test(title),
+  );
+  const failures: string[] = [];
+  await runTests(nodes, tests, { jobs: 4, logDir: makeRunDir("e2e") }, ({ title, state, message }) => {
+    if (state !== "passed") failures.push(`${title}: ${message}`);
+  });
+  equal(failures, [], "the conformance tests that failed");
+  say(`${tests.length} conformance tests of API machinery pass`);
 }
 
 const EVENTS: Readonly<Record<string, Event>> = {

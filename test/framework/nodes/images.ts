@@ -9,7 +9,7 @@ import { ARCHITECTURE } from "../process/release.ts";
 const OCI = "application/vnd.oci.image";
 export const MANIFEST_TYPE = `${OCI}.manifest.v1+json`;
 
-type Descriptor = { readonly mediaType: string; readonly digest: string; readonly size: number };
+export type Descriptor = { readonly mediaType: string; readonly digest: string; readonly size: number };
 
 /** Images are named without the registry's host, as in `cairn/etcd:TAG`. */
 export class Registry {
@@ -48,14 +48,24 @@ export class Registry {
     const { stdout } = await runCommand(["ldd", "/bin/true", ...Object.values(programs)]);
     const libraries = new Set(stdout.split(/\s/).filter((word) => /^\/(usr\/)?lib.*[^:]$/.test(word)));
     await mustRun(["tar", "-chf", `${root}.tar`, "--mode=a+rX", "-C", root, "usr", ...libraries]);
-    const layer = await this.#addBlob(`${OCI}.layer.v1.tar`, `${root}.tar`);
+    const settings = { Env: ["PATH=/usr/local/bin"], Entrypoint: Object.keys(programs).slice(0, 1) };
+    await this.addImage(image, [await this.addLayer(`${root}.tar`)], settings);
+  }
+
+  /** Moves a tar file into the registry. */
+  addLayer(file: string): Promise<Descriptor> {
+    return this.#addBlob(`${OCI}.layer.v1.tar`, file);
+  }
+
+  /** `settings` is the field `config` of an OCI image configuration. */
+  async addImage(image: string, layers: readonly Descriptor[], settings: object): Promise<void> {
     const config = await this.#addJson(`${OCI}.config.v1+json`, {
       architecture: ARCHITECTURE,
       os: "linux",
-      config: { Env: ["PATH=/usr/local/bin"], Entrypoint: Object.keys(programs).slice(0, 1) },
-      rootfs: { type: "layers", diff_ids: [layer.digest] },
+      config: settings,
+      rootfs: { type: "layers", diff_ids: layers.map(({ digest }) => digest) },
     });
-    const manifest = { schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers: [layer] };
+    const manifest = { schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers };
     this.#tag(image, (await this.#addJson(MANIFEST_TYPE, manifest)).digest);
   }
 

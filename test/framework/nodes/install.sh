@@ -40,4 +40,4 @@ provide() {
 for program in "$3"/{kubeadm,kubelet,kubectl,helm} "$4"/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$5"; do
   provide usr/bin "$program"
 done
-for program in "$4"/usr/lib/cni/{loopback,ptp,host-local}; do provide opt/cni/bin "$program"; done
+for program in "$4"/usr/lib/cni/{loopback,ptp,host-local,portmap}; do provide opt/cni/bin "$program"; done

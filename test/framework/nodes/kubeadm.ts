@@ -1,5 +1,5 @@
-// Forms a Kubernetes cluster on a rig with the real kubeadm, and checks that it works. Every node is a control-plane
-// node with a stacked member. No preflight check of `init` or `join` is ignored.
+// Forms a Kubernetes cluster on a rig with the real kubeadm, and checks that it works. Every control-plane
+// node has a stacked member. No preflight check of `init` or `join` is ignored.
 
 import { randomBytes } from "node:crypto";
 import { stringify } from "yaml";
@@ -35,7 +35,8 @@ const certificateKey = "0".repeat(64);
 /** Without taints, the control-plane nodes also run workloads. */
 const nodeRegistration = { taints: [] };
 /** CoreDNS from conda-forge is older than kubeadm's, and rejects the Corefile that kubeadm writes. */
-const COREFILE = ".:53 {\n errors\n health\n ready\n kubernetes cluster.local in-addr.arpa\n}\n";
+const COREFILE =
+  ".:53 {\n errors\n health\n ready\n kubernetes cluster.local in-addr.arpa {\n  pods insecure\n }\n}\n";
 
 function configure(nodes: Nodes, node: NodeName, ...documents: object[]): Promise<void> {
   return nodes.write(node, CONFIG, documents.map((document) => stringify(document)).join("---\n"));
@@ -83,14 +84,14 @@ export async function initCluster(
   await nodes.on(node, `kubeadm init --config=${CONFIG} --upload-certs --skip-phases=addon`);
 }
 
-/** Runs `kubeadm join` for a control-plane node. The uploaded certificates expire two hours after `init`. */
+/** Runs `kubeadm join`. The uploaded certificates, which a control-plane node needs, expire two hours after `init`. */
 export async function joinCluster(nodes: Nodes, node: NodeName, endpoint = API_ENDPOINT): Promise<void> {
   const bootstrapToken = { apiServerEndpoint: endpoint, token: TOKEN, unsafeSkipCAVerification: true };
   await configure(nodes, node, {
     apiVersion,
     kind: "JoinConfiguration",
     nodeRegistration,
-    controlPlane: { certificateKey },
+    ...(node.startsWith("cp") && { controlPlane: { certificateKey } }),
     discovery: { bootstrapToken },
   });
   await nodes.on(node, `kubeadm join --config=${CONFIG}`);

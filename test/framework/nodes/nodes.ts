@@ -18,6 +18,7 @@ import { ARCHITECTURE } from "../process/release.ts";
 import { until } from "../until.ts";
 import { Registry } from "./images.ts";
 import {
+  ALL_NAMES,
   firstAddressOf,
   HUB_ADDRESS,
   NODE_NAMES,
@@ -25,6 +26,7 @@ import {
   numberOf,
   podSubnetOf,
   REGISTRY_PORT,
+  WORKER_NAMES,
 } from "./layout.ts";
 import { addKubernetesImages, CAIRN_TAG, fetchSoftware, type Software } from "./software.ts";
 
@@ -39,7 +41,9 @@ const DISK_GIB = 4;
 
 export interface RigOptions {
   readonly dir: string;
+  /** The number of control-plane nodes. */
   readonly count: number;
+  readonly workers?: number;
   readonly release: string;
   /** The size of each node's /var. It takes space on the host only as it is written. */
   readonly diskGib?: number | undefined;
@@ -61,11 +65,11 @@ export class Nodes {
   }
 
   /**
-   * Boots `count` nodes with Cairn installed from `release`, runs `body`, and removes the nodes and `dir`, which must be
+   * Boots nodes with Cairn installed from `release`, runs `body`, and removes the nodes and `dir`, which must be
    * empty.
    */
   static async run(
-    { dir, count, release, diskGib = DISK_GIB }: RigOptions,
+    { dir, count, workers = 0, release, diskGib = DISK_GIB }: RigOptions,
     body: (nodes: Nodes) => Promise<void>,
   ): Promise<void> {
     const software = await fetchSoftware();
@@ -88,7 +92,8 @@ export class Nodes {
       const nodes = new Nodes(dir);
       await nodes.#started("", "hub.log");
       await addKubernetesImages(nodes.registry, software);
-      for (const node of NODE_NAMES.slice(0, count)) await nodes.#install(node, software, diskGib);
+      for (const node of [...NODE_NAMES.slice(0, count), ...WORKER_NAMES.slice(0, workers)])
+        await nodes.#install(node, software, diskGib);
       for (const node of nodes.names) lifeline.stdin.write(`${nodes.#read(node, "cgroups")}\n`);
       await Promise.all(nodes.names.map((node) => nodes.boot(node)));
       await nodes.installRelease(release);
@@ -101,7 +106,7 @@ export class Nodes {
   }
 
   get names(): NodeName[] {
-    return NODE_NAMES.filter((node) => fs.existsSync(join(this.dir, node)));
+    return ALL_NAMES.filter((node) => fs.existsSync(join(this.dir, node)));
   }
 
   /** The nodes that are not powered off. */
@@ -275,7 +280,8 @@ export class Nodes {
       subnet: podSubnetOf(node),
       routes: [{ dst: "0.0.0.0/0" }],
     };
-    const network = { cniVersion: "0.4.0", name: "pods", plugins: [{ type: "ptp", ipam }] };
+    const hostPorts = { type: "portmap", capabilities: { portMappings: true } };
+    const network = { cniVersion: "0.4.0", name: "pods", plugins: [{ type: "ptp", ipam }, hostPorts] };
     // containerd 1.6 ignores a hosts.toml that has no host table.
     const mirror = `[host."http://${HUB_ADDRESS}:${REGISTRY_PORT}"]\n`;
     const files = {

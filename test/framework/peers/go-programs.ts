@@ -45,6 +45,17 @@ function oldEtcd(pinned: string): Peer {
   };
 }
 
+/** Kubernetes' conformance tests and their workloads mostly wait, so optimizing them would only lengthen the build. */
+function ofConformance(pkg: string): Peer {
+  return {
+    module: "interop/pinned/kubernetes-e2e",
+    package: pkg,
+    compilerFlags: "all=-N -l -dwarf=false",
+    coldSeconds: 200,
+    rare: true,
+  };
+}
+
 const peers = {
   etcd: { module: "interop/go", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60 },
   etcdctl: { module: "interop/go", package: "go.etcd.io/etcd/etcdctl/v3", coldSeconds: 10 },
@@ -83,14 +94,12 @@ const peers = {
     coldSeconds: 1200,
     rare: true,
   },
-  "e2e.test": {
-    module: "interop/pinned/kubernetes-e2e",
-    package: "k8s.io/kubernetes/test/e2e",
-    isTest: true,
-    // It mostly waits, so optimizing it would only lengthen the build.
-    compilerFlags: "all=-N -l -dwarf=false",
-    coldSeconds: 400,
-    rare: true,
+  "e2e.test": { ...ofConformance("k8s.io/kubernetes/test/e2e"), isTest: true, coldSeconds: 400 },
+  agnhost: ofConformance("k8s.io/kubernetes/test/images/agnhost"),
+  nonewprivs: ofConformance("k8s.io/kubernetes/test/images/nonewprivs"),
+  "sample-apiserver": {
+    ...ofConformance("k8s.io/sample-apiserver"),
+    module: "interop/pinned/sample-apiserver",
   },
   pause: { module: "interop/go", package: "./pause", coldSeconds: 10 },
   certificates: { module: "interop/go", package: "./certificates", coldSeconds: 10 },

@@ -1,0 +1,86 @@
+// Runs Kubernetes' conformance suite on a cluster with Cairn, and then each test that did not pass on one with etcd in
+// Cairn's place. See USAGE.
+import { join, resolve } from "node:path";
+import { Results } from "../../scripts/check/results.ts";
+import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { NODES, requireNeeds } from "../../test/framework/needs.ts";
+import { runProgram } from "../../test/framework/process/run-program.ts";
+import { type Store, withCluster } from "./cluster.ts";
+import { buildWorkloads } from "./images.ts";
+import { listTests, type Outcome, runTests, type Test } from "./shards.ts";
+import { Runs, tableOf } from "./verdicts.ts";
+
+const USAGE = `npm run campaign -- kubernetes [options]
+
+Runs Kubernetes' conformance suite on one control-plane node and two workers, and repeats with etcd what does not pass
+with Cairn. It needs root, Debian 12, cgroup v1, Go, micromamba and what ".ci/tools nodes" installs.
+
+  --match REGEXP  runs only the tests whose title matches, such as sig-apps
+  --list          prints the titles
+  --jobs N        how many tests run at once; those marked [Serial] run alone, at the end (8)
+  --results DIR   where outcomes and logs are kept. A run resumes there, and never repeats a test that has an outcome
+                  (a directory for this commit, or a new one if a file has changed since)
+
+It prints the counts by SIG, and then "N passed, N failed". Every test that does not pass on Cairn counts as failed.`;
+
+const { values } = readCommandLine(USAGE, {
+  options: {
+    match: { type: "string", default: "" },
+    list: { type: "boolean" },
+    jobs: { type: "string", default: "8" },
+    results: { type: "string" },
+  },
+});
+const jobs = Number(values.jobs);
+if (!Number.isInteger(jobs) || jobs < 1) refuse(USAGE, "--jobs must be a positive number.");
+
+function resultsDirectory(): string {
+  if (values.results !== undefined) return resolve(values.results);
+  const { commit, directory } = new Results();
+  return join(directory, commit.endsWith("-dirty") ? `kubernetes-${Date.now()}` : "kubernetes");
+}
+
+async function runOn(store: Store, tests: readonly Test[], runs: Runs, directory: string): Promise<void> {
+  let done = 0;
+  const ended = (outcome: Outcome): void => {
+    runs.add({ ...outcome, store });
+    console.log(
+      `${++done}/${tests.length} ${outcome.state} on ${store} in ${outcome.seconds} s: ${outcome.title}`,
+    );
+  };
+  await withCluster(store, (nodes) => runTests(nodes, tests, { jobs, logDir: directory }, ended));
+}
+
+async function run(tests: readonly Test[]): Promise<void> {
+  const directory = resultsDirectory();
+  const runs = new Runs(directory);
+  console.log(`Running ${tests.length} tests. The results are kept in ${directory}.`);
+  for (const store of ["cairn", "etcd"] as const) {
+    const open = tests.filter(({ title }) => runs.nextStore(title) === store);
+    if (open.length > 0) await runOn(store, open, runs, directory);
+  }
+  const verdicts = new Map(tests.map(({ title }) => [title, runs.verdict(title)]));
+  const others = [...verdicts].filter(([, verdict]) => verdict !== "passed");
+  for (const [title, verdict] of others) {
+    const { message, log } = runs.of(title, "cairn").at(-1)!;
+    console.log(`\n${verdict}: ${title}\n  ${message.split("\n")[0]}\n  see ${log}`);
+  }
+  console.log(`\n${tableOf(verdicts)}\n\n${tests.length - others.length} passed, ${others.length} failed`);
+  process.exitCode = others.length > 0 ? 1 : 0;
+}
+
+await runProgram(async () => {
+  try {
+    await requireNeeds(NODES);
+    // A build would starve a running cluster.
+    await buildWorkloads();
+    const tests = (await listTests()).filter(({ title }) => new RegExp(values.match).test(title));
+    if (tests.length === 0) refuse(USAGE, `No test matches ${values.match}. --list prints the titles.`);
+    if (values.list) console.log(tests.map(({ title }) => title).join("\n"));
+    else await run(tests);
+  } catch (error) {
+    console.error(errorText(error));
+    process.exitCode = 1;
+  }
+});

@@ -1,0 +1,5 @@
+module cairn.invalid/interop/sample-apiserver
+
+go 1.26.0
+
+require k8s.io/sample-apiserver v0.34.3
