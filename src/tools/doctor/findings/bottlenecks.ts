@@ -290,18 +290,19 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   const severity = isFlood && bySize !== "critical" ? "warning" : bySize;
   if (severity === undefined) return undefined;
   const slowest = log?.details?.["slow-large-reads"];
-  const { listed, readers } = observation.load ?? {};
+  // The log keeps a large read for a minute. Once such reads have ended, the busiest connection is another client's.
+  const load = { ...observation.load, ...(sent < logged && { readers: undefined }) };
   const perSecond = `${bytesText(sent / metrics!.seconds)} per second`;
   return {
     severity,
     subject: name,
-    summary: `reads from ${name} return ${bytesText(size)} at a time, ${perSecond}${naming(listed, readers)}`,
+    summary: `reads from ${name} return ${bytesText(size)} at a time, ${perSecond}${naming(load.listed, load.readers)}`,
     evidence: [
       evidence("sent for each read or event", bytesText(mean), "below 2 MB", overReadings(member)),
       ...(slowest === undefined ? [] : [evidence("the slowest read in the log", slowest)]),
     ],
     fix: [
-      ...stopClientSteps(observation, member),
+      ...stopClientSteps({ ...observation, load }, member),
       {
         text: "let the client read in pages (`limit`), or from the API server's cache (`resourceVersion=0`).",
       },

@@ -1,8 +1,10 @@
 // Goal: findings about load, CPU and memory report their faults, and nothing else. Method: a table of
 // small observations.
+import assert from "node:assert/strict";
+import { test } from "node:test";
 import type { Severity } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
-import { type FindingCase, testFinding } from "../../testing/finding-cases.ts";
+import { type FindingCase, occurrencesOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   withApiMetrics,
@@ -200,3 +202,19 @@ testFinding("writes.flood", [
   withGrants(600, 2e6, "info"),
   withGrants(6000, 60e6, "info"),
 ]);
+
+test("read.big names the busiest connection only while the large reads go on", () => {
+  const textOf = (sentBytes: number, client: string): string => {
+    const logged = withNode(WELL, { log: { ...withNode(WELL).node!.log!, largestResponseBytes: 8e6 } });
+    const observation = {
+      ...withMetrics(logged, "a", { etcd_network_client_grpc_sent_bytes_total: [0, sentBytes] }),
+      load: { listed: { name: "/reports", share: 0.96 }, readers: { name: client, share: 1 } },
+    };
+    const { summary, fix } = occurrencesOf("read.big", observation)[0]!;
+    return `${summary}\n${fix[0]!.text}`;
+  };
+  assert.match(textOf(16e6, "curl"), /100 % by curl\)\n.*lists \/reports: curl/);
+  const afterwards = textOf(200_000, "kube-apiserver");
+  assert.match(afterwards, /96 % under \/reports/);
+  assert.doesNotMatch(afterwards, /kube-apiserver/);
+});
