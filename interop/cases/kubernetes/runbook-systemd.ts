@@ -126,7 +126,6 @@ export const suite: Suite = {
 export const cases: readonly Case[] = [
   nodeCase({
     name: "runbook: under systemd, one member grows to three, and is restarted, restored, moved and switched",
-    isSample: true,
     run: (nodes) => withOperator(nodes, (operator) => underSystemd(nodes, operator)),
   }),
 ];

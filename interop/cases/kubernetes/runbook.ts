@@ -37,6 +37,8 @@ export interface Site {
   readonly operator: Operator;
   /** An object from before the accident, which must survive it. */
   readonly kept: string;
+  /** Awaited before the repair: while the accident lasts, or during the writes that a restore will undo. */
+  readonly meanwhile?: (() => Promise<void>) | undefined;
 }
 
 /** Returns the nodes of the repaired cluster, if they are not the first three. */
@@ -160,6 +162,7 @@ async function partition(site: Site): Promise<void> {
   }
   const refused = await operator.try(page(site, "Restart a member", { cp3: "cp1" })[0]!);
   match(refused.output, /not healthy: cp3/, "a restart while another member is cut off");
+  await site.meanwhile?.();
   await nodes.heal("cp3");
   await nodes.until("cp3", `${LOCAL_KUBECTL} get configmap ${written}`);
 }
@@ -185,6 +188,7 @@ async function fullDisk(site: Site): Promise<void> {
   await exhaustDisk(nodes);
   await checkCluster(nodes, ["cp1", "cp2"]);
   await doctorFinds(site, "cp3", "disk.full");
+  await site.meanwhile?.();
   await nodes.freeDisk("cp3");
   const table = readFileSync(join(projectRoot, "docs/recovery.md"), "utf8");
   const command = match(table, /^\| A disk is full \|[^`]*`(cairn [^`]*)`/m, "the page")[1]!;
@@ -376,6 +380,7 @@ async function backup(site: Site): Promise<void> {
   await startBackup(nodes, "cp1");
   const { revision } = await statusOf(nodes, "cp1");
   await undoing(site, async () => {
+    await site.meanwhile?.();
     await backupFollows(nodes, "cp1");
     const store = "/var/lib/cairn-backup --encryption-key-file /etc/cairn/backup.key";
     await operator.run(page(site, "Restore from a backup", { "/backup": store, "4711": `${revision}` }));
@@ -428,9 +433,10 @@ export const SCENARIOS = {
 } satisfies Record<string, Scenario>;
 type ScenarioName = keyof typeof SCENARIOS;
 
-export async function play(nodes: Nodes, operator: Operator, name: ScenarioName): Promise<void> {
-  const site = { nodes, operator, kept: await checkCluster(nodes, THREE) };
-  const names = (await (SCENARIOS[name] as Scenario)(site)) ?? THREE;
+export async function play(stage: Omit<Site, "kept">, scenario: Scenario): Promise<void> {
+  const { nodes, operator } = stage;
+  const site = { ...stage, kept: await checkCluster(nodes, THREE) };
+  const names = (await scenario(site)) ?? THREE;
   await checkCluster(nodes, names);
   await requireListed(nodes, names, site.kept, true);
   for (const node of names) equal(await voters(nodes, node), [...names], `the voters that ${node} knows`);
@@ -446,14 +452,31 @@ async function playAll(
   await formCluster(nodes, server, THREE);
   for (const node of THREE) equal(await runningImage(nodes, node), IMAGES[server], `the image on ${node}`);
   for (const name of names)
-    await withOperator(nodes, (operator) => play(nodes, operator, name)).catch((error: Error) => {
-      throw new Error(`${name}: ${error.message}`);
-    });
+    await withOperator(nodes, (operator) => play({ nodes, operator }, SCENARIOS[name])).catch(
+      (error: Error) => {
+        throw new Error(`${name}: ${error.message}`);
+      },
+    );
 }
 
-const GROUPS: readonly { title: string; count?: number; scenarios: readonly ScenarioName[] }[] = [
+interface Group {
+  readonly title: string;
+  readonly count?: number;
+  /** Set if the group runs on only one of the servers. */
+  readonly only?: keyof typeof IMAGES;
+  readonly scenarios: readonly ScenarioName[];
+}
+
+const GROUPS: readonly Group[] = [
+  // On Cairn, the partition and the full disk happen during a rollout, in runbook-rollout.ts.
+  {
+    title: "a restart, a wiped member and a removed member",
+    only: "cairn",
+    scenarios: ["restart", "wiped member", "wiped first member", "removed member"],
+  },
   {
     title: "a restart, a partition, a wiped member, a removed member and a full disk",
+    only: "etcd",
     scenarios: ["restart", "partition", "wiped member", "wiped first member", "removed member", "full disk"],
   },
   {
@@ -483,7 +506,7 @@ export const cases: readonly Case[] = [
     run: (nodes) => playAll(nodes, "cairn", ["snapshot"]),
   }),
   ...(["cairn", "etcd"] as const).flatMap((server) =>
-    GROUPS.map(({ title, count = 3, scenarios }) =>
+    GROUPS.filter(({ only = server }) => only === server).map(({ title, count = 3, scenarios }) =>
       nodeCase({
         name: `runbook: ${title}, on ${server}`,
         schedule: `weekly/runbook-${server}`,

@@ -105,7 +105,9 @@ export class Operator {
    * Runs the doctor. `advice` has the `cairn member` and `cairn restore` commands of the first finding that has any, and
    * `first` has all commands of the first finding.
    */
-  async doctor(on: NodeName): Promise<{ verdict: string; ids: string[]; advice: Typed[]; first: Typed[] }> {
+  async doctor(
+    on: NodeName,
+  ): Promise<{ verdict: string; findings: Reported[]; ids: string[]; advice: Typed[]; first: Typed[] }> {
     const command = "cairn doctor --output=json";
     const { stdout } = await this.#nodes.try(on, command);
     const { verdict, findings } = JSON.parse(stdout) as { verdict: string; findings: Reported[] };
@@ -116,6 +118,7 @@ export class Operator {
       findings.map(({ fix }) => fix.filter(({ verb }) => verb)).find(({ length }) => length > 0) ?? [];
     return {
       verdict,
+      findings,
       ids: findings.map(({ id }) => id),
       advice: advice.map((step) => ({ on: (step.on ?? on) as NodeName, command: step.command! })),
       first: (findings[0]?.fix ?? []).flatMap((step) => (step.command ? { on, command: step.command } : [])),
