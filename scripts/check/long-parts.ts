@@ -135,6 +135,8 @@ export const CAMPAIGNS: readonly Campaign[] = [
   {
     schedule: "weekly/kubernetes-conformance",
     covers: [
+      "src/core/",
+      "src/service/",
       "interop/kubernetes-conformance/",
       "interop/clients/workloads/",
       "interop/pinned/kubernetes-e2e/",
