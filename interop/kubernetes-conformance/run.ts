@@ -1,9 +1,9 @@
 // Runs Kubernetes' conformance suite on a cluster with Cairn, and then each test that did not pass on one with etcd in
 // Cairn's place. See USAGE.
 import { join, resolve } from "node:path";
-import { Results } from "../../scripts/check/results.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { currentCommit, RESULTS_DIR } from "../../test/framework/current-commit.ts";
 import { NODES, requireNeeds } from "../../test/framework/needs.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
 import { type Store, withCluster } from "./cluster.ts";
@@ -37,8 +37,8 @@ if (!Number.isInteger(jobs) || jobs < 1) refuse(USAGE, "--jobs must be a positiv
 
 function resultsDirectory(): string {
   if (values.results !== undefined) return resolve(values.results);
-  const { commit, directory } = new Results();
-  return join(directory, commit.endsWith("-dirty") ? `kubernetes-${Date.now()}` : "kubernetes");
+  const commit = currentCommit();
+  return join(RESULTS_DIR, commit, commit.endsWith("-dirty") ? `kubernetes-${Date.now()}` : "kubernetes");
 }
 
 async function runOn(store: Store, tests: readonly Test[], runs: Runs, directory: string): Promise<void> {

@@ -6,11 +6,12 @@ import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { allCases } from "../../interop/catalog.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { git, REPORT, RESULTS_DIR } from "../../test/framework/current-commit.ts";
 import { CGROUP_V1, lackOf } from "../../test/framework/needs.ts";
 import { projectRoot } from "../../test/framework/paths.ts";
-import { changedPaths, outdatedBy } from "../ci/changed.ts";
+import { changedPaths, outdatedBy } from "./changed.ts";
 import { allParts, type Part } from "./long-parts.ts";
-import { git, REPORT, RESULTS_DIR, Results, reportOf } from "./results.ts";
+import { Results, reportOf } from "./results.ts";
 
 const parts = await allParts();
 const USAGE = `npm run long -- [PART...] [options]   runs these parts, those that are "nightly" or "weekly", or all

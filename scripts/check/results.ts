@@ -1,15 +1,11 @@
 // Keeps the results of `.ci/run` and `npm run long` outside the repository, and writes docs/test-report.md from them. The
 // report shows a result of an earlier commit only if it names that commit, and the check covers nothing that has changed.
-import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { currentCommit, RESULTS_DIR } from "../../test/framework/current-commit.ts";
 import { CGROUP_V1 } from "../../test/framework/needs.ts";
-import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
 import type { Part } from "./long-parts.ts";
-
-export const REPORT = "docs/test-report.md";
-export const RESULTS_DIR = join(cacheDir, "long");
 
 export interface Result {
   /** The command, or the name of a stage. */
@@ -23,20 +19,8 @@ export interface Result {
   readonly hasFailedBefore?: boolean;
 }
 
-export function git(...argv: string[]): string | undefined {
-  const { status, stdout } = spawnSync("git", argv, { cwd: projectRoot, encoding: "utf8" });
-  return status === 0 ? stdout.trim() : undefined;
-}
-
-function currentCommit(): string {
-  const changes = git("status", "--porcelain", "--", ".", `:!${REPORT}`);
-  const head = git("rev-parse", "--short=8", "HEAD");
-  return head && changes === "" ? head : `${head || "0"}-dirty`;
-}
-
 /** The results of one commit. Each has a name: `stage-check`, `api-1` for a part's first step, or `api-sample`. */
 export class Results {
-  /** Ends with `-dirty` if a file has changed since, or if git cannot tell. */
   readonly commit: string;
   readonly directory: string;
 

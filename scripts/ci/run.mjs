@@ -57,7 +57,7 @@ function install() {
 
 /** Returns the stages that the changed paths need, and those that are named. */
 async function stagesOfChange() {
-  const { changedPaths, planFor } = await import("../../dist/scripts/ci/changed.js");
+  const { changedPaths, planFor } = await import("../../dist/scripts/check/changed.js");
   const { allCases } = await import("../../dist/interop/catalog.js");
   const hasUpstream = spawnSync("git", ["rev-parse", "@{upstream}"]).status === 0;
   const base = values.base ?? (hasUpstream ? "@{upstream}" : "main");

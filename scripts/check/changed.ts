@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import type { DeclaredCase } from "../../interop/catalog.ts";
 import { CGROUP_V1 } from "../../test/framework/needs.ts";
-import { CAMPAIGNS, type Part } from "../check/long-parts.ts";
+import { CAMPAIGNS, type Part } from "./long-parts.ts";
 
 type Covering = { readonly covers: readonly string[] };
 
