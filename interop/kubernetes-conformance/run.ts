@@ -63,7 +63,7 @@ async function run(tests: readonly Test[]): Promise<void> {
   const verdicts = new Map(tests.map(({ title }) => [title, runs.verdict(title)]));
   const others = [...verdicts].filter(([, verdict]) => verdict !== "passed");
   for (const [title, verdict] of others) {
-    const { message, log } = runs.of(title, "cairn").at(-1)!;
+    const { message, log } = runs.of(title, "cairn")!;
     console.log(`\n${verdict}: ${title}\n  ${message.split("\n")[0]}\n  see ${log}`);
   }
   console.log(`\n${tableOf(verdicts)}\n\n${tests.length - others.length} passed, ${others.length} failed`);

@@ -4,14 +4,14 @@ import { join } from "node:path";
 import type { Store } from "./cluster.ts";
 import type { Outcome } from "./shards.ts";
 
-export const VERDICTS = ["passed", "failed on both", "failed only on Cairn", "not runnable"] as const;
+const VERDICTS = ["passed", "failed on both", "failed only on Cairn", "not runnable"] as const;
 export type Verdict = (typeof VERDICTS)[number];
 
-export interface Run extends Outcome {
+interface Run extends Outcome {
   readonly store: Store;
 }
 
-/** Runs are only ever added, so a later success cannot hide a failure. */
+/** A test has at most one run on each server, so a later success cannot hide a failure. */
 export class Runs {
   readonly #file: string;
   readonly #runs: Run[];
@@ -28,31 +28,27 @@ export class Runs {
     appendFileSync(this.#file, `${JSON.stringify(run)}\n`);
   }
 
-  of(title: string, store: Store): Run[] {
-    return this.#runs.filter((run) => run.title === title && run.store === store);
+  of(title: string, store: Store): Run | undefined {
+    return this.#runs.find((run) => run.title === title && run.store === store);
   }
 
   /** The server that the test still has to run on. etcd runs only what has not passed on Cairn. */
   nextStore(title: string): Store | undefined {
-    if (this.of(title, "cairn").length === 0) return "cairn";
-    return this.#has(title, "cairn", "passed") || this.of(title, "etcd").length > 0 ? undefined : "etcd";
+    const ours = this.of(title, "cairn");
+    if (ours === undefined) return "cairn";
+    return ours.state === "passed" || this.of(title, "etcd") !== undefined ? undefined : "etcd";
   }
 
   /** The verdict on a test that has no next store. */
   verdict(title: string): Verdict {
-    if (this.#has(title, "cairn", "passed")) return "passed";
-    if (this.#has(title, "etcd", "failed")) return "failed on both";
-    const isSkipped = this.#has(title, "cairn", "skipped") && this.#has(title, "etcd", "skipped");
-    return isSkipped ? "not runnable" : "failed only on Cairn";
-  }
-
-  #has(title: string, store: Store, state: Outcome["state"]): boolean {
-    const runs = this.of(title, store);
-    return runs.length > 0 && runs.every((run) => run.state === state);
+    const { state } = this.of(title, "cairn")!;
+    if (state === "passed") return "passed";
+    if (state !== this.of(title, "etcd")!.state) return "failed only on Cairn";
+    return state === "failed" ? "failed on both" : "not runnable";
   }
 }
 
-export const sigOf = (title: string): string => /^\[sig-([a-z-]+)\]/.exec(title)![1]!;
+const sigOf = (title: string): string => /^\[sig-([a-z-]+)\]/.exec(title)![1]!;
 
 /** A Markdown table of the verdicts, with a row for each SIG. */
 export function tableOf(verdicts: ReadonlyMap<string, Verdict>): string {
