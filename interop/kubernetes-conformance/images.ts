@@ -8,7 +8,7 @@ import { realPeer } from "../../test/framework/peers/go-programs.ts";
 import { buildClient } from "../../test/framework/process/client-program.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 
-const DEBIAN_LAYERS = ["busybox", "tools", "nginx", "httpd"] as const;
+const DEBIAN_LAYERS = ["busybox", "bash", "tools", "nginx", "httpd"] as const;
 /** Each is a layer with one file in its root. */
 const GO_PROGRAMS = ["agnhost", "nonewprivs", "sample-apiserver"] as const;
 type Layer = (typeof DEBIAN_LAYERS | typeof GO_PROGRAMS)[number];
@@ -16,7 +16,7 @@ type Layer = (typeof DEBIAN_LAYERS | typeof GO_PROGRAMS)[number];
 /** The layers above BusyBox, and the settings, by the last part of an image's name. */
 const IMAGES: Readonly<Record<string, readonly [layers: readonly Layer[], settings: object]>> = {
   agnhost: [["tools", "agnhost"], { Entrypoint: ["/agnhost"], Cmd: ["pause"] }],
-  busybox: [[], { Cmd: ["sh"] }],
+  busybox: [["bash"], { Cmd: ["sh"] }],
   httpd: [["httpd"], { Cmd: ["apache2", "-DFOREGROUND"] }],
   "jessie-dnsutils": [["tools"], { Cmd: ["bash"] }],
   nautilus: [["tools", "agnhost"], { Entrypoint: ["/agnhost"], Cmd: ["test-webserver"] }],

@@ -37,6 +37,10 @@ layer busybox /bin/busybox
   printf '%s\n' root:x:0: nogroup:x:65534: > etc/group
 )
 
+# The shell of Debian's BusyBox drops variables with names such as data-1, which four tests expect a container to get.
+layer bash /bin/bash
+ln -s bash layers/bash/bin/sh
+
 layer tools /bin/{bash,nc.openbsd,ss} /usr/bin/{curl,dig,nslookup,getent}
 (
   cd layers/tools
