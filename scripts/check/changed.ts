@@ -26,23 +26,19 @@ function isCovered(path: string, { covers }: Covering): boolean {
 const isSeeded = (path: string): boolean =>
   existsSync(path) && /FUZZ_SEED|fuzz-runs|forEachSeed/.test(readFileSync(path, "utf8"));
 
-const isTest = (path: string): boolean => path.endsWith(".test.ts");
-
-function isAnyUnknown(sources: readonly string[], checks: readonly Covering[]): boolean {
-  const all = [...checks, ...CAMPAIGNS];
-  return sources.some((path) => !path.endsWith(".md") && !all.some((one) => isCovered(path, one)));
-}
-
 /** `paths` are relative to the root of the repository. */
 export function planFor(
   paths: readonly string[],
   stages: readonly (Covering & { readonly name: string })[],
   cases: readonly DeclaredCase[],
 ): Plan {
-  const tests = paths.filter(isTest);
+  const tests = paths.filter((path) => path.endsWith(".test.ts"));
   const sources = paths.filter((path) => !tests.includes(path));
   const isAffected = (one: Covering): boolean => sources.some((path) => isCovered(path, one));
-  const hasUnknown = isAnyUnknown(sources, [...stages, ...cases]);
+  const hasUnknown = sources.some(
+    (path) =>
+      !path.endsWith(".md") && ![...stages, ...cases, ...CAMPAIGNS].some((one) => isCovered(path, one)),
+  );
   const always = ["check", "slow", ...(tests.some(isSeeded) ? ["fuzz"] : [])];
   // The cases on kubeadm nodes take hours.
   const filesOf = (onNodes: boolean): string[] => {
@@ -57,22 +53,37 @@ export function planFor(
   return { stages: needed.map(({ name }) => name), files: filesOf(false), byHand };
 }
 
-/** The stages, as in `stage-check`, and the parts of `npm run long` whose results a change of `paths` makes void. */
+/** Besides the documents: what no part runs, and what only selects and prints results. */
+const OUTSIDE_THE_PARTS = {
+  covers: ["test/repo/", "scripts/check/changed.ts", "scripts/check/results.ts", "scripts/check/words.txt"],
+};
+/** The cases declare which of these they use. */
+const DECLARED_BY_CASES = { covers: ["src/tools/", "interop/cases/"] };
+
+/**
+ * The stages, as in `stage-check`, and the parts of `npm run long` whose results a change of `paths` makes void. That is
+ * all of them, unless the reach of each path is known. A campaign declares only its main subject, so it may use any tool.
+ */
 export function outdatedBy(
   paths: readonly string[],
   stages: readonly (Covering & { readonly name: string })[],
   cases: readonly DeclaredCase[],
   parts: readonly Part[],
 ): Set<string> {
-  const sources = paths.filter((path) => !isTest(path));
-  const isAffected = (one: Covering): boolean => sources.some((path) => isCovered(path, one));
-  const hasUnknown = isAnyUnknown(sources, [...stages, ...cases]);
+  const code = paths.filter((path) => !path.endsWith(".md") && !isCovered(path, OUTSIDE_THE_PARTS));
+  const reachesAll = code.some((path) => !isCovered(path, DECLARED_BY_CASES));
+  const isAffected = (one: Covering): boolean => reachesAll || paths.some((path) => isCovered(path, one));
+  const hasCampaign = ({ name, schedule }: Part): boolean =>
+    CAMPAIGNS.some((one) => one.schedule === `${schedule}/${name}`);
+  const ofStages = reachesAll ? stages.map(({ name }) => name) : planFor(paths, stages, cases).stages;
   const ofCases = cases
     .filter((one) => !one.longOnly && isAffected(one))
     .map((one) => (one.needs.includes(CGROUP_V1) ? "nodes" : "interop"));
   return new Set([
-    ...[...planFor(paths, stages, cases).stages, ...ofCases].map((name) => `stage-${name}`),
-    ...parts.filter((part) => hasUnknown || isAffected(part)).map(({ name }) => name),
+    ...[...ofStages, ...ofCases].map((name) => `stage-${name}`),
+    ...parts
+      .filter((part) => isAffected(part) || (code.length > 0 && hasCampaign(part)))
+      .map(({ name }) => name),
   ]);
 }
 

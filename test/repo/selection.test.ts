@@ -2,6 +2,7 @@
 // and campaign runs on a schedule. Method: ask the planners of `.ci/run --changed`, `npm run long` and `npm test`.
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { allCases, isSelected } from "../../interop/catalog.ts";
@@ -196,13 +197,32 @@ test("the report keeps an earlier result only if no later change covers it, and 
   );
 });
 
-test("a change makes void the results of what covers it, and an unknown path those of everything", async () => {
+test("a sample does not hide that the whole part has failed", () => {
+  const directory = temporaryDirectory();
+  const [now, before] = [new Results(directory, "new"), new Results(directory, "old")];
+  before.set("a-2", { step: "", seed: "1", outcome: "FAILED", seconds: 60, passed: 7 });
+  now.set("a-sample", { step: "", seed: "1", outcome: "passed", seconds: 60, passed: 7 });
+  const history = [
+    { results: now, outdated: new Set<string>() },
+    { results: before, outdated: new Set("a") },
+  ];
+  assert.match(reportOf(history, [], [partNamed("a")]), /sample passed, \*\*after a failure\*\* on `old`/);
+});
+
+test("a change of the server or of the harness makes every result void, and one of a tool those that may use it", async () => {
   const parts = await allParts();
   const outdated = (path: string): string[] => [...outdatedBy([path], stages(1), cases, parts)];
+  const shared = ["src", "bin", "test/framework", "scripts/fuzz", "interop/go"].flatMap(sourcesOf);
+  const byFolder = new Map(shared.map((path) => [dirname(path), path]));
+  for (const path of [
+    ...[...byFolder.values()].filter((path) => !path.startsWith("src/tools/")),
+    "scripts/check/campaign.ts",
+  ])
+    assert.equal(outdated(path).length, stages(1).length + parts.length, path);
+  for (const name of ["unit", "operator-errors", "runbook-cairn", "stage-nodes"])
+    assert.ok(outdated("src/tools/member/main.ts").includes(name), name);
+  assert.ok(outdated("docs/recovery.md").includes("runbook-cairn"));
   assert.deepEqual(outdated("CHANGELOG.md"), ["stage-check", "stage-slow"]);
-  for (const name of ["stage-nodes", "kubeadm", "runbook-cairn"])
-    assert.ok(outdated("interop/cases/kubernetes/runbook.ts").includes(name), name);
-  assert.equal(outdated("src/new/part.ts").length, stages(1).length + parts.length);
 });
 
 test("npm test builds the tools and the bundle only for tests that need them", () => {
