@@ -9,7 +9,7 @@ import { runProgram } from "../../test/framework/process/run-program.ts";
 import { type Store, withCluster } from "./cluster.ts";
 import { buildWorkloads } from "./images.ts";
 import { listTests, type Outcome, runTests, type Test } from "./shards.ts";
-import { Runs, tableOf } from "./verdicts.ts";
+import { excuseOf, Runs, tableOf } from "./verdicts.ts";
 
 const USAGE = `npm run campaign -- kubernetes [options]
 
@@ -22,7 +22,8 @@ with Cairn. It needs root, Debian 12, cgroup v1, Go, micromamba and what ".ci/to
   --results DIR   where outcomes and logs are kept. A run resumes there, and never repeats a test that has an outcome
                   (a directory for this commit, or a new one if a file has changed since)
 
-It prints the counts by SIG, and then "N passed, N failed". Every test that does not pass on Cairn counts as failed.`;
+It prints the counts by SIG, and then "N passed, N failed". A test that does not pass on Cairn counts as failed, unless it
+is a known failure of the rig and fails on etcd too. Such a test is in neither count.`;
 
 const { values } = readCommandLine(USAGE, {
   options: {
@@ -64,10 +65,14 @@ async function run(tests: readonly Test[]): Promise<void> {
   const others = [...verdicts].filter(([, verdict]) => verdict !== "passed");
   for (const [title, verdict] of others) {
     const { message, log } = runs.of(title, "cairn")!;
-    console.log(`\n${verdict}: ${title}\n  ${message.split("\n")[0]}\n  see ${log}`);
+    console.log(
+      `\n${verdict}: ${title}\n  ${excuseOf(title, verdict) ?? message.split("\n")[0]}\n  see ${log}`,
+    );
   }
-  console.log(`\n${tableOf(verdicts)}\n\n${tests.length - others.length} passed, ${others.length} failed`);
-  process.exitCode = others.length > 0 ? 1 : 0;
+  const failed = others.filter(([title, verdict]) => excuseOf(title, verdict) === undefined).length;
+  console.log(`\n${tableOf(verdicts)}\n\nKnown failures of the rig: ${others.length - failed}`);
+  console.log(`${tests.length - others.length} passed, ${failed} failed`);
+  process.exitCode = failed > 0 ? 1 : 0;
 }
 
 await runProgram(async () => {

@@ -7,6 +7,18 @@ import type { Outcome } from "./shards.ts";
 const VERDICTS = ["passed", "failed on both", "failed only on Cairn", "not runnable"] as const;
 export type Verdict = (typeof VERDICTS)[number];
 
+/** The tests that fail on this rig with any store, by a part of their title, and why. */
+const KNOWN_FAILURES = {
+  "busybox container should not write to root filesystem":
+    "It expects an error message in the words of BusyBox's shell, and the shell of our BusyBox image is Bash.",
+};
+
+/** Returns the reason if the test is known to fail. That excuses it only if it has failed with etcd too. */
+export function excuseOf(title: string, verdict: Verdict): string | undefined {
+  if (verdict !== "failed on both") return undefined;
+  return Object.entries(KNOWN_FAILURES).find(([words]) => title.includes(words))?.[1];
+}
+
 interface Run extends Outcome {
   readonly store: Store;
 }

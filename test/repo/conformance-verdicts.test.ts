@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Store } from "../../interop/kubernetes-conformance/cluster.ts";
 import type { Outcome } from "../../interop/kubernetes-conformance/shards.ts";
-import { Runs, tableOf, type Verdict } from "../../interop/kubernetes-conformance/verdicts.ts";
+import { excuseOf, Runs, tableOf, type Verdict } from "../../interop/kubernetes-conformance/verdicts.ts";
 import { temporaryDirectory } from "../../src/node/testing/temporary-directory.ts";
 
 const TITLE = "[sig-apps] a test";
@@ -37,6 +37,13 @@ test("Cairn is excused only if etcd has the same outcome", () => {
         `${ours}, ${theirs}`,
       );
     }
+});
+
+test("a known failure is excused only if etcd fails too, and no other is", () => {
+  const known = "[sig-node] a read only busybox container should not write to root filesystem";
+  assert.match(excuseOf(known, "failed on both")!, /Bash/);
+  assert.equal(excuseOf(known, "failed only on Cairn"), undefined);
+  assert.equal(excuseOf(TITLE, "failed on both"), undefined);
 });
 
 test("the table counts each test once, under its SIG", () => {
