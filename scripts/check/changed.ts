@@ -57,8 +57,6 @@ export function planFor(
 const OUTSIDE_THE_PARTS = {
   covers: ["test/repo/", "scripts/check/changed.ts", "scripts/check/results.ts", "scripts/check/words.txt"],
 };
-/** Only the parts that cover these folders use them. */
-const OF_ONE_CAMPAIGN = { covers: ["interop/kubernetes-conformance/"] };
 /** The cases declare which of these they use. */
 const DECLARED_BY_CASES = { covers: ["src/tools/", "interop/cases/"] };
 
@@ -72,10 +70,7 @@ export function outdatedBy(
   cases: readonly DeclaredCase[],
   parts: readonly Part[],
 ): Set<string> {
-  const code = paths.filter(
-    (path) =>
-      !path.endsWith(".md") && ![OUTSIDE_THE_PARTS, OF_ONE_CAMPAIGN].some((one) => isCovered(path, one)),
-  );
+  const code = paths.filter((path) => !path.endsWith(".md") && !isCovered(path, OUTSIDE_THE_PARTS));
   const reachesAll = code.some((path) => !isCovered(path, DECLARED_BY_CASES));
   const isAffected = (one: Covering): boolean => reachesAll || paths.some((path) => isCovered(path, one));
   const hasCampaign = ({ name, schedule }: Part): boolean =>

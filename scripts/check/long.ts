@@ -20,8 +20,8 @@ const USAGE = `npm run long -- [PART...] [options]   runs these parts, those tha
   --list         prints the steps of the parts, and what they need
   --json         prints the parts, for a workflow
   --report       writes ${REPORT}, from the results of .ci/run and of the parts on this commit
-  --since COMMIT with --report, also uses the results of COMMIT and of the commits after it, for the stages and parts that
-                 cover nothing which has changed since. After a fix, only the others have to run again
+  --since COMMIT with --report, also uses the results of COMMIT and of the commits after it, where no change since then can
+                 reach them. A change of the server or of the shared harness reaches all; docs/test-suite.md has the rule
   --again        also runs the steps that have passed on this commit; by default, a run resumes
   --seed N       the first seed of the random steps (derived from the commit)
   --results DIR  where results and output are kept (${RESULTS_DIR})
