@@ -1,7 +1,7 @@
 // The cluster that the conformance tests run on: one control-plane node and two workers, formed by kubeadm, with
 // kube-proxy and CoreDNS. Three control planes would starve the workloads on two cores.
 import { equal } from "../../test/framework/case.ts";
-import { formCluster, installAddons, joinCluster } from "../../test/framework/nodes/kubeadm.ts";
+import { formCluster, installAddons, joinCluster, MEMBER_PID } from "../../test/framework/nodes/kubeadm.ts";
 import { API_PORT, WORKER_NAMES } from "../../test/framework/nodes/layout.ts";
 import { Nodes } from "../../test/framework/nodes/nodes.ts";
 import { CAIRN_TAG, ETCD_TAG } from "../../test/framework/nodes/software.ts";
@@ -14,8 +14,7 @@ export type Store = keyof typeof IMAGES;
 
 /** Makes sure that a result is never credited to the wrong server. */
 async function requireStore(nodes: Nodes, store: Store): Promise<void> {
-  const pid = "$(crictl inspect -o go-template --template '{{.info.pid}}' $(crictl ps -q --name '^etcd$'))";
-  const program = await nodes.on("cp1", `readlink /proc/${pid}/exe`);
+  const program = await nodes.on("cp1", `readlink /proc/$(${MEMBER_PID})/exe`);
   equal(program.split("/").at(-1), store, "the program in the pod etcd-cp1");
 }
 

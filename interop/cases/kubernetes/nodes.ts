@@ -9,6 +9,7 @@ import {
   ETCDCTL,
   formCluster,
   joinCluster,
+  MEMBER_CONTAINER,
   SERVERS,
   type ServerName,
   voters,
@@ -41,7 +42,7 @@ async function form(nodes: Nodes, server: ServerName): Promise<void> {
 
 /** The image that the member's running container was started with, which may differ from that of its manifest. */
 export async function runningImage(nodes: Nodes, node: NodeName): Promise<string> {
-  const script = `crictl inspect -o go-template --template '{{index .info.runtimeSpec.annotations "io.kubernetes.cri.image-name"}}' $(crictl ps -q --name '^etcd$')`;
+  const script = `crictl inspect -o go-template --template '{{index .info.runtimeSpec.annotations "io.kubernetes.cri.image-name"}}' $(${MEMBER_CONTAINER})`;
   return await nodes.until(node, script);
 }
 

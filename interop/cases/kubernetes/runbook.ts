@@ -10,6 +10,8 @@ import {
   formCluster,
   joinCluster,
   LOCAL_KUBECTL,
+  MEMBER_CONTAINER,
+  MEMBER_PID,
   voters,
   waitForNode,
 } from "../../../test/framework/nodes/kubeadm.ts";
@@ -29,8 +31,6 @@ import { backupFollows, runningImage, startBackup } from "./nodes.ts";
 const THREE: readonly NodeName[] = ["cp1", "cp2", "cp3"];
 const IMAGES = { cairn: `${CAIRN_REPOSITORY}/etcd:${CAIRN_TAG}`, etcd: `registry.k8s.io/etcd:${ETCD_TAG}` };
 const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
-const MEMBER_CONTAINER = "crictl ps -q --name '^etcd$'";
-const MEMBER_PID = `crictl inspect -o go-template --template '{{.info.pid}}' $(${MEMBER_CONTAINER})`;
 
 export interface Site {
   readonly nodes: Nodes;

@@ -4,7 +4,7 @@
 import { randomBytes } from "node:crypto";
 import { stringify } from "yaml";
 import { keepLog } from "../failure-logs.ts";
-import { API_ENDPOINT, API_PORT, type NodeName } from "./layout.ts";
+import { API_ENDPOINT, API_PORT, NODE_NAMES, type NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
 import { addOldEtcdImage, CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, OLD_ETCD_TAG } from "./software.ts";
 
@@ -26,6 +26,9 @@ const PKI = "/etc/kubernetes/pki/etcd";
 export const ETCDCTL = `etcdctl --cacert=${PKI}/ca.crt --cert=${PKI}/healthcheck-client.crt --key=${PKI}/healthcheck-client.key`;
 /** kubectl for the node's own API server, whatever the node's address is. */
 export const LOCAL_KUBECTL = `kubectl --server=https://127.0.0.1:${API_PORT} --tls-server-name=kubernetes --request-timeout=20s`;
+/** Commands that print the ID of the local member's running container, and its process ID. */
+export const MEMBER_CONTAINER = "crictl ps -q --name '^etcd$'";
+export const MEMBER_PID = `crictl inspect -o go-template --template '{{.info.pid}}' $(${MEMBER_CONTAINER})`;
 
 const CONFIG = "/root/kubeadm.yaml";
 const apiVersion = "kubeadm.k8s.io/v1beta4";
@@ -91,7 +94,7 @@ export async function joinCluster(nodes: Nodes, node: NodeName, endpoint = API_E
     apiVersion,
     kind: "JoinConfiguration",
     nodeRegistration,
-    ...(node.startsWith("cp") && { controlPlane: { certificateKey } }),
+    ...(NODE_NAMES.some((name) => name === node) && { controlPlane: { certificateKey } }),
     discovery: { bootstrapToken },
   });
   await nodes.on(node, `kubeadm join --config=${CONFIG}`);
