@@ -84,8 +84,9 @@ test("the newest of a wiped member's own backups needs no choice, whichever trus
 
 test("the revisions of one history have no effect on the choice between histories", () =>
   forInventories((found) => {
+    // Damaged copies rise too, or the order within the history would change. Revision 1 means "empty".
     const raised = found.map((one) =>
-      one.truth === 0 && hasData(one) ? { ...one, revision: one.revision! + 1e6 } : one,
+      one.truth === 0 && one.revision !== 1 ? { ...one, revision: one.revision! + 1e6 } : one,
     );
     const [before, after] = [propose(found, WIPED), propose(raised, WIPED)];
     assert.deepEqual([after?.path, after?.isCertain], [before?.path, before?.isCertain]);
