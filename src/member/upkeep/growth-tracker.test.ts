@@ -115,8 +115,7 @@ test("the growers are named with their one key, and a prefix at rest never is", 
           added += bytes;
           undisturbed += bytes;
         }
-        // A sample can be late by the writes of one heartbeat.
-        isAtRest ||= added >= 3 * PERCENT + bytes;
+        isAtRest ||= added >= 2 * PERCENT;
         if (isAtRest) for (const name of world.named) assert.ok(expected.includes(name), name);
         if (undisturbed >= 12 * PERCENT) assert.deepEqual(world.named.sort(), expected);
       }
@@ -145,6 +144,30 @@ test("a loop that fills a small remainder again after each compaction is named e
     world.compact();
     assert.deepEqual(world.named, []);
   }
+});
+
+test("what others add counts, however soon it is compacted", () => {
+  const addedBetweenCompactions = fc.array(fc.integer({ min: PERCENT / 8, max: 2 * PERCENT }), {
+    minLength: 24,
+  });
+  const property = fc.property(fc.integer({ min: 8, max: 40 }), addedBetweenCompactions, (halves, writes) => {
+    const world = new World();
+    world.fill("rest/", halves / 2);
+    let added = 0;
+    for (const bytes of writes) {
+      world.put("loop/", bytes, "hot");
+      world.poll();
+      world.put("loop/", 0, "hot");
+      world.compact();
+      added += bytes;
+      if (added >= 2 * PERCENT) assert.ok(!world.named.includes("rest/"));
+      else if (added < 1.9 * PERCENT) assert.ok(world.named.includes("rest/"));
+    }
+  });
+  fc.assert(property, {
+    numRuns: fuzzRuns({ short: 10, long: 300 }),
+    seed: Number(process.env["FUZZ_SEED"] ?? 1),
+  });
 });
 
 test("a key with a very long history is named, and one among many is not", () => {

@@ -1,5 +1,5 @@
 // Finds the prefixes that have grown, from samples of their sizes (decision 105). It only reports, and must never name a
-// prefix at rest: one that has not grown for an hour, or while the others added 3 % of the quota.
+// prefix at rest: one that has not grown for an hour, or while the others added 2 % of the quota.
 import { latin1FromBytes, latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
@@ -20,7 +20,11 @@ const SLICE_ROWS = 2048;
 const KEY_BYTES_MAX = 512;
 
 type Parts = Pick<Replica, "store" | "lessor" | "options" | "clock" | "applyContext">;
-type Size = Pick<PrefixSize, "bytes" | "memoryBytes">;
+type Measure = "bytes" | "memoryBytes";
+type Size = Pick<PrefixSize, Measure> & {
+  /** The value of `added` when the prefix last grew. */
+  readonly grewAt: number;
+};
 type Sample = {
   readonly at: number;
   readonly revision: number;
@@ -29,13 +33,15 @@ type Sample = {
   readonly added: number;
 };
 /** The fuller of a member's two quotas. */
-type Quota = { readonly measure: keyof Size; readonly bytes: number };
+type Quota = { readonly measure: Measure; readonly bytes: number };
 
 export class GrowthTracker {
   readonly #parts: Parts;
   /** Newest first. */
   #samples: Sample[] = [];
   #sampled: PrefixSizes | undefined;
+  /** Growth is counted at every poll, because a compaction can undo it before the next sample is kept. */
+  #polled: Sample | undefined;
   /** The writes that go on under an alarm have not caused it, so they must not change the report. */
   #atAlarm: Growth | undefined;
 
@@ -46,21 +52,15 @@ export class GrowthTracker {
   /** Call it once per heartbeat. `isFull` says whether a quota alarm is raised or proposed. */
   poll(isFull: boolean): void {
     this.#atAlarm = isFull ? this.report() : undefined;
-    const { store, clock } = this.#parts;
+    const { store } = this.#parts;
     // A snapshot has replaced the store, and does not say when its keys were written.
-    if (this.#sampled !== store.prefixes) this.#samples = [];
+    if (this.#sampled !== store.prefixes) [this.#samples, this.#polled] = [[], undefined];
     this.#sampled = store.prefixes;
     if (!store.prefixes.isKnown) return;
-    const last = this.#samples[0];
-    const at = clock.now();
-    if (last && at - last.at < STEP.millis && this.#changeSince(last, Math.abs) < STEP.share) return;
-    const sizes = new Map<string, Size>();
-    for (const { prefix, bytes, memoryBytes } of store.prefixes.all())
-      sizes.set(prefix, { bytes, memoryBytes });
-    this.#samples = [
-      { at, revision: store.currentRevision, sizes, added: this.#added },
-      ...this.#samples,
-    ].slice(0, SAMPLES_MAX);
+    const [now, last] = [this.#sample(), this.#samples[0]];
+    this.#polled = now;
+    if (last && now.at - last.at < STEP.millis && this.#changeSince(last, Math.abs) < STEP.share) return;
+    this.#samples = [now, ...this.#samples].slice(0, SAMPLES_MAX);
   }
 
   /** What has grown lately or, under an alarm, before it was raised. It has names from the keys. */
@@ -85,36 +85,43 @@ export class GrowthTracker {
   }
 
   #measure(): Growth {
-    const { store, clock } = this.#parts;
+    const { store } = this.#parts;
     const samples = this.#sampled === store.prefixes ? this.#samples : [];
-    const added = this.#added;
-    const since = (share: number): Sample[] =>
-      samples.filter(
-        ({ at }, index) =>
-          clock.now() - at <= WINDOW.millis && added - (samples[index - 1]?.added ?? added) < share,
-      );
-    const [window, recent] = [since(WINDOW.share), since(GROWN_SHARE_MIN)];
+    const { at: now, added, sizes } = this.#sample();
+    const window = samples.filter(
+      ({ at }, index) =>
+        now - at <= WINDOW.millis && added - (samples[index - 1]?.added ?? added) < WINDOW.share,
+    );
     const start = window.at(-1);
     if (start === undefined) return { seconds: 0, prefixes: [] };
     const quota = this.#quota;
     // Growth counts from the lowest size, because a compaction may lie within the window.
-    const rise = (size: PrefixSize, some: Sample[], unit = quota): number =>
-      Math.max(0, ...some.map((sample) => changeOf(size, sample, unit)));
-    const prefixes = standingOut(
-      Array.from(store.prefixes.all(), (size) => ({ size, share: rise(size, window) })),
-    )
-      .filter(({ size }) => rise(size, recent) > 0)
+    const rise = (size: PrefixSize, unit = quota): number =>
+      Math.max(0, ...window.map((sample) => changeOf(size, sample, unit)));
+    const prefixes = standingOut(Array.from(store.prefixes.all(), (size) => ({ size, share: rise(size) })))
+      .filter(({ size }) => added - sizes.get(size.prefix)!.grewAt < GROWN_SHARE_MIN)
       .map(({ size, share }) => {
-        const bytes = rise(size, window, { measure: "bytes", bytes: 1 });
+        const bytes = rise(size, { measure: "bytes", bytes: 1 });
         const key = store.prefixes.rewrittenKey(size.prefix, start.revision, bytes);
         return { prefix: size.prefix, share, key: key && latin1FromBytes(key.subarray(0, KEY_BYTES_MAX)) };
       });
-    return { seconds: Math.ceil((clock.now() - start.at) / 1000), prefixes };
+    return { seconds: Math.ceil((now - start.at) / 1000), prefixes };
   }
 
-  get #added(): number {
-    const last = this.#samples[0];
-    return last === undefined ? 0 : last.added + this.#changeSince(last, (change) => Math.max(0, change));
+  #sample(): Sample {
+    const { store, clock } = this.#parts;
+    const [last, quota] = [this.#polled, this.#quota];
+    const added = last ? last.added + this.#changeSince(last, (change) => Math.max(0, change)) : 0;
+    const sizes = new Map<string, Size>();
+    for (const size of store.prefixes.all()) {
+      const grewAt = last && changeOf(size, last, quota) > 0 ? added : last?.sizes.get(size.prefix)?.grewAt;
+      sizes.set(size.prefix, {
+        bytes: size.bytes,
+        memoryBytes: size.memoryBytes,
+        grewAt: grewAt ?? -Infinity,
+      });
+    }
+    return { at: clock.now(), revision: store.currentRevision, sizes, added };
   }
 
   #changeSince(sample: Sample, counted: (change: number) => number): number {
