@@ -58,7 +58,7 @@ function openStream(fd: number, openShared: () => object): object {
     return Object.assign(new Socket({ fd: own, readable: false, writable: true }), { fd });
   }
   // A write then waits for the reader, as in Go. Node reads only when input has arrived.
-  const wasBlocking = isBlocking(fd);
+  const wasBlocking = isBlocking(fd) === true;
   const stream = openShared();
   if (wasBlocking) setBlocking(stream, true);
   return stream;
@@ -77,12 +77,13 @@ function reopenPipe(fd: number): number | undefined {
   }
 }
 
-function isBlocking(fd: number): boolean {
+/** Returns undefined on a system without /proc. */
+export function isBlocking(fd: number): boolean | undefined {
   try {
     const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, "utf8"))!;
     return (Number.parseInt(flags!, 8) & constants.O_NONBLOCK) === 0;
   } catch {
-    return false;
+    return undefined;
   }
 }
 

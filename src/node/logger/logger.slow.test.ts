@@ -1,6 +1,6 @@
 // Goal: log lines are byte for byte those of etcd's zap, no line is lost at exit, and files rotate as with lumberjack.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -134,6 +134,39 @@ test("a slow reader gets every line once and in order", async () => {
   assert.equal(numbers.length, 3000);
   assert.ok(numbers.every((number, i) => number === i));
 });
+
+for (const [output, redirection] of [
+  ["a file", '2> "$FILE"; cat "$FILE"'],
+  ["a pipe", "2>&1 | cat"],
+  ["a socket", "2>&1"],
+]) {
+  const skip = process.platform !== "linux";
+  test(`the fatal line is the last in ${output}, also if the thread pool is busy`, { skip }, () => {
+    const logger = moduleUrl("./logger.ts", import.meta.url).href;
+    const script = `
+      const { pbkdf2 } = await import("node:crypto");
+      const { createLogger, DEFAULT_LOGGING } = await import(${JSON.stringify(logger)});
+      const logger = createLogger(DEFAULT_LOGGING, "a.ts");
+      const count = Number(process.argv[1]);
+      for (let i = 0; i < count; i++) {
+        logger.info("line " + i, { filler: "x".repeat(100) });
+        if (i % 500 !== 0) continue;
+        await logger.flush();
+        pbkdf2("", "", 20_000, 32, "sha256", () => {});
+        logger.info("line " + ++i);
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+      logger.fatal("line " + count);`;
+    const env = { ...process.env, FILE: join(temporaryDirectory(), "etcd.log"), UV_THREADPOOL_SIZE: "1" };
+    // At the exit there is only a write under way, there are also buffered lines, and they exceed a pipe's capacity.
+    for (const count of [2, 505, 1499]) {
+      const command = [process.execPath, "--input-type=module", "-e", script, `${count}`];
+      const { stdout } = spawnSync("sh", ["-c", `"$@" ${redirection}`, "sh", ...command], { env });
+      const numbers = [...`${stdout}`.matchAll(/"msg":"line (\d+)"/g)].map((match) => Number(match[1]));
+      assert.deepEqual(numbers, [...Array(count + 1).keys()]);
+    }
+  });
+}
 
 test("debug lines can be switched on and off at run time, also for loggers that exist", async () => {
   const { path, options } = inDirectory({ level: "error" });

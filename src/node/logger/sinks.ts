@@ -3,12 +3,12 @@
 // reported. Nothing here may throw into a caller.
 import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import { logDescriptor } from "../host/standard-streams.ts";
+import { isBlocking, logDescriptor } from "../host/standard-streams.ts";
 import { type RotationConfig, rotateFile } from "./rotation.ts";
 
 /** Maximum size of the buffered lines. Further lines are dropped and counted. */
 const PENDING_BYTES_MAX = 8 * 1024 * 1024;
-/** Timeout of the final flush, for a pipe that is not read. */
+/** Timeout of the final flush, for a pipe that is not read or a disk that does not respond. */
 const FINAL_FLUSH_MILLIS_MAX = 2000;
 const JOURNAL_SOCKET = "/run/systemd/journal/socket";
 /** Pause before a retry after EAGAIN. */
@@ -19,8 +19,9 @@ export interface LogSink {
   /** Resolves when all lines are written, or after a timeout. */
   flush(): Promise<void>;
   /**
-   * Writes all buffered lines synchronously, before the process exits. Lines that an asynchronous write is still
-   * writing may appear twice.
+   * Writes all buffered lines synchronously, before the process exits. The newest line must be the last, because
+   * it says why. Lines that the thread pool is still writing may appear twice on a terminal, in a file that something
+   * else writes too, and in a pipe on other systems than Linux.
    */
   flushSync(): void;
   close(): void;
@@ -34,25 +35,33 @@ export class DescriptorSink implements LogSink {
   #fd: number;
   readonly #path: string | undefined;
   readonly #rotation: RotationConfig | undefined;
+  readonly #isFile: boolean;
+  /** A write to a non-blocking pipe or socket returns at once, and so needs no other thread. */
+  readonly #needsPool: boolean;
   #waiting: string[] = [];
   #waitingBytes = 0;
   /**
-   * The bytes that the thread pool is writing. Meanwhile the descriptor must not be closed, because its
-   * number could be reused.
+   * The bytes that the thread pool is writing, or that wait for room in a pipe. Meanwhile the descriptor must not be
+   * closed, because its number could be reused.
    */
   #inFlight: Buffer | undefined = undefined;
   /** True if flushSync has also written the in-flight bytes, so that a short write must not be retried. */
   #inFlightCopied = false;
   #dropped = 0;
   #scheduled = false;
-  #fileBytes = 0;
+  /** The size of the file once all lines that have left the buffer are written. */
+  #fileBytes: number;
+  #isRotating = false;
   #onIdle: (() => void)[] = [];
 
   constructor(fd: number, path?: string, rotation?: RotationConfig) {
     this.#fd = fd;
     this.#path = path;
     this.#rotation = rotation;
-    if (rotation !== undefined) this.#fileBytes = fstatSync(fd).size;
+    const stats = fstatSync(fd);
+    this.#isFile = stats.isFile();
+    this.#needsPool = this.#isFile || isBlocking(fd) !== false;
+    this.#fileBytes = stats.size;
   }
 
   write(line: string): void {
@@ -80,11 +89,13 @@ export class DescriptorSink implements LogSink {
 
   flushSync(): void {
     if (this.#inFlight !== undefined && !this.#inFlightCopied) {
-      this.#writeSync(this.#inFlight);
+      if (!this.#waitForPool()) this.#writeSync(this.#inFlight);
       this.#inFlightCopied = true;
     }
     const bytes = this.#take();
-    if (bytes !== undefined) this.#writeSync(bytes);
+    if (bytes === undefined) return;
+    this.#fileBytes += bytes.length;
+    this.#writeSync(bytes);
   }
 
   close(): void {
@@ -106,6 +117,21 @@ export class DescriptorSink implements LogSink {
     for (const resolve of waiters) resolve();
   };
 
+  /**
+   * A write in the thread pool cannot be cancelled, and even runs while the process exits. Its callback needs the event
+   * loop, so only the size of the file shows that it has ended. Returns true if it certainly has.
+   */
+  #waitForPool(): boolean {
+    if (!this.#isFile || this.#isRotating) return false;
+    const deadline = performance.now() + FINAL_FLUSH_MILLIS_MAX;
+    try {
+      while (fstatSync(this.#fd).size < this.#fileBytes && performance.now() < deadline) pause();
+      return fstatSync(this.#fd).size === this.#fileBytes;
+    } catch {
+      return false;
+    }
+  }
+
   /** Takes all buffered lines, and appends a notice if lines were dropped. */
   #take(): Buffer | undefined {
     if (this.#waiting.length === 0) return undefined;
@@ -120,7 +146,7 @@ export class DescriptorSink implements LogSink {
 
   #writeAsync(bytes: Buffer): void {
     this.#inFlight = bytes;
-    write(this.#fd, bytes, (error, written) => {
+    (this.#needsPool ? write : writeAtOnce)(this.#fd, bytes, (error, written) => {
       const again = error !== null && error.code === "EAGAIN";
       // After any other error these lines are lost; there is nowhere to report it.
       const rest = error === null ? bytes.subarray(written) : undefined;
@@ -152,7 +178,7 @@ export class DescriptorSink implements LogSink {
           performance.now() > deadline
         )
           return;
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MILLIS);
+        pause();
       }
     }
   }
@@ -166,7 +192,9 @@ export class DescriptorSink implements LogSink {
   /** If no new file can be opened, the lines go into the old one. */
   async #rotate(bytes: Buffer): Promise<void> {
     this.#inFlight = bytes;
+    this.#isRotating = true;
     const fd = await rotateFile(this.#path!, this.#rotation!).catch(() => undefined);
+    this.#isRotating = false;
     if (fd !== undefined) {
       close(this.#fd, () => {});
       this.#fd = fd;
@@ -174,6 +202,26 @@ export class DescriptorSink implements LogSink {
     this.#fileBytes = bytes.length;
     this.#writeRest(bytes);
   }
+}
+
+function pause(): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MILLIS);
+}
+
+/** Like `write` of node:fs, but calls `done` before it returns. */
+function writeAtOnce(
+  fd: number,
+  bytes: Buffer,
+  done: (error: NodeJS.ErrnoException | null, written: number) => void,
+): void {
+  let written = 0;
+  let failure: NodeJS.ErrnoException | null = null;
+  try {
+    written = writeSync(fd, bytes);
+  } catch (error) {
+    failure = error as NodeJS.ErrnoException;
+  }
+  done(failure, written);
 }
 
 /**
