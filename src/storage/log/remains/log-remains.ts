@@ -52,17 +52,21 @@ export class LogRemains implements ValueReader {
   hadCheckpoint = false;
   /** The highest index of which there is a trace. */
   highestIndex = 0;
-  /** False if the last valid record is the last one that the flush mark knows of. */
+  /** False if the last valid record is the last one that the flush mark knows of, and no hole can hide a later entry. */
   isEndUnknown = true;
   /** The entries after this one were written in the member's last seconds. Infinity if that is unknown. */
   settledIndex = Number.POSITIVE_INFINITY;
   #laggingMark: FlushPosition | undefined;
   #lastEntryIndex = 0;
   #hasFirstEntry = false;
+  /** True if a hole follows the last record that shows where the log ended. */
+  #mayHideEntries = false;
   readonly #world: Omit<LogFiles, "directory">;
   readonly #files = new Map<number, Surveyed>();
   /** The highest index in each segment, by ascending file number. */
   readonly #segments = new Map<number, number>();
+  /** The paths of the files that have no seal, and need none unless a later segment continues them. */
+  readonly #unsealed = new Map<number, string>();
   #end: FlushPosition = { file: 0, offset: 0 };
   #window = { file: 0, from: 0, bytes: EMPTY };
 
@@ -98,7 +102,7 @@ export class LogRemains implements ValueReader {
       return;
     }
     const { file, offset } = this.#end;
-    this.isEndUnknown = mark.file !== file || mark.offset !== offset;
+    this.isEndUnknown = mark.file !== file || mark.offset !== offset || this.#mayHideEntries;
     if (mark.file > file || (mark.file === file && mark.offset > offset))
       this.damage.push(`${filePath(directories[0]!, mark.file, "segment")} has lost its last records`);
   }
@@ -230,6 +234,7 @@ export class LogRemains implements ValueReader {
     let seal = await unlessDamaged(readSeal(file, digest, size, true));
     for (const directory of directories)
       seal ??= await readFooterCopy(file, { disk, directory, digest }, size);
+    if (seal === undefined && !listed) this.#unsealed.set(number, path);
     const stretches = kind === "segment" ? this.#surveyRecords(bytes, number) : [];
     const dataEnd = seal?.offset ?? stretches.at(-1)?.to ?? 0;
     for (let from = 0, page = 0; from < Math.min(dataEnd, bytes.length); from += PAGE_BYTES, page++) {
@@ -256,8 +261,10 @@ export class LogRemains implements ValueReader {
     for (const { kind, from, to, isSound } of recordsOf(bytes, number, this.#world.digest)) {
       if (!isSound) continue;
       const body = from + FRAME_BYTES;
+      this.#mayHideEntries ||= from > (stretches.at(-1)?.to ?? HEADER_BYTES);
       extend(stretches, { from, to });
       if (kind === RecordKind.Entry) {
+        this.#mayHideEntries = false;
         this.#lastEntryIndex = getU64(bytes, body + 9);
         this.#hasFirstEntry ||= this.#lastEntryIndex === 1;
         highest = Math.max(highest, this.#lastEntryIndex);
@@ -271,13 +278,23 @@ export class LogRemains implements ValueReader {
       )
         this.settledIndex = this.#lastEntryIndex;
       if (kind === RecordKind.HardState) highest = Math.max(highest, getU64(bytes, body + 16));
-      if (kind === RecordKind.Metadata)
-        this.identity = { memberId: getBig(bytes, body), clusterId: getBig(bytes, body + 8) } as Identity;
+      if (kind === RecordKind.Metadata) this.#noteHead(bytes, body);
+      // The footer is not at the end of a segment that was not truncated yet.
+      if (kind === RecordKind.Seal) this.#unsealed.delete(number);
     }
     if (stretches.length > 0) this.#end = { file: number, offset: stretches.at(-1)!.to };
     this.#segments.set(number, highest);
     this.highestIndex = Math.max(this.highestIndex, highest);
     return stretches;
+  }
+
+  /** A segment is written only after the previous one was sealed, and its head says where the log ended then. */
+  #noteHead(bytes: Uint8Array, body: number): void {
+    this.identity = { memberId: getBig(bytes, body), clusterId: getBig(bytes, body + 8) } as Identity;
+    const previous = this.#unsealed.get(getU64(bytes, body + 16));
+    if (previous !== undefined) this.damage.push(`${previous} has lost its end`);
+    this.highestIndex = Math.max(this.highestIndex, getU64(bytes, body + 24) - 1);
+    this.#mayHideEntries = false;
   }
 }
 

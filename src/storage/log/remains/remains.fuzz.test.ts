@@ -51,6 +51,12 @@ async function writeLog(disk: SimDisk, random: SeededRandom): Promise<Written> {
     written.push(entries.at(-1)!);
   }
   await log.close();
+  if (random.once(2)) {
+    // A kill may leave a segment that is sealed, but not yet truncated to its footer.
+    const file = await disk.open(filePath(directory, random.pick(written).file, "segment"), "write");
+    await file.truncate(limits.segmentBytesMax);
+    await file.close();
+  }
   return result;
 }
 
@@ -69,12 +75,16 @@ function makeHole(
 }
 
 test("the remains of a log have every sound entry, no wrong byte, and no end before the real one", async () => {
-  await forEachSeed({ short: 16, long: 2000 }, async (random) => {
+  await forEachSeed({ short: 32, long: 2000 }, async (random) => {
     const disk = new SimDisk({ random });
     const { entries, written, hardState } = await writeLog(disk, random);
     const files = { directory, disk, digest: nodeDigest() };
     const last = entries.at(-1)!;
     assert.deepEqual((await readLostEnd(files)).endAt(hardState.term).index, last.index);
+    const sound = new LogRemains(files);
+    await sound.survey([directory]).finally(() => sound.close());
+    assert.deepEqual([sound.damage, sound.isEndUnknown], [[], false]);
+    assert.equal(sound.highestIndex, Math.max(...written.map((entry) => entry.index)));
     const isHit = makeHole(disk, random, random.pick(random.once(2) ? written : written.slice(-3)));
 
     const lost = await readLostEnd(files);
@@ -83,9 +93,8 @@ test("the remains of a log have every sound entry, no wrong byte, and no end bef
 
     const remains = new LogRemains(files);
     await remains.survey([directory]);
-    // Unless a manifest lists it, a segment that has lost its whole end shows only as a gap among the entries.
-    const ends = new Map(written.map((entry) => [entry.file, entry]));
-    if (![...ends.values()].slice(0, -1).some(isHit)) assert.ok(remains.damage.length > 0);
+    assert.ok(remains.damage.length > 0, "the damage is named");
+    assert.ok(remains.isEndUnknown || remains.highestIndex >= last.index, "no entry is lost without a trace");
     for (const entry of written) {
       const read = (): Uint8Array => remains.readValue(entry.file, entry.offset, entry.data.length);
       if (isHit(entry) && !remains.isSound(entry.file, entry.offset, entry.data.length))
