@@ -88,6 +88,15 @@ test("a message must not claim an entry or a term that its sender's disk lacks",
   assert.match(send(follower, MsgAppResp, leader, { index }), /acknowledges entry/);
 });
 
+test("a member that shuts down is still checked, because it may lead until it has exited", async () => {
+  const { leader, follower, term, index, send } = await quiet();
+  const stopped = leader.stop();
+  send(leader, MsgVote, follower, { term: term + 1, index, logTerm: term });
+  assert.match(send(leader, MsgHeartbeat, follower, { term: term + 1 }), /without the votes of a quorum/);
+  leader.kill();
+  await stopped;
+});
+
 test("a vote must be durable, the only one of its term, and for a log with all acknowledged entries", async () => {
   const { leader, follower, third, term, index, send } = await quiet();
   const next = { term: term + 1 };

@@ -3,6 +3,7 @@
 import type { MemberId } from "../../base/brand.ts";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { type ConfState, type Message, MessageType } from "../../core/raft/message.ts";
+import type { Engine } from "../../member/consensus/engine.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
@@ -36,6 +37,8 @@ export class RaftPromises {
   readonly #acknowledged = new Map<MemberId, Position & { readonly entryTerm: number | undefined }>();
   /** For each request of a read index, the highest index that was committed when it left. */
   readonly #reads = new Map<string, number>();
+  /** The engine of each machine's latest member, with the number of processes that had ended before it. */
+  readonly #engines = new Map<Machine, { readonly engine: Engine; readonly deaths: number }>();
   #committed = 0;
 
   constructor(history: Pick<History, "violation">, machines: readonly Machine[], digest: Digest) {
@@ -87,7 +90,7 @@ export class RaftPromises {
 
   /** Whatever a member has committed or applied must be on the disks of a quorum. */
   checkCommitted(machine: Machine): void {
-    const engine = machine.memberIfAny?.replica.engine;
+    const engine = this.#engineOf(machine);
     if (engine === undefined) return;
     const { confState } = raftOf(engine);
     if (engine.isLeader) {
@@ -106,6 +109,15 @@ export class RaftPromises {
     // The entry is of an earlier term only if the member has changed its term since it committed the entry.
     if (isOnQuorum(engine.term) || isOnQuorum(this.#log(machine).termAt(index))) return;
     this.#report(machine, `has committed entry ${index}, which is not durable on a quorum`);
+  }
+
+  /** A member that shuts down serves no client, but may lead for seconds until its process ends. */
+  #engineOf(machine: Machine): Engine | undefined {
+    const [engine, deaths] = [machine.memberIfAny?.replica.engine, machine.deaths];
+    const known = this.#engines.get(machine);
+    if (engine === undefined) return known?.deaths === deaths ? known.engine : undefined;
+    if (engine !== known?.engine) this.#engines.set(machine, { engine, deaths });
+    return engine;
   }
 
   #hasStored(id: MemberId, { index, term }: Position): boolean {
@@ -161,7 +173,7 @@ export class RaftPromises {
     const { last, votes } = this.#candidate(message.term, machine.id);
     const isElected = (each: ConfState): boolean =>
       isQuorum(each, (id) => id === machine.id || votes.has(id));
-    const engine = machine.memberIfAny?.replica.engine;
+    const engine = this.#engineOf(machine);
     // A member that has asked for no vote was the only voter, and may have added others since.
     if (
       last.index > 0 &&
