@@ -12,10 +12,14 @@ const PLACE_GROWTH_MAX = 8;
 /** Below this many steps per client, a place may grow faster, as a queue does that the smaller crowd hardly fills. */
 const PLACE_STEPS_PER_CLIENT = 50;
 const TURN_GROWTH_MAX = 1.5;
+/** Only a part of a crowd has a proposal under way at one time. This many clients fill a row of the journal. */
+const CLIENTS_FOR_FULL_ROW = 4 * BATCH_ENTRIES_MAX;
 const CONNECTIONS_MAX = 256;
 const BYSTANDER_MILLIS_MAX = 2000;
 /** Enough to remove a waiter from its queue, and too little to read a key and respond. */
 const STEPS_PER_DEPARTED_CLIENT = 50;
+
+type Log = (line: string) => void;
 
 export type BacklogResult = {
   readonly plan: Plan;
@@ -24,7 +28,7 @@ export type BacklogResult = {
   readonly summary: string;
 };
 
-export async function simulateBacklog(seed: number, log?: (line: string) => void): Promise<BacklogResult> {
+export async function simulateBacklog(seed: number, log?: Log): Promise<BacklogResult> {
   const plan = drawPlan(seed);
   const small = await recover(plan, plan.clients, log);
   const large = await recover(plan, 4 * plan.clients, log);
@@ -35,7 +39,13 @@ export async function simulateBacklog(seed: number, log?: (line: string) => void
     const goesOn = third! > Math.sqrt(growthMax) * second!;
     return goesOn ? [`${name} grows from ${first} to ${second} and ${third} steps`] : [];
   });
-  const broken = [...growing, ...judgeGrowth(plan, small, large), ...judge(large), ...judge(small)];
+  const broken = [
+    ...growing,
+    ...(await judgeTurns(plan, small, large, log)),
+    ...judgeDeparted(plan, small, large),
+    ...judge(large),
+    ...judge(small),
+  ];
   const both = (figure: (recovery: Recovery) => number): string =>
     `${Math.round(figure(small))} and ${Math.round(figure(large))}`;
   const figures = [
@@ -85,12 +95,21 @@ function fastGrowing(small: Recovery, large: Recovery): Cost[] {
   return costs.filter(({ growthMax, stepsOf }) => stepsOf(large) > growthMax * stepsOf(small));
 }
 
-function* judgeGrowth(plan: Plan, small: Recovery, large: Recovery): Generator<string> {
-  // A row of the journal is applied as a whole, so that turn grows until the crowd fills a row.
-  const rowGrowth = plan.journal ? Math.min(4, BATCH_ENTRIES_MAX / plan.clients) : 0;
-  const turnGrowthMax = Math.max(TURN_GROWTH_MAX, 1.1 * rowGrowth);
-  if (turnMillis(large) > Math.max(FULL_TURN_MILLIS, turnGrowthMax * turnMillis(small)))
-    yield `the longest turn grows from ${turnMillis(small)} to ${turnMillis(large)} ms; ${busiest(large)}`;
+const turnGrows = (small: Recovery, large: Recovery): boolean =>
+  turnMillis(large) > Math.max(FULL_TURN_MILLIS, TURN_GROWTH_MAX * turnMillis(small));
+
+/** A row of the journal is applied as a whole, so there a turn must stop growing only when the rows are full. */
+async function judgeTurns(plan: Plan, small: Recovery, large: Recovery, log?: Log): Promise<string[]> {
+  if (plan.journal && turnGrows(small, large)) {
+    small = await recover(plan, CLIENTS_FOR_FULL_ROW, log);
+    large = await recover(plan, 2 * CLIENTS_FOR_FULL_ROW, log);
+  }
+  if (!turnGrows(small, large)) return [];
+  const [from, to] = [small, large].map((run) => `${turnMillis(run)} ms for ${run.clients} clients`);
+  return [`the longest turn grows from ${from} to ${to}; ${busiest(large)}`];
+}
+
+function* judgeDeparted(plan: Plan, small: Recovery, large: Recovery): Generator<string> {
   if (small.stepsForNobody === undefined || large.stepsForNobody === undefined) return;
   const perClient = (large.stepsForNobody - small.stepsForNobody) / (large.clients - small.clients);
   if (plan.kinds.every((kind) => WAITERS[kind].onlyReads) && perClient > STEPS_PER_DEPARTED_CLIENT)
