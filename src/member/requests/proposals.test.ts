@@ -63,6 +63,32 @@ test("a proposal fails once, at its deadline, and only its observer learns of a 
   assert.deepEqual([failed.slice(3), proposals.size], [["0 false"], 0]);
 });
 
+test("each proposal expires at the first heartbeat after its deadline, and earlier ones visit none", () => {
+  const proposals = new Proposals();
+  let visits = 0;
+  for (const [id, at] of [20, 10, 30].entries())
+    proposals.add({
+      ...pending(id, 1),
+      get deadline() {
+        visits++;
+        return at;
+      },
+    });
+  const tick = (now: number) => {
+    visits = 0;
+    const expired = proposals.expire(now, () => errors.timeout).map(({ id }) => id);
+    return visits === 0 ? "none visited" : expired.join();
+  };
+  assert.deepEqual([9, 10, 19, 20, 29, 30].map(tick), [
+    "none visited",
+    "1",
+    "none visited",
+    "0",
+    "none visited",
+    "2",
+  ]);
+});
+
 test("the proposals of a lost leader are no backlog, although their callers still wait", () => {
   const proposals = new Proposals();
   for (const id of [1, 2, 3]) proposals.add(pending(id, 1));

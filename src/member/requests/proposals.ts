@@ -40,6 +40,8 @@ export class Proposals {
   readonly #overdue = new Map<bigint, WriteObserver>();
   #bytes = 0;
   #newestId = 0n;
+  /** No deadline is earlier, so that a heartbeat need not visit all pending proposals. */
+  #firstDeadline = Number.POSITIVE_INFINITY;
   /** The proposals up to this id went to a leader that is gone, and `#stranded` of them are still pending. */
   #strandedId = 0n;
   #stranded = 0;
@@ -75,6 +77,7 @@ export class Proposals {
   /** The ids must ascend. */
   add(pending: Pending): void {
     this.#newestId = pending.id;
+    this.#firstDeadline = Math.min(this.#firstDeadline, pending.deadline);
     this.#pending.set(lowBits(pending.id), pending);
     this.#bytes += pending.bytes;
   }
@@ -108,8 +111,13 @@ export class Proposals {
 
   /** Fails proposals that are past their deadline, and returns them, the oldest first. */
   expire(now: number, reason: (started: number) => EtcdError): readonly Pending[] {
-    if (this.#pending.size === 0) return [];
-    const expired = this.#pending.values().filter((pending) => pending.deadline <= now);
+    if (now < this.#firstDeadline) return [];
+    const expired: Pending[] = [];
+    this.#firstDeadline = Number.POSITIVE_INFINITY;
+    for (const pending of this.#pending.values()) {
+      if (pending.deadline <= now) expired.push(pending);
+      else this.#firstDeadline = Math.min(this.#firstDeadline, pending.deadline);
+    }
     this.#fail(expired, reason);
     return expired;
   }
