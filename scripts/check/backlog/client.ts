@@ -50,8 +50,12 @@ const UNAVAILABLE: ReadonlySet<string> = new Set(
   Object.values(errors).flatMap(({ code, message }) => (code === Code.Unavailable ? [message] : [])),
 );
 
+/** As in etcd, `notPrimary` ends a keep-alive stream if leadership is not confirmed in time. clientv3 opens another. */
 const isTransient = (error: EtcdError): boolean =>
-  error === errors.deadlineExceeded || error.code === Code.Unavailable || UNAVAILABLE.has(error.message);
+  error === errors.deadlineExceeded ||
+  error === errors.notPrimary ||
+  error.code === Code.Unavailable ||
+  UNAVAILABLE.has(error.message);
 
 export class Client {
   token: string | undefined;
