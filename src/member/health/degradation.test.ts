@@ -21,10 +21,12 @@ function starved(clockJumps = false): FakeMember {
   return member.start();
 }
 
-/** Makes the member fall behind until its first round has sent its clients away. */
+/** Makes the member fall behind until its second round has sent its clients away. */
 async function divert(member: FakeMember): Promise<void> {
   member.raft.replication.isAtBound = true;
-  await member.until(100);
+  await member.until(1099);
+  assert.deepEqual(member.conditionNames, []);
+  await member.until(1100);
   assert.deepEqual(member.conditionNames, ["lagging"]);
   member.raft.replication.isAtBound = false;
 }
@@ -177,7 +179,7 @@ test("with a longer election timeout, reads may lag that long before the clients
     const member = withDisk();
     member.options.electionMillis = 3000;
     member.raft.replication.lagMillis = lagMillis;
-    await member.until(100);
+    await member.until(1100);
     assert.deepEqual(member.conditionNames, conditions);
   }
 });
@@ -197,11 +199,11 @@ test("beside etcd, a hung disk is degraded once the others commit what it has ne
 
 test("clients come back after one timely read, or five if the member lacks CPU time", async () => {
   for (const [member, time] of [
-    [withDisk(), 1100],
-    [starved(), 5100],
+    [withDisk(), 2100],
+    [starved(), 6100],
   ] as const) {
     await divert(member);
-    await member.until(6000);
+    await member.until(7000);
     assert.deepEqual(member.timesOf("warn: this member serves clients again"), [time]);
   }
 });
@@ -245,17 +247,18 @@ for (const [when, change] of KEPT)
     const member = withDisk();
     member.raft.replication.isAtBound = true;
     change(member);
-    await member.until(100);
+    await member.until(1100);
     assert.deepEqual(member.deeds, []);
   });
 
 test("a member that sends its clients away fails their writes once its flush has taken an election timeout", async () => {
   const member = new FakeMember().start();
+  member.options.electionMillis = 2000;
   member.engine.flushingSince = 0;
   member.raft.replication.isAtBound = true;
-  await member.until(1100);
-  assert.deepEqual(member.timesOf("conditions [lagging]"), [100]);
-  assert.deepEqual(member.timesOf("fail proposals"), [1100]);
+  await member.until(2100);
+  assert.deepEqual(member.timesOf("conditions [lagging]"), [1100]);
+  assert.deepEqual(member.timesOf("fail proposals"), [2100]);
 });
 
 test("an error in a round is fatal", async () => {

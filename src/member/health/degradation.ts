@@ -104,7 +104,7 @@ export class Degradation {
     this.#divert({
       isDiverting: conditions.has("lagging"),
       isBehind,
-      isOutpaced: this.#state.roundsOutpaced > 0,
+      roundsOutpaced: this.#state.roundsOutpaced,
       isDispensable: hasHealthyQuorum && engine.leader !== 0n,
       lacksCpu: slowResources(round.own).includes("cpu"),
       isWriteStalled: stalledMillis(replica) > 0,

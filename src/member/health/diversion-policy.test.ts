@@ -16,7 +16,7 @@ function decide([roundsTimely, roundsWithoutQuorum]: Counts, round: Round) {
     {
       isDiverting: false,
       isBehind: false,
-      isOutpaced: true,
+      roundsOutpaced: 2,
       isDispensable: true,
       lacksCpu: false,
       isWriteStalled: false,
@@ -41,11 +41,18 @@ const RULES: readonly (readonly [string, Counts, Round, Counts, string[]])[] = [
     [0, 1],
     [],
   ],
-  ["it does not if they are not much faster", [0, 0], { isBehind: true, isOutpaced: false }, [0, 0], []],
+  ["it does not if they are not much faster", [0, 0], { isBehind: true, roundsOutpaced: 0 }, [0, 0], []],
+  [
+    "it does not after a pause or a stall that has ended",
+    [0, 0],
+    { isBehind: true, roundsOutpaced: 1 },
+    [0, 0],
+    [],
+  ],
   [
     "it stays away while it is behind",
     [9, 0],
-    { ...DIVERTING, isBehind: true, isOutpaced: false },
+    { ...DIVERTING, isBehind: true, roundsOutpaced: 0 },
     [0, 0],
     [],
   ],
@@ -64,7 +71,7 @@ const RULES: readonly (readonly [string, Counts, Round, Counts, string[]])[] = [
   [
     "proposals fail before the clients are sent away from a stalled disk",
     [0, 0],
-    { isBehind: true, isWriteStalled: true },
+    { isBehind: true, isWriteStalled: true, roundsOutpaced: 1 },
     [0, 0],
     ["fail proposals", ...BEGINS],
   ],

@@ -4,6 +4,8 @@ import type { EtcdError } from "../../base/errors.ts";
 import type { Action, Decision } from "./actions.ts";
 import { EFFECTS } from "./conditions.ts";
 
+/** A pause or a stall that has ended makes a member look slow for one more round, although it is about to catch up. */
+const ROUNDS_BEFORE_LEAVING = { stalled: 1, otherwise: 2 };
 /** Rounds with timely reads before a member takes its clients back. One that lacks CPU time would soon fall behind again. */
 const ROUNDS_BEFORE_RETURN = { starved: 5, otherwise: 1 };
 /** One round without the others' reports may be this member's own fault. */
@@ -17,8 +19,8 @@ export const FIRST_DIVERSION_STATE: DiversionState = { roundsTimely: 0, roundsWi
 export type DiversionRound = {
   readonly isDiverting: boolean;
   readonly isBehind: boolean;
-  /** Whether a quorum of the others is much faster. */
-  readonly isOutpaced: boolean;
+  /** Consecutive rounds in which a quorum of the others was much faster. */
+  readonly roundsOutpaced: number;
   /** Whether the others are a healthy quorum, and there is a leader. */
   readonly isDispensable: boolean;
   readonly lacksCpu: boolean;
@@ -48,9 +50,11 @@ function decideRound(before: DiversionState, round: DiversionRound): Decision<Di
     roundsWithoutQuorum: isDispensable ? 0 : before.roundsWithoutQuorum + 1,
   };
   const hasCaughtUp = state.roundsTimely >= ROUNDS_BEFORE_RETURN[round.lacksCpu ? "starved" : "otherwise"];
+  const isOutpaced =
+    round.roundsOutpaced >= ROUNDS_BEFORE_LEAVING[round.isWriteStalled ? "stalled" : "otherwise"];
   const isDiverting = round.isDiverting
     ? !hasCaughtUp && state.roundsWithoutQuorum <= ROUNDS_WITHOUT_QUORUM_MAX
-    : isBehind && isDispensable && round.isOutpaced;
+    : isBehind && isDispensable && isOutpaced;
   const actions: Action[] = [];
   // The outcome of the proposed writes stays unknown until the disk works again.
   const error = round.isWriteStalled ? EFFECTS.diskStalled.timeoutError : round.timeoutError;
