@@ -19,6 +19,7 @@ type Task = {
   readonly degraded: boolean;
   readonly liveness: boolean;
   readonly backlog: boolean;
+  readonly mixed: true | "drawn";
   readonly log: boolean;
 };
 
@@ -115,6 +116,7 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
                 must be served within bounds that follow from the faults; by default on three or five members
   --backlog     an outage with N and with 4 N waiting clients; the counted work must grow linearly, in short turns,
                 and hold up nobody else; the seed chooses the cluster
+  --mixed       some members of every cluster behave like etcd; by default the seed draws that for one cluster in three
   --bail        starts no further history after a failure
   --log         prints the members' logs and the damage; use it with one seed
   --jobs N      processes that simulate (one per core)`;
@@ -130,6 +132,7 @@ const OPTIONS = {
   degraded: { type: "boolean" },
   liveness: { type: "boolean" },
   backlog: { type: "boolean" },
+  mixed: { type: "boolean" },
   bail: { type: "boolean" },
   log: { type: "boolean" },
   jobs: { type: "string" },
@@ -156,6 +159,9 @@ function main(): void {
   const { backlog = false } = values;
   if (backlog && (damage || degraded || liveness || values.journal || members !== undefined))
     refuse(USAGE, "--backlog cannot be combined with --members or another mode");
+  const mixed = values.mixed ? true : "drawn";
+  if (values.mixed && (values.journal || (members ?? 3) < 2))
+    refuse(USAGE, "--mixed needs several members on Raft");
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;
@@ -169,13 +175,15 @@ function main(): void {
     }
     const byTurns = one ? 1 : MEMBERS_BY_TURNS[next % MEMBERS_BY_TURNS.length]!;
     const seed = first + next++;
-    const journal = values.journal ?? (damage && members === undefined && seed % DAMAGED_JOURNAL_EVERY === 0);
+    const journal =
+      values.journal ??
+      (damage && !values.mixed && members === undefined && seed % DAMAGED_JOURNAL_EVERY === 0);
     const sizes = journal
       ? REPLICAS_BY_SEED
-      : damage || degraded || liveness
+      : damage || degraded || liveness || values.mixed
         ? DAMAGED_MEMBERS_BY_SEED
         : [byTurns];
-    const task = {
+    const task: Task = {
       seed,
       members: members ?? sizes[seed % sizes.length]!,
       journal,
@@ -184,6 +192,7 @@ function main(): void {
       degraded,
       liveness,
       backlog,
+      mixed,
       log,
     };
     job.send(task);
@@ -251,7 +260,7 @@ class Tally {
     }
     this.#failed++;
     const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.degraded ? "--degraded " : ""}${report.liveness ? "--liveness " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
-    const mode = report.backlog ? "--backlog " : cluster;
+    const mode = `${report.mixed === true ? "--mixed " : ""}${report.backlog ? "--backlog " : cluster}`;
     console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${mode}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);

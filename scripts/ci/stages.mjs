@@ -78,6 +78,7 @@ export function stages(seed) {
       setup: [".ci/tools fuzz", "node dist/interop/peers.js certificates"],
       steps: [
         `node dist/scripts/check/sim.js --seeds 6 --seed ${seed}`,
+        `node dist/scripts/check/sim.js --mixed --seeds 4 --seed ${seed}`,
         `node dist/scripts/check/sim.js --journal --seeds 12 --seed ${seed}`,
         "node dist/scripts/check/sim.js --damage --seeds 8",
         "node dist/scripts/check/sim.js --backlog --seeds 6",

@@ -84,6 +84,8 @@ export type MemberOptions = {
   readonly authentication: AuthenticationOptions;
   /** The version that this member reports to others, such as 3.7.4. */
   readonly serverVersion: string;
+  /** Switches off the rules of docs/design/replication.md. Only the simulation sets it; see src/sim/etcd-member.ts. */
+  readonly imitatesEtcd?: boolean;
 };
 
 type EntryLimits = Pick<MemberOptions, "checkpointEntries" | "catchUpEntries">;

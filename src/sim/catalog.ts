@@ -20,6 +20,7 @@ import { damage, wipe } from "./fault/lost-disk.ts";
 import { memoryLimit } from "./fault/memory.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
+import { refusal } from "./fault/refusal.ts";
 import { restart } from "./fault/restart.ts";
 import { coldValues } from "./workload/cold-values.ts";
 import { compactor } from "./workload/compactor.ts";
@@ -74,6 +75,8 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   leaveBehind,
   lateKeepAlive,
   lateKeepAlive,
+  refusal,
+  refusal,
   splitVote,
   storm,
   onSomeMember(memoryLimit),

@@ -56,6 +56,8 @@ export type SimContext = {
    * earlier.
    */
   readonly clockRateMax: number;
+  /** False if a renewal that began at this time may have come from an etcd leader that was long since replaced. */
+  isRenewalBinding(began: number): boolean;
   /** Draws a client's timeout in milliseconds, at random. */
   clientTimeout(): number;
   /** Calls without a response, including those whose client has timed out. */

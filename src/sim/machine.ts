@@ -8,7 +8,8 @@ import { SERVER_VERSION } from "../base/version.ts";
 import { computeMemberId } from "../core/cluster/ids.ts";
 import type { Message } from "../core/raft/message.ts";
 import type { Member } from "../member/member.ts";
-import { LONE_NETWORK, type Network } from "../member/network/network.ts";
+import { type Connect, LONE_NETWORK, type Network } from "../member/network/network.ts";
+import type { TransportReceiver } from "../member/network/transport.ts";
 import { openMember } from "../member/open/open.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { Replica } from "../member/replica.ts";
@@ -26,6 +27,7 @@ import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
 import type { SimAuditLog } from "./audit-log.ts";
 import type { ClockDrift, ProcessClock, SimClock } from "./clock.ts";
 import { type DiskCounts, type Fault, type OperationKind, SimDisk } from "./disk.ts";
+import { connectLikeEtcd, overriding } from "./etcd-member.ts";
 import type { SimDatabase } from "./journal/database.ts";
 import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
@@ -113,6 +115,7 @@ export type MachineOptions = {
 /** Sees what leaves a machine, at the moment when it leaves. */
 export interface MachineObserver {
   sending(machine: Machine, message: Message): void;
+  received(machine: Machine, message: Message): void;
   /** Called when a call begins; a stream has no `request`. The result is called with each response. */
   calling(machine: Machine, path: string, request: Uint8Array | undefined): (response: Uint8Array) => void;
 }
@@ -200,6 +203,10 @@ export class Machine {
 
   get clock(): SimClock {
     return this.#options.clock;
+  }
+
+  get imitatesEtcd(): boolean {
+    return this.memberOptions.imitatesEtcd === true;
   }
 
   /** The term in which its member is the leader; 0 if it is not the leader. */
@@ -437,13 +444,29 @@ export class Machine {
   #networkFor(process: Process): Pick<World, "connect"> {
     const { network } = this.#options;
     if (network === undefined) return {};
-    return {
-      connect: (receiver, service) => {
-        this.id = receiver.localId;
-        process.network = network.attach(receiver, service, this.memberOptions.peerUrls, process.clock);
-        return this.#observed(process.network, process);
-      },
+    const connect: Connect = (receiver, service) => {
+      this.id = receiver.localId;
+      process.network = network.attach(
+        this.#observing(receiver),
+        service,
+        this.memberOptions.peerUrls,
+        process.clock,
+      );
+      return this.#observed(process.network, process);
     };
+    return { connect: this.imitatesEtcd ? connectLikeEtcd(connect) : connect };
+  }
+
+  #observing(receiver: TransportReceiver): TransportReceiver {
+    const { observer } = this.#options;
+    if (observer === undefined) return receiver;
+    return overriding(receiver, {
+      receive: (message) => {
+        const result = receiver.receive(message);
+        observer.received(this, message);
+        return result;
+      },
+    });
   }
 
   #observed(network: Network, process: Process): Network {

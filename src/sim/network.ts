@@ -40,6 +40,8 @@ export const GOOD_CONDITIONS: Readonly<Conditions> = {
 const SILENCE_MILLIS = 1000;
 /** How long a sender needs to notice that the target is down. */
 const REFUSAL_MILLIS = 5;
+/** A stream that was refused is opened again after at most this long, as in etcd. */
+const REDIAL_MILLIS = 100;
 /** A message that would wait longer for its link is dropped, as by a full send queue. */
 const QUEUE_MILLIS_MAX = 200;
 /** A snapshot occupies its link in parts of this size, so that messages pass in between. */
@@ -64,6 +66,8 @@ export class SimNetwork {
   readonly #random: SeededRandom;
   readonly #endpoints = new Map<MemberId, Endpoint>();
   readonly #cut = new Set<string>();
+  /** The links whose connection was reset, and when it will be open again. */
+  readonly #closedUntil = new Map<string, number>();
   /** The arrival time of the last message on each link. On an ordered link, the next message cannot arrive earlier. */
   readonly #busyUntil = new Map<string, number>();
   /** When each link will have transmitted the bytes that are queued for it. */
@@ -148,12 +152,45 @@ export class SimNetwork {
     this.#cut.add(`${from}>${to}`);
   }
 
+  /**
+   * Resets all connections of a member that goes on running, and refuses new ones for `millis`, as a proxy does that
+   * restarts. Resolves when all are open again.
+   */
+  async reset(id: MemberId, millis: number): Promise<void> {
+    const peers = [...this.#endpoints.keys()].filter((peer) => peer !== id);
+    await Promise.all(
+      peers.flatMap((peer) => [this.#reset(id, peer, millis), this.#reset(peer, id, millis)]),
+    );
+  }
+
+  /** The receiver of a stream opens it. It learns of the reset, dials, and gets the refusal: three trips in all. */
+  async #reset(from: MemberId, to: MemberId, millis: number): Promise<void> {
+    const [clock, link, trip] = [this.#clock, `${from}>${to}`, this.#delay(from, to)];
+    const isRefused = millis > 2 * trip;
+    const dialled = isRefused ? millis + this.#random.below(REDIAL_MILLIS) : 2 * trip;
+    const until = Math.max(clock.now() + dialled + 2 * trip, this.#closedUntil.get(link) ?? 0);
+    this.#closedUntil.set(link, until);
+    this.#tell(from, (receiver) => receiver.reportUnreachable(to));
+    if (isRefused) clock.after(3 * trip, () => this.#tell(to, (receiver) => receiver.reportExited?.(from)));
+    await sleep(clock, until - clock.now());
+    if (this.#closedUntil.get(link) !== until) return;
+    this.#closedUntil.delete(link);
+    if (this.#endpoints.has(to) && !this.isCut(to, from))
+      this.#tell(from, (receiver) => receiver.reportConnected(to));
+  }
+
+  #tell(id: MemberId, report: (receiver: TransportReceiver) => void): void {
+    const endpoint = this.#endpoints.get(id);
+    endpoint?.clock.endOfTurn(() => endpoint.alive && report(endpoint.receiver));
+  }
+
   get limitsBandwidth(): boolean {
     return Number.isFinite(this.conditions.bytesPerMilli);
   }
 
   isCut(from: MemberId, to: MemberId): boolean {
-    return this.#cut.has(`${from}>${to}`);
+    const link = `${from}>${to}`;
+    return this.#cut.has(link) || this.#closedUntil.has(link);
   }
 
   /** Cuts all links between members of different groups. */
@@ -217,7 +254,9 @@ export class SimNetwork {
     const { lossOneIn, doublingOneIn } = this.conditions;
     const sender = from.receiver.localId;
     this.counts.sent++;
-    if ((lossOneIn > 0 && this.#random.once(lossOneIn)) || this.#occupy(sender, to, 0) > QUEUE_MILLIS_MAX) {
+    const isClosed = this.#closedUntil.size > 0 && this.#closedUntil.has(`${sender}>${to}`);
+    const isLost = isClosed || (lossOneIn > 0 && this.#random.once(lossOneIn));
+    if (isLost || this.#occupy(sender, to, 0) > QUEUE_MILLIS_MAX) {
       this.counts.lost++;
       return;
     }
@@ -254,7 +293,7 @@ export class SimNetwork {
   #arrive(from: Endpoint, to: MemberId, bytes: Uint8Array): void {
     const sender = from.receiver.localId;
     const target = this.#endpoints.get(to);
-    if (this.#cut.has(`${sender}>${to}`)) {
+    if (this.isCut(sender, to)) {
       this.counts.cut++;
       return;
     }
@@ -301,7 +340,7 @@ export class SimNetwork {
     const { lossOneIn } = this.conditions;
     if (lossOneIn > 0 && this.#random.once(lossOneIn)) return;
     this.#clock.after(this.#delay(from, to), () => {
-      if (!this.#cut.has(`${from}>${to}`)) target.clock.endOfTurn(happen);
+      if (!this.isCut(from, to)) target.clock.endOfTurn(happen);
     });
   }
 
@@ -346,7 +385,7 @@ export class SimNetwork {
       const target = this.#endpoints.get(to);
       const { lossOneIn } = this.conditions;
       const lost = lossOneIn > 0 && this.#random.once(lossOneIn);
-      if (from.alive && target !== undefined && !lost && !this.#cut.has(`${sender}>${to}`)) {
+      if (from.alive && target !== undefined && !lost && !this.isCut(sender, to)) {
         await Promise.race([
           target.receiver.receiveSnapshot(this.#asReceived(message), once(concatBytes(chunks))),
           new Promise((_, reject) => target.resets.push(() => reject(NO_RESPONSE))),

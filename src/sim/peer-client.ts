@@ -42,7 +42,13 @@ export function simPeerClient(ask: Ask, reportsCopies: boolean): PeerClient {
       ask(urls, timeout, ({ service }) => service.leaseTimeToLive(id, withKeys)),
     hashKv: (urls, revision, timeout) => ask(urls, timeout, ({ service }) => service.hashKv(revision)),
     downgradeEnabled: (urls, timeout) => ask(urls, timeout, ({ service }) => service.downgradeEnabled()),
-    copies: (urls, request, timeout) => ask(urls, timeout, ({ service }) => service.copies(request)),
+    // etcd has no request for entries, but gives values to clients. Here that takes the way of Cairn's request.
+    copies: (urls, request, timeout) =>
+      ask(urls, timeout, async ({ service }) =>
+        service.traits === undefined && request.wanted.some(({ kind }) => kind === "entry")
+          ? undefined
+          : service.copies(request),
+      ),
     holdings: (urls, range, timeout) => ask(urls, timeout, ({ service }) => service.holdings(range)),
     // Simulated members have no gateway.
     value: () => Promise.reject(NO_RESPONSE),

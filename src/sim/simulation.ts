@@ -44,12 +44,14 @@ import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
 import { PROCESS_IS_DEAD } from "./disk.ts";
+import { drawEtcdMembers } from "./etcd-member.ts";
 import { damageTogether } from "./fault/damage.ts";
 import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
 import { EARLY_FAILOVERS } from "./journal/database.ts";
 import { awaitCalm } from "./liveness/calm.ts";
 import { Liveness } from "./liveness/liveness.ts";
+import { refuseBriefly } from "./liveness/short-refusals.ts";
 import { type JournalSettings, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
 import { Operator } from "./operator.ts";
@@ -81,6 +83,8 @@ export type SimulationOptions = {
   readonly degraded?: boolean;
   /** In a cluster on Raft, a short history is followed by faults that stay, under which the cluster must work. */
   readonly liveness?: boolean;
+  /** Whether some members of a cluster on Raft behave like etcd; "drawn" leaves that to the seed. None do by default. */
+  readonly mixed?: boolean | "drawn";
   /** Receives the members' log lines and the injected damage. */
   readonly log?: ((line: string) => void) | undefined;
   readonly digest: Digest;
@@ -207,13 +211,21 @@ class Simulation {
       isJournal: journal !== undefined,
       clockRateMax: 1 + drift,
     });
+    const { mixed = false } = options;
+    const kindOf = drawEtcdMembers(
+      options.seed,
+      journal ? 1 : members,
+      mixed === "drawn" ? undefined : mixed,
+    );
+    const withMemory = (member: MemberOptions): MemberOptions =>
+      hasMemoryFaults ? { ...member, memory: { ...AMPLE_MEMORY } } : member;
     // A copy starts on a damaged or salvaged directory, outside of the cluster's history.
     const newMachine = (member = settings, network?: SimNetwork, isCopy = false): Machine =>
       new Machine({
         clock: this.#clock,
         random: this.#random.fork(),
         digest: options.digest,
-        member: hasMemoryFaults ? { ...member, memory: { ...AMPLE_MEMORY } } : member,
+        member: isCopy ? withMemory(member) : kindOf(withMemory(member)),
         journal,
         audit: options.liveness ? undefined : this.#auditLog,
         hasLineage: options.damage === true,
@@ -284,6 +296,7 @@ class Simulation {
         return machine;
       },
       clockRateMax: 1 + drift,
+      isRenewalBinding: (began) => !promises.etcdLeaders.mayBeUncovered(began),
       clientTimeout: () => clientRandom?.pick(TIMEOUT_MILLIS) ?? Number.POSITIVE_INFINITY,
       callsWaiting: 0,
       running: true,
@@ -416,8 +429,12 @@ class Simulation {
   /** Checks the history so far, and continues it with lasting faults. */
   async #checkLiveness(observer: WatchClient): Promise<void> {
     const sim = this.#sim;
-    if (!(await awaitCalm(sim, LEADERLESS_MILLIS_MAX)))
-      return this.#history.violation("the cluster does not recover after its faults have ended");
+    let isCalm = await awaitCalm(sim, LEADERLESS_MILLIS_MAX);
+    if (isCalm) {
+      await refuseBriefly(sim, this.#random.fork());
+      isCalm = await awaitCalm(sim, LEADERLESS_MILLIS_MAX);
+    }
+    if (!isCalm) return this.#history.violation("the cluster does not recover after its faults have ended");
     observer.close();
     this.#checkSoFar();
     this.#finished = true;
@@ -816,6 +833,8 @@ class Simulation {
     for (const [name, times] of database?.counts ?? []) faults.set(`journal: ${name}`, times);
     const early = this.#checks.find((check) => check instanceof CommittedCheck)?.earlyCommits ?? 0;
     if (early > 0) faults.set("early commits: in all", early).set("early commits: histories", 1);
+    const etcd = this.#machines.filter(({ imitatesEtcd }) => imitatesEtcd).length;
+    if (etcd > 0) faults.set("like etcd: histories", 1).set("like etcd: members", etcd);
     if (network !== undefined) {
       const { lost, doubled, cut, snapshots, copies } = network.counts;
       faults.set("messages lost", lost).set("messages doubled", doubled).set("messages cut off", cut);

@@ -6,8 +6,10 @@ import { EMPTY } from "../../base/bytes.ts";
 import { MessageType, newMessage, newSnapshot } from "./message.ts";
 import { confState, id, LoneNode, logOf, newLeader } from "./testing/lone-node.ts";
 
+const LIMITED = { maxSizePerMsg: 1 << 20, maxInflightBytes: 32 << 20 };
+
 test("a large probe is repeated without its entries, until a response shows that they were lost", () => {
-  const leader = newLeader();
+  const leader = newLeader(LIMITED);
   const match = leader.storage.lastIndex();
   leader.propose("x".repeat(100_000));
   leader.raw.reportUnreachable(id(2));
@@ -19,12 +21,20 @@ test("a large probe is repeated without its entries, until a response shows that
   assert.deepEqual(entriesAfter(MessageType.MsgAppResp), [1]);
 });
 
+test("without a limit on the bytes in flight, every probe has its entries, as in etcd", () => {
+  const leader = newLeader();
+  leader.propose("x".repeat(100_000));
+  leader.raw.reportUnreachable(id(2));
+  for (let n = 0; n < 3; n++)
+    assert.equal(leader.step(MessageType.MsgHeartbeatResp, 2, { term: 1 })[0]?.entries.length, 1);
+});
+
 test("probes are repeated with their entries until they have carried 16 KiB in all", () => {
   for (const [bytes, expected] of [
     [8191, [1, 1, 1, 0]],
     [8192, [1, 1, 0, 0]],
   ] as const) {
-    const leader = newLeader();
+    const leader = newLeader(LIMITED);
     leader.propose("x".repeat(bytes));
     leader.raw.reportUnreachable(id(2));
     const probes = expected.map(() => leader.step(MessageType.MsgHeartbeatResp, 2, { term: 1 })[0]);

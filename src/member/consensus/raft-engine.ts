@@ -102,6 +102,8 @@ export type RaftEngineOptions = {
   readonly preVote: boolean;
   readonly initialTickAdvance?: boolean;
   readonly earlyCommit: boolean;
+  /** See MemberOptions. */
+  readonly imitatesEtcd?: boolean;
   /** The timeout for reads that get no read index and for proposals that find no leader. */
   readonly requestTimeoutMillis: number;
   /** Returns an id that is unique among the members of the cluster. */
@@ -111,6 +113,15 @@ export type RaftEngineOptions = {
   /** Reports the duration of a log sync in milliseconds: in total, and for the writes alone. */
   readonly onFlushed: (millis: number, writtenMillis: number) => void;
 };
+
+/** Turns off the options of the Raft core that etcd lacks. */
+const ETCD_CONFIG = {
+  electionDelay: undefined,
+  aheadBytesMax: () => 0,
+  readIndexCountsAsAck: false,
+  earlyCommit: undefined,
+  maxInflightBytes: 0,
+} as const;
 
 /** etcd returns this raft error message to clients unchanged. */
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
@@ -155,7 +166,7 @@ export class RaftEngine implements Engine {
     this.#options = options;
     this.#events = events;
     this.#confState = options.confState;
-    const { storage, hardState, confState, clock, counters, conditions } = options;
+    const { storage, hardState, confState, clock, counters, conditions, imitatesEtcd = false } = options;
     const onLimit: OnLimit = (limit) => counters.onLimit(limit);
     this.#applying = new ApplyQueue(options, {
       log: () => this.#node.log,
@@ -202,6 +213,8 @@ export class RaftEngine implements Engine {
       logger: options.logger,
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: options.electionTicks,
+      imitatesEtcd,
+      isBlocked: () => this.#waitsForDisk,
       isLeader: () => this.isLeader,
       isSoleVoter: () => this.#isSoleVoter,
       onTick: (ticks) => this.#ticked(ticks),
@@ -216,7 +229,7 @@ export class RaftEngine implements Engine {
     this.#responses = new Responses(options.id, clock);
     this.#outdated = new OutdatedChanges(options.logger);
     const take = (proposals: readonly Entry[]): boolean => {
-      const entries = this.#outdated.filter(proposals);
+      const entries = imitatesEtcd ? proposals : this.#outdated.filter(proposals);
       return (
         entries.length === 0 || (this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined)
       );
@@ -256,6 +269,7 @@ export class RaftEngine implements Engine {
       maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,
       maxInflightMsgs: INFLIGHT_MESSAGES_MAX,
       maxInflightBytes: INFLIGHT_BYTES_MAX,
+      ...(imitatesEtcd && ETCD_CONFIG),
     });
     this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
     this.raft = new RaftView({
@@ -344,7 +358,8 @@ export class RaftEngine implements Engine {
     this.#staleProgress?.received(message);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
     // until there is a leader. A membership change always takes that way, which checks it.
-    if (message.type === MessageType.MsgProp && !(this.#takesProposals && message.entries.every(isNormal)))
+    const mayHold = message.type === MessageType.MsgProp && this.#options.imitatesEtcd !== true;
+    if (mayHold && !(this.#takesProposals && message.entries.every(isNormal)))
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
     else if (this.isLeader && message.term === this.term)
       this.#node.step(this.#responses.received(message, this.#confState));
@@ -441,6 +456,15 @@ export class RaftEngine implements Engine {
     return voters.length === 1 && votersOutgoing.length === 0 && voters[0] === this.#options.id;
   }
 
+  /** etcd takes neither a tick nor a Ready while it flushes its log (server/etcdserver/raft.go, 3.7). */
+  get #waitsForDisk(): boolean {
+    return this.#options.imitatesEtcd === true && this.#log.busy;
+  }
+
+  get #hasReady(): boolean {
+    return !this.#waitsForDisk && this.#node.hasReady();
+  }
+
   /** See Ticker. */
   get isActive(): boolean {
     return this.#ticker.isActive;
@@ -462,7 +486,7 @@ export class RaftEngine implements Engine {
   /** Returns false if the entries must be held. A leader begins to transfer its leadership if they would remove it. */
   #mayPropose(entries: readonly Entry[]): boolean {
     if (!this.#takesProposals) return false;
-    if (entries.every(isNormal)) return true;
+    if (entries.every(isNormal) || this.#options.imitatesEtcd === true) return true;
     // A new leader turns a membership change into an empty entry until it has applied all entries of earlier terms.
     const { log } = this.#node;
     if (log.term(log.applied) !== this.term) return false;
@@ -503,7 +527,7 @@ export class RaftEngine implements Engine {
     else if (this.canReadNow) this.#reads.releaseAll();
     // On a busy host, the time can be up before the first batch.
     let needsBatch = wholeBatches;
-    while (!this.#stopped && (needsBatch || clock.now() <= turnEnds) && this.#node.hasReady()) {
+    while (!this.#stopped && (needsBatch || clock.now() <= turnEnds) && this.#hasReady) {
       needsBatch = false;
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
@@ -514,7 +538,7 @@ export class RaftEngine implements Engine {
       this.#log.flush(unserved);
     }
     this.#applying.run(turnEnds);
-    if (this.#node.hasReady() || this.#applying.hasWork) this.#wake();
+    if (this.#hasReady || this.#applying.hasWork) this.#wake();
     this.#send();
     if (!this.#log.busy) this.inbox.flushed();
     this.#working = false;
@@ -525,7 +549,7 @@ export class RaftEngine implements Engine {
    * entries.
    */
   #dispatch(messages: readonly Message[], mustSync: boolean): void {
-    const isWriting = mustSync || this.#log.busy;
+    const isWriting = (mustSync || this.#log.busy) && this.#options.imitatesEtcd !== true;
     let append: Message | undefined;
     let apply: Message | undefined;
     for (let i = 0; i < messages.length; i++) {
@@ -562,7 +586,7 @@ export class RaftEngine implements Engine {
     for (let i = 0; i < responses.length; i++) {
       const response = responses[i]!;
       if (response.to === this.#options.id) this.#node.step(response);
-      else if (this.#acknowledgements.shouldSendNow(response))
+      else if (this.#options.imitatesEtcd === true || this.#acknowledgements.shouldSendNow(response))
         this.#outgoing.push(this.#history.outgoing(response));
       const held = this.#probes.releasedBy(response);
       if (held !== undefined) this.#outgoing.push(held);

@@ -46,7 +46,7 @@ export class Health implements Job {
     this.succession = succession;
     this.disk = new DiskPressure(replica, shared);
     this.stalls = new Stalls(replica, act);
-    if (recovery === undefined) return;
+    if (recovery === undefined || replica.options.imitatesEtcd) return;
     this.degradation = new Degradation(replica, { ...shared, cpu });
     if (replica.options.memory !== undefined)
       this.memory = new FullMemory(replica, { ...shared, succession, recovery });
@@ -59,9 +59,10 @@ export class Health implements Job {
       this.memory?.tick();
       this.degradation?.tick(timer.due);
     };
+    this.disk.changed(replica.log.full);
+    if (replica.options.imitatesEtcd) return;
     const timer = metronome.every(replica.options.heartbeatMillis, tick, (error) => replica.fatal(error));
     this.#timer = timer;
-    this.disk.changed(replica.log.full);
   }
 
   stop(): void {

@@ -71,8 +71,8 @@ export class Succession {
 
   /** On a leader, transfers leadership to the best candidate. Call it again to retry a failed attempt. */
   handOver(candidates: readonly ClusterMember[], why: string): void {
-    const { engine, logger, membership, localId } = this.#replica;
-    const to = engine.isLeader ? this.best(candidates) : undefined;
+    const { engine, logger, membership, localId, options } = this.#replica;
+    const to = engine.isLeader && !options.imitatesEtcd ? this.best(candidates) : undefined;
     if (to === undefined) return;
     logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(to) });
     if (membership.members().every(({ id }) => id === localId || this.#runsThisRelease(id)))

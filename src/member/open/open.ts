@@ -316,6 +316,7 @@ function newEngine(
       preVote: options.preVote,
       initialTickAdvance: options.initialElectionTickAdvance,
       earlyCommit: options.earlyCommit,
+      imitatesEtcd: options.imitatesEtcd === true,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
       onPaused: (millis) => member.leases.paused(millis),

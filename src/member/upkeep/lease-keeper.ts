@@ -50,7 +50,7 @@ export class LeaseKeeper implements Job {
   readonly #input: ClientInput;
   readonly #observeExpiry: ObserveExpiry | undefined;
   readonly #replica: Replica;
-  readonly #time: ExpiryTime;
+  readonly #time: Pick<ExpiryTime, "tick" | "now">;
   readonly #checkpoints: LeaseCheckpoints;
   readonly #forwarder: LeaseForwarder;
   #timer: Timer | undefined;
@@ -72,7 +72,10 @@ export class LeaseKeeper implements Job {
       renewAll: (ids) => this.renewedAll(ids),
       timeToLive: (id, withKeys) => this.foundHere(id, withKeys),
     });
-    this.#time = new ExpiryTime(replica.clock, replica.options.heartbeatMillis);
+    const { clock, options } = replica;
+    this.#time = options.imitatesEtcd
+      ? { tick: () => {}, now: () => clock.now() }
+      : new ExpiryTime(clock, options.heartbeatMillis);
   }
 
   /** Call once per heartbeat interval. */

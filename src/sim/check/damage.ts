@@ -39,8 +39,9 @@ export class DamageCheck {
     this.#machines = machines;
   }
 
-  /** Damages a file, and records the values that have thereby lost their last sound copy. */
+  /** Damages a file, and records the values that have thereby lost their last sound copy. etcd repairs nothing, and is spared. */
   inject(machine: Machine, path: string, damage: Damage): void {
+    if (machine.imitatesEtcd) return;
     const before = latin1FromBytes(machine.disk.bytesOf(path));
     const hit = this.liveValues().filter((value) =>
       before.slice(Math.max(0, damage.from - value.length + 1), damage.to + value.length - 1).includes(value),

@@ -9,6 +9,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
+import type { EtcdLeaders } from "./etcd-leaders.ts";
 
 /** A member that has applied the entry at `index` must have the lease until the time `until`. */
 type Promised = { readonly index: number; readonly until: number };
@@ -17,6 +18,7 @@ export class LeasePromises {
   readonly #history: Pick<History, "violation">;
   readonly #machines: readonly Machine[];
   readonly #clockRateMax: number;
+  readonly #etcdLeaders: EtcdLeaders;
   readonly #promised = new Map<bigint, Promised>();
   /** The leases whose revocation a client has requested. That request may take effect at any later time. */
   readonly #revoked = new Set<bigint>();
@@ -24,7 +26,13 @@ export class LeasePromises {
   readonly #fresh: { readonly id: bigint; readonly until: number; readonly by: Machine }[] = [];
   #appliedMax = 0;
 
-  constructor(history: Pick<History, "violation">, machines: readonly Machine[], clockRateMax: number) {
+  constructor(
+    history: Pick<History, "violation">,
+    machines: readonly Machine[],
+    clockRateMax: number,
+    etcdLeaders: EtcdLeaders,
+  ) {
+    this.#etcdLeaders = etcdLeaders;
     this.#history = history;
     this.#machines = machines;
     this.#clockRateMax = clockRateMax;
@@ -43,7 +51,9 @@ export class LeasePromises {
     if (path === "/etcdserverpb.Lease/LeaseGrant")
       return (response) => promise(decodeLeaseGrantResponse(response));
     if (path === "/etcdserverpb.Lease/LeaseKeepAlive")
-      return (response) => promise(decodeLeaseKeepAliveResponse(response));
+      return (response) => {
+        if (!this.#etcdLeaders.mayBeUncovered(began)) promise(decodeLeaseKeepAliveResponse(response));
+      };
     if (path === "/etcdserverpb.Lease/LeaseRevoke" && request !== undefined) this.#revoking(request);
     return undefined;
   }
@@ -53,6 +63,7 @@ export class LeasePromises {
     const { engine, lessor } = machine.member.replica;
     this.#appliedMax = Math.max(this.#appliedMax, engine.appliedIndex);
     const now = machine.clock.now();
+    if (machine.imitatesEtcd && lessor.isPrimary) this.#checkNoCheckpoint(machine);
     for (const [id, { index, until }] of this.#promised) {
       const hasEnded = engine.appliedIndex >= index && lessor.lookup(id as LeaseId) === undefined;
       if (now >= until || hasEnded) this.#promised.delete(id);
@@ -76,6 +87,15 @@ export class LeasePromises {
     }
     // A deposed leader may have renewed a lease that has already ended.
     for (const machine of this.#machines) if (machine.memberIfAny !== undefined) this.applied(machine);
+  }
+
+  /** Without its feature gate, etcd never removes a checkpoint, and renews that lease only for the remainder. */
+  #checkNoCheckpoint({ member, memberOptions }: Machine): void {
+    const lease = member.replica.lessor.unsortedLeases().find(({ remainingTtl }) => remainingTtl > 0);
+    if (lease !== undefined && !memberOptions.leaseCheckpoint)
+      this.#history.violation(
+        `${memberOptions.name} leads like etcd, but lease ${lease.id} has a checkpoint`,
+      );
   }
 
   #revoking(request: Uint8Array): void {

@@ -4,6 +4,7 @@ import type { Message } from "../../core/raft/message.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { History } from "../history.ts";
 import type { Machine, MachineObserver } from "../machine.ts";
+import { EtcdLeaders } from "./etcd-leaders.ts";
 import { FreshReads } from "./fresh-reads.ts";
 import { LeasePromises } from "./lease-promises.ts";
 import { RaftPromises } from "./raft-promises.ts";
@@ -17,6 +18,7 @@ export type PromiseOptions = {
 };
 
 export class PromiseChecks implements MachineObserver {
+  readonly etcdLeaders: EtcdLeaders;
   readonly #machines: readonly Machine[];
   readonly #raft: RaftPromises | undefined;
   readonly #reads: FreshReads;
@@ -30,11 +32,16 @@ export class PromiseChecks implements MachineObserver {
     this.#machines = machines;
     this.#raft = options.isJournal ? undefined : new RaftPromises(history, machines, options.digest);
     this.#reads = new FreshReads(history, options.isJournal);
-    this.#leases = new LeasePromises(history, machines, options.clockRateMax);
+    this.etcdLeaders = new EtcdLeaders(history, machines);
+    this.#leases = new LeasePromises(history, machines, options.clockRateMax, this.etcdLeaders);
   }
 
   sending(machine: Machine, message: Message): void {
     if (this.#holds()) this.#raft?.sending(machine, message);
+  }
+
+  received(machine: Machine, message: Message): void {
+    this.etcdLeaders.received(machine, message);
   }
 
   calling(machine: Machine, path: string, request: Uint8Array | undefined): (response: Uint8Array) => void {
@@ -50,6 +57,7 @@ export class PromiseChecks implements MachineObserver {
 
   /** Call after every event. */
   look(): void {
+    this.etcdLeaders.look();
     for (let i = 0; i < this.#machines.length; i++) {
       const machine = this.#machines[i]!;
       const applied = machine.memberIfAny?.replica.engine.appliedIndex;

@@ -14,7 +14,7 @@ export const memoryLimit: FaultKind = {
   name: "memory-limit",
   inject: async (sim, random) => {
     const { machine } = sim;
-    if (!machine.up) return;
+    if (!machine.up || machine.imitatesEtcd) return;
     const restore = limitMemory(machine, random.pick([0.9, 1.2, 3]));
     countFault(sim, "memory-limit");
     await sleep(sim.clock, random.between(1000, 6000));

@@ -5,7 +5,7 @@ import { leading, type SimContext } from "../context.ts";
 import { limitMemory } from "../fault/memory.ts";
 import type { Machine } from "../machine.ts";
 import type { SeededRandom } from "../random.ts";
-import type { LastingFault } from "./plan.ts";
+import { type LastingFault, mayStrikeEtcd } from "./plan.ts";
 
 const RESTART_MILLIS = 250;
 const EVICTION_MILLIS = 1000;
@@ -34,7 +34,8 @@ export class Injector {
     if (period !== undefined) await sleep(clock, period.firstMillis);
     for (;;) {
       const machine = member === "leader" ? leading(this.#sim) : this.#machines[member];
-      const end = machine && this.#begin(fault, machine);
+      const isSpared = machine === undefined || (machine.imitatesEtcd && !mayStrikeEtcd(fault));
+      const end = isSpared ? undefined : this.#begin(fault, machine);
       if (period === undefined) return;
       this.returns++;
       await sleep(clock, period.forMillis);

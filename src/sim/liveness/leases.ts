@@ -57,7 +57,8 @@ export class WatchedLease {
     while (this.isAlive) {
       const sentAt = clock.now();
       const { response } = await endpoint.call("/etcdserverpb.Lease/LeaseKeepAlive", request);
-      if (response !== undefined && decodeLeaseKeepAliveResponse(response).ttl > 0) this.#renewedAt = sentAt;
+      const isRenewed = response !== undefined && decodeLeaseKeepAliveResponse(response).ttl > 0;
+      if (isRenewed && this.#sim.isRenewalBinding(sentAt)) this.#renewedAt = sentAt;
       this.#checkNotEarly();
       await sleep(clock, RENEWAL_MILLIS);
     }

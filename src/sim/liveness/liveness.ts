@@ -8,7 +8,7 @@ import { Injector } from "./injector.ts";
 import { WatchedLease } from "./leases.ts";
 import { ContendedLock } from "./lock.ts";
 import { type Expectation, expectationOf, NOTICE_MILLIS } from "./oracle.ts";
-import { describeFault, drawFaults, type LastingFault } from "./plan.ts";
+import { describeFault, drawFaults, type LastingFault, mayStrikeEtcd } from "./plan.ts";
 import { Referee } from "./referee.ts";
 import { DataSet, Traffic } from "./traffic.ts";
 
@@ -45,7 +45,9 @@ export class Liveness {
     const machines = [leader, ...sim.members.filter((each) => each !== leader)];
     this.#sim = sim;
     this.#random = random;
-    this.#faults = drawFaults(random, machines.length);
+    this.#faults = drawFaults(random, machines.length).filter(
+      (fault) => fault.member === "leader" || !machines[fault.member]!.imitatesEtcd || mayStrikeEtcd(fault),
+    );
     this.#isPeriodic = this.#faults.some(({ period }) => period !== undefined);
     const expected = expectationOf(this.#faults, machines.length, leader.memberOptions);
     this.#expected = expected;
@@ -136,9 +138,11 @@ export class Liveness {
     const [referee, expected] = [this.#referee, this.#expected];
     const began = clock.now();
     const end = began + 1000 * this.#seconds;
-    // As in etcd, each election restarts the TTLs, so periodic elections can keep a lease alive forever.
-    const mustExpire =
-      Number.isFinite(expected?.clusterMillis) && !(this.#isPeriodic && expected?.change === "election");
+    // As in etcd, each election restarts the TTLs, so periodic elections can keep a lease alive forever. Beside etcd, so
+    // does each transfer.
+    const isMixed = this.#sim.members.some(({ imitatesEtcd }) => imitatesEtcd);
+    const restartsTtls = expected?.change === "election" || (isMixed && expected?.change === "transfer");
+    const mustExpire = Number.isFinite(expected?.clusterMillis) && !(this.#isPeriodic && restartsTtls);
     const isOpen = (): boolean =>
       referee.waitsSince(end) || (mustExpire && this.#abandoned.some(({ isAlive }) => isAlive));
     while (clock.now() < end || (isOpen() && history.violations.length === 0)) {
@@ -149,8 +153,7 @@ export class Liveness {
       // The leader confirms its leadership, and then commits the revocation.
       const slack = EXPIRY_MILLIS + 2 * clusterMillis + EXPIRY_MILLIS_PER_LEADER * referee.leaders;
       for (const lease of this.#abandoned)
-        if (change === "election")
-          lease.checkNotLate(Math.max(began, referee.electedAt), slack + recoveryMillis);
+        if (restartsTtls) lease.checkNotLate(Math.max(began, referee.electedAt), slack + recoveryMillis);
         else lease.checkNotLate(began, slack + (change === "transfer" ? NOTICE_MILLIS : 0));
     }
   }

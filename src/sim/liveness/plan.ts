@@ -41,6 +41,11 @@ const DEGREES_MILLIS = {
   cpu: [20, 80, 170, 170, 400, 700, 3000],
 } as const;
 
+/** etcd makes no promise for a member whose own disk, CPU or memory is short, so only these strike one that behaves like it. */
+export function mayStrikeEtcd({ kind }: Impairment): boolean {
+  return kind === "dead" || kind === "partition" || kind === "distance";
+}
+
 /** A member has at most one fault of each kind. */
 export function drawFaults(random: SeededRandom, members: number): LastingFault[] {
   const faults: LastingFault[] = [];

@@ -94,8 +94,8 @@ export class LeaseOwner {
     const began = this.#sim.clock.now();
     const ttl = await this.#keepAlive(machine);
     if (ttl === undefined) return true;
-    if (ttl > 0) this.#recordPromise(began);
-    else this.#reportExpired("a keepalive did not find it");
+    if (ttl <= 0) this.#reportExpired("a keepalive did not find it");
+    else if (this.#sim.isRenewalBinding(began)) this.#recordPromise(began);
     return ttl > 0;
   }
 

@@ -25,6 +25,11 @@ export class Inflights {
     return this.count === 0 ? 0 : this.#sent - this.#positions[0]!;
   }
 
+  /** etcd's server sets no such limit. */
+  get limitsBytes(): boolean {
+    return this.#bytesMax !== 0 && Number.isFinite(this.#bytesMax);
+  }
+
   get full(): boolean {
     return this.count === this.#messagesMax || (this.#bytesMax !== 0 && this.bytes >= this.#bytesMax);
   }

@@ -107,7 +107,7 @@ export class Progress {
 
   /** Whether so much is in flight that the next MsgApp must be empty. */
   get isSaturated(): boolean {
-    return this.inflights.full || this.#probeBytes >= PROBE_BYTES_MAX;
+    return this.inflights.full || (this.#probeBytes >= PROBE_BYTES_MAX && this.inflights.limitsBytes);
   }
 
   sentCommit(commit: number): void {
