@@ -17,9 +17,27 @@ export type PlantedBug = {
   readonly journal?: true;
   /** Only members with damaged files run this code. */
   readonly damage?: true;
+  /** It does harm only beside members that behave like etcd. */
+  readonly mixed?: true;
+  /** It only makes clients wait. */
+  readonly liveness?: true;
 };
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
+  {
+    name: "an etcd leader is replaced as soon as it refuses connections",
+    file: "member/consensus/elections.js",
+    from: "this.#etcdTicks = runsCairn ? 0 : this.#timing.electionTicks;",
+    to: "this.#etcdTicks = 0;",
+    mixed: true,
+  },
+  {
+    name: "a leader that a futile candidate has deposed waits for the election timeout",
+    file: "member/consensus/elections.js",
+    from: "if (type === MessageType.MsgAppResp && term > this.#node.term)",
+    to: "if (false)",
+    liveness: true,
+  },
   {
     name: "an entry is committed as soon as one member has it",
     file: "core/raft/quorum/majority.js",

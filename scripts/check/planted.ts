@@ -77,8 +77,8 @@ async function search(
   seeds: number,
 ): Promise<Found | undefined> {
   const arguments_ = [`--members=${bug.alone ? 1 : 3}`, `--seed=${first}`, `--seeds=${seeds}`, "--bail"];
-  if (bug.journal) arguments_.push("--journal");
-  if (bug.damage) arguments_.push("--damage");
+  for (const mode of ["journal", "damage", "mixed", "liveness"] as const)
+    if (bug[mode]) arguments_.push(`--${mode}`);
   const command = [join(directory, "dist/scripts/check/sim.js"), ...arguments_];
   const stdout = await new Promise<string>((resolve) => {
     // The output is parsed; the exit code is not needed.

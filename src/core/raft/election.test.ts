@@ -291,3 +291,10 @@ test("a rejected pre-vote does not shorten the wait for the next campaign", () =
 test("a member outside the configuration never campaigns", () => {
   assert.deepEqual(new LoneNode(1, { voters: [2, 3] }).ticks(30), []);
 });
+
+test("an early campaign that gets no response leaves the election timeout as it is", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], preVote: true, random: () => 0 });
+  node.ticks(4);
+  node.raw.campaignEarly();
+  assert.deepEqual([node.ticks(1).length, node.ticks(4).length, node.ticks(1).length], [2, 0, 2]);
+});

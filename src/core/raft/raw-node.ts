@@ -30,7 +30,7 @@ import { startRaft } from "./start.ts";
 import { type Status, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { proposeOne } from "./step-leader/propose.ts";
-import { tick } from "./tick.ts";
+import { campaignEarly, tick } from "./tick.ts";
 
 type LogReader = Readonly<
   Pick<
@@ -84,11 +84,9 @@ export class RawNode {
     if (raft.lead !== NONE) raft.electionElapsed = Math.min(raft.electionElapsed, -ticks);
   }
 
-  /** Lets the election timeout of a member without a leader end at the next tick. A leader's message restarts it as usual. */
-  endElectionTimeout(): void {
-    const raft = this.#raft;
-    if (raft.lead === NONE)
-      raft.electionElapsed = Math.max(raft.electionElapsed, raft.randomizedElectionTimeout);
+  /** Lets a member without a leader ask for pre-votes now, if it would do so at its election timeout. */
+  campaignEarly(): void {
+    campaignEarly(this.#raft);
   }
 
   /** Starts a campaign now, without waiting for the election timeout. */
@@ -228,6 +226,11 @@ export class RawNode {
 
   get term(): number {
     return this.#raft.term;
+  }
+
+  /** The member for which this one has voted in its term, or NONE. */
+  get vote(): MemberId {
+    return this.#raft.vote;
   }
 
   get state(): StateType {

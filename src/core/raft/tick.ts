@@ -1,6 +1,7 @@
 // Raft's logical clock, the only notion of time in raft. Followers and candidates count ticks towards an
 // election; leaders count towards heartbeats, quorum checks and the end of a leadership transfer.
 import { campaign, promotable } from "./election.ts";
+import { NONE } from "./message.ts";
 import { type Raft, StateType } from "./raft.ts";
 import { broadcastHeartbeat } from "./replication.ts";
 import { abortLeaderTransfer } from "./role.ts";
@@ -17,7 +18,7 @@ export function tick(raft: Raft): void {
   const leads = raft.state === StateType.Leader;
   const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout;
   raft.leaderlessTicks = leads ? 0 : raft.leaderlessTicks + 1;
-  if (++raft.electionElapsed >= timeout && (leads || (promotable(raft) && !defersToOthers(raft)))) {
+  if (++raft.electionElapsed >= timeout && (leads || mayCampaign(raft))) {
     raft.electionElapsed = 0;
     abortLeaderTransfer(raft);
     if (!leads) campaign(raft);
@@ -28,6 +29,15 @@ export function tick(raft: Raft): void {
     raft.heartbeatElapsed = 0;
     broadcastHeartbeat(raft);
   }
+}
+
+/** Asks for pre-votes before the election timeout has ended. If that fails, the timeout still ends when it would have. */
+export function campaignEarly(raft: Raft): void {
+  if (raft.preVote && raft.lead === NONE && mayCampaign(raft)) campaign(raft);
+}
+
+function mayCampaign(raft: Raft): boolean {
+  return promotable(raft) && !defersToOthers(raft);
 }
 
 function defersToOthers({

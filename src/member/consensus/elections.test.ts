@@ -58,7 +58,7 @@ test("without pre-vote, each answered campaign adds a timeout, until there is a 
     });
   assert.deepEqual(campaigns(3, []), [1, 1, 1]);
   assert.deepEqual(campaigns(10), [1, 1, 2, 3, 4, 5, 6, 7, 8, 8]);
-  timer.connected();
+  timer.connected(id(2));
   assert.deepEqual(campaigns(3), [1, 1, 2]);
   for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat]) receive(type, 2);
   assert.deepEqual(campaigns(3), [1, 1, 2]);

@@ -1,7 +1,8 @@
 // Election timing. etcd spreads campaigns over a whole election timeout, so that two members rarely campaign at the
 // same time. With pre-vote a campaign cannot disrupt a leader, so half a timeout is enough, which shortens the time
-// without a leader. It need not wait at all when it has news: its leader is gone, or a quorum may be back. An election must
-// also end when an fsync takes longer than the timeout (decision 030).
+// without a leader. A member need not wait at all when it has news: its leader is gone, or a quorum may be back. But it must
+// never cut short the timeout of an etcd leader, whose leases depend on it. An election must also end when an fsync takes
+// longer than the timeout (decision 030).
 import type { MemberId } from "../../base/brand.ts";
 import type { Config } from "../../core/raft/config.ts";
 import { isTransferRequest } from "../../core/raft/election.ts";
@@ -9,6 +10,7 @@ import { type Message, MessageType, NONE } from "../../core/raft/message.ts";
 import { StateType } from "../../core/raft/raft.ts";
 import type { RawNode } from "../../core/raft/raw-node.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { isFromLeader } from "./history-guard.ts";
 import type { LogThread } from "./log-thread.ts";
 
 type Elections = Pick<Config, "electionTick" | "heartbeatTick" | "electionDelay" | "checkQuorum" | "preVote">;
@@ -30,15 +32,19 @@ const EARLY_CAMPAIGNS = 2;
 const PAUSE_TICKS = 2;
 /** The term of a new cluster's first entries. Its members start one after another, and the first two should not hurry. */
 const BOOTSTRAP_TERM = 1;
+/** etcd shortens the first timeout after a start once this many peers have connected (adjustTicks in server.go, 3.7). */
+const PEERS_FOR_TICK_ADVANCE = 2;
 
 type Timing = {
   readonly clock: Pick<Clock, "now">;
   readonly electionTicks: number;
   readonly heartbeatMillis: number;
   readonly preVote: boolean;
-  /** Whether a restarted member campaigns as soon as another one has connected. */
+  /** Whether a restarted member campaigns as soon as two others have connected. */
   readonly initialTickAdvance?: boolean;
   readonly random: (bound: number) => number;
+  /** If true, this class leaves the timing to raft, and ignores late votes. */
+  readonly imitatesEtcd?: boolean;
 };
 type OwnDisk = Pick<LogThread, "isStoringVote">;
 
@@ -52,14 +58,25 @@ export class ElectionTimer {
   #answeredTerm = 0;
   #skipped = 0;
   #transferredAt = Number.NEGATIVE_INFINITY;
-  /** The campaigns that begin before the election timeout, unless the term changes or a leader appears first. */
+  /** The campaigns that begin before the election timeout, unless this member finds a leader or votes in a later term. */
   #early: { readonly term: number; campaigns: number; ticks: number } | undefined;
   #hasHadLeader = false;
+  /** The members that have connected before this process has had a leader. */
+  readonly #connected = new Set<MemberId>();
+  /** The latest term whose leader has sent a log summary, which only Cairn does. */
+  #cairnTerm = 0;
+  /**
+   * What is left of the election timeout since the last message of an etcd leader. That renews leases for up to two
+   * timeouts without a quorum, and its successor adds only one to each lease. A Cairn leader stops within one.
+   * The leader before a restart may have run etcd too.
+   */
+  #etcdTicks: number;
 
   constructor(node: RawNode, disk: OwnDisk, timing: Timing) {
     this.#node = node;
     this.#disk = disk;
     this.#timing = timing;
+    this.#etcdTicks = timing.electionTicks;
   }
 
   /** True while a missing leader only means that the target of a transfer is collecting its votes. */
@@ -71,12 +88,21 @@ export class ElectionTimer {
   /** Call before raft handles `message`. Returns false if it must be dropped. */
   admits(message: Message): boolean {
     const { type, term } = message;
+    if (this.#timing.imitatesEtcd)
+      return (
+        type !== MessageType.MsgVoteResp || message.reject || this.#node.state !== StateType.PreCandidate
+      );
     const isTransfer =
       type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
     if (isTransfer && term >= this.#node.term) this.transferBegun();
     const asksForVote = type === MessageType.MsgPreVote || type === MessageType.MsgVote;
     if (asksForVote && term > this.#node.term) this.#voteRequested(message.from);
-    this.#hasHadLeader ||= this.#node.lead !== NONE;
+    if (isFromLeader(message) && term >= this.#node.term) this.#leaderKnown(this.#isLedByCairn(message));
+    else if (this.#node.state === StateType.Leader) {
+      this.#leaderKnown(true);
+      // A member that has raised its term in vain ends this leadership, and the others would go on waiting for this leader.
+      if (type === MessageType.MsgAppResp && term > this.#node.term) this.#campaignEarly(1);
+    }
     if (this.#node.lead !== NONE) this.#campaigns = 0;
     else if (type === MessageType.MsgVoteResp && term > this.#answeredTerm && !this.#timing.preVote) {
       this.#answeredTerm = term;
@@ -90,6 +116,17 @@ export class ElectionTimer {
     this.#transferredAt = this.#timing.clock.now();
   }
 
+  #isLedByCairn({ term, logSummary }: Message): boolean {
+    if (logSummary.length > 0) this.#cairnTerm = term;
+    return term === this.#cairnTerm;
+  }
+
+  #leaderKnown(runsCairn: boolean): void {
+    this.#hasHadLeader = true;
+    this.#etcdTicks = runsCairn ? 0 : this.#timing.electionTicks;
+    this.#early = undefined;
+  }
+
   #voteRequested(from: MemberId): void {
     // Only a leader that has stepped down or restarted asks for the next term. Its last appends may arrive between its two requests.
     if (from === this.#node.lead) this.#node.forgetLeader();
@@ -98,22 +135,26 @@ export class ElectionTimer {
   }
 
   /** Call when a member has connected, because the next campaign may find a quorum that the earlier ones lacked. */
-  connected(): void {
+  connected(id: MemberId): void {
     this.#campaigns = 0;
-    if (this.#hasHadLeader || this.#timing.initialTickAdvance === true) this.#campaignEarly(PAUSE_TICKS);
+    if (!this.#hasHadLeader) {
+      if (this.#timing.initialTickAdvance !== true) return;
+      if (this.#connected.add(id).size >= PEERS_FOR_TICK_ADVANCE) this.#etcdTicks = 0;
+    }
+    const { lead, state } = this.#node;
+    if (lead === NONE && state !== StateType.Candidate) this.#campaignEarly(PAUSE_TICKS);
   }
 
-  /** Call when a member's process has ended. A wrong report costs no election, unless a quorum gets it. */
+  /** Call when a member seems to have exited. A wrong report costs no election, unless a quorum gets it. */
   exited(id: MemberId): void {
-    if (id !== this.#node.lead || !this.#timing.preVote) return;
+    if (id !== this.#node.lead || !this.#timing.preVote || this.#etcdTicks > 0) return;
     this.#node.forgetLeader();
     this.#campaignEarly(1);
   }
 
   #campaignEarly(ticks: number): void {
-    const { lead, term, state } = this.#node;
-    if (!this.#timing.preVote || lead !== NONE || state === StateType.Candidate || term <= BOOTSTRAP_TERM)
-      return;
+    const { term } = this.#node;
+    if (!this.#timing.preVote || this.#etcdTicks > 0 || term <= BOOTSTRAP_TERM) return;
     const drawn = ticks + this.#timing.random(2);
     const planned = this.#early?.term === term ? this.#early.ticks : drawn;
     this.#early = { term, campaigns: EARLY_CAMPAIGNS, ticks: Math.min(planned, drawn) };
@@ -122,21 +163,24 @@ export class ElectionTimer {
   /** Advances the clock of a member that is neither the leader nor the only voter. */
   tick(): void {
     const node = this.#node;
-    if (node.lead === NONE && (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown)) {
+    if (this.#etcdTicks > 0) this.#etcdTicks--;
+    const mayWait = node.lead === NONE && !this.#timing.imitatesEtcd;
+    if (mayWait && (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown)) {
       node.log.retryUnreadable();
       return;
     }
     this.#skipped = 0;
-    this.#tickEarly();
     node.tick();
+    this.#tickEarly();
   }
 
   #tickEarly(): void {
     const [node, early] = [this.#node, this.#early];
     if (early === undefined) return;
-    if (node.lead !== NONE || node.term !== early.term || early.campaigns === 0) this.#early = undefined;
+    const hasVotedSince = node.term > early.term && node.vote !== NONE;
+    if (node.lead !== NONE || hasVotedSince || early.campaigns === 0) this.#early = undefined;
     else if (--early.ticks === 0) {
-      node.endElectionTimeout();
+      node.campaignEarly();
       early.campaigns--;
       early.ticks = PAUSE_TICKS + this.#timing.random(2);
     }

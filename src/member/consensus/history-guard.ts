@@ -182,7 +182,7 @@ export class HistoryGuard {
   }
 }
 
-function isFromLeader({ type }: Message): boolean {
+export function isFromLeader({ type }: Message): boolean {
   return (
     type === MessageType.MsgApp ||
     type === MessageType.MsgHeartbeat ||

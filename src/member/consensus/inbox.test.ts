@@ -93,7 +93,7 @@ test("the first message may exceed that limit, and heartbeats and read indexes a
 test("a member that connects or becomes unreachable is checked again, and delivery reports reach raft", () => {
   const { inbox, calls } = fixture();
   inbox.reportConnected(id(2));
-  assert.deepEqual(calls.splice(0), ["forget 2", "end backoff"]);
+  assert.deepEqual(calls.splice(0), ["forget 2", "end backoff 2"]);
   inbox.reportUnreachable(id(3));
   assert.deepEqual(calls.splice(0), ["forget 3", "unreachable 3", "wake"]);
   inbox.reportSnapshot(id(2), false, 9);

@@ -72,7 +72,7 @@ export class Inbox {
 
   reportConnected(id: MemberId): void {
     this.#parts.history.forget(id);
-    this.#parts.electionTimer.connected();
+    this.#parts.electionTimer.connected(id);
   }
 
   reportExited(id: MemberId): void {
