@@ -32,15 +32,8 @@ export async function simulateBacklog(seed: number, log?: Log): Promise<BacklogR
   const plan = drawPlan(seed);
   const small = await recover(plan, plan.clients, log);
   const large = await recover(plan, 4 * plan.clients, log);
-  const suspects = fastGrowing(small, large);
-  const largest = suspects.length === 0 ? large : await recover(plan, 8 * plan.clients, log);
-  const growing = suspects.flatMap(({ name, growthMax, stepsOf }) => {
-    const [first, second, third] = [small, large, largest].map((run) => Math.round(stepsOf(run)));
-    const goesOn = third! > Math.sqrt(growthMax) * second!;
-    return goesOn ? [`${name} grows from ${first} to ${second} and ${third} steps`] : [];
-  });
   const broken = [
-    ...growing,
+    ...(await judgeGrowth(plan, small, large, log)),
     ...(await judgeTurns(plan, small, large, log)),
     ...judgeDeparted(plan, small, large),
     ...judge(large),
@@ -81,9 +74,28 @@ function* judge({ clients, failures, bystanderMillis, connectionsMax }: Recovery
 type Cost = { readonly name: string; readonly growthMax: number; stepsOf(run: Recovery): number };
 
 /**
- * A run with 8 N must confirm these. A cost per client may grow up to a bound: that of a search until its leaf is full,
- * and that of a crowd until one batch before the outage no longer serves much of it.
+ * A cost per client may grow up to a bound: that of a search until its leaf is full, that of a crowd until one batch before
+ * the outage no longer serves much of it, and that of departed clients until their cancellations are several turns behind
+ * their requests. Such a rise can extend beyond 4 N, so a cost fails only if it keeps its rate with 8 N and with 16 N.
  */
+async function judgeGrowth(plan: Plan, small: Recovery, large: Recovery, log?: Log): Promise<string[]> {
+  const runs = [small, large];
+  let suspects = fastGrowing(small, large);
+  for (const factor of [8, 16]) {
+    if (suspects.length === 0) break;
+    const half = runs.at(-1)!;
+    const run = await recover(plan, factor * plan.clients, log);
+    runs.push(run);
+    suspects = suspects.filter(
+      ({ growthMax, stepsOf }) => stepsOf(run) > Math.sqrt(growthMax) * stepsOf(half),
+    );
+  }
+  return suspects.map(({ name, stepsOf }) => {
+    const figures = runs.map((run) => `${Math.round(stepsOf(run))} steps for ${run.clients} clients`);
+    return `${name} grows too fast: ${figures.join(", ")}`;
+  });
+}
+
 function fastGrowing(small: Recovery, large: Recovery): Cost[] {
   const costs: Cost[] = [{ name: "the work", growthMax: WORK_GROWTH_MAX, stepsOf: ({ steps }) => steps }];
   for (const [name, steps] of large.stepsByPlace) {
