@@ -12,3 +12,18 @@ export function outliveTerminal(): void {
   process.on("SIGHUP", ignore);
   for (const stream of [process.stdout, process.stderr]) stream.on("error", ignore);
 }
+
+let hangUps = 0;
+
+function count(): void {
+  hangUps++;
+}
+
+/** Returns a function that says whether this process has received SIGHUP since this call. */
+export function watchHangUps(): () => boolean {
+  const listeners = process.listeners("SIGHUP");
+  // A process without a listener is ended by the signal, and must remain so.
+  if (listeners.length > 0 && !listeners.includes(count)) process.on("SIGHUP", count);
+  const before = hangUps;
+  return () => hangUps > before;
+}

@@ -1,8 +1,10 @@
 // Goal: output that a timeout has cut off is never taken for a program's whole output.
 import assert from "node:assert/strict";
+import { statSync } from "node:fs";
 import { test } from "node:test";
 import { linuxOnly } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
+import { outliveTerminal } from "./hang-up.ts";
 import { tryProgram } from "./programs.ts";
 
 test("a program that exits with 0 has failed unless its output was read", linuxOnly("sh"), async () => {
@@ -13,24 +15,27 @@ test("a program that exits with 0 has failed unless its output was read", linuxO
 });
 
 test(
-  "a program ignores SIGHUP, and is run again if the signal ends it all the same",
+  "a program ignores SIGHUP, and is run again only if a hang-up ends it all the same",
   linuxOnly("sh"),
   async () => {
+    outliveTerminal();
     assert.deepEqual(await tryProgram(["sh", "-c", "kill -HUP $$; echo a"]), { ok: true, output: "a\n" });
-    // Node resets the signal. This program hangs itself up in as many runs as its second argument says.
-    const script = `
-    const [, file, times] = process.argv;
-    fs.appendFileSync(file, "x");
-    if (fs.statSync(file).size <= times) process.kill(process.pid, "SIGHUP");`;
-    for (const times of [2, 3]) {
-      const outcome = await tryProgram([
-        process.execPath,
-        "-e",
-        script,
-        `${temporaryDirectory()}/runs`,
-        `${times}`,
-      ]);
-      assert.equal(outcome.ok, times === 2);
+    const hangUp = 'process.kill(process.ppid, "SIGHUP");';
+    // Node resets the signal.
+    const [bySignal, byCode] = ['process.kill(process.pid, "SIGHUP");', "process.exit(129);"];
+    for (const [ending, times, expected] of [
+      [hangUp + bySignal, 2, { ok: true, runs: 3 }],
+      [hangUp + byCode, 3, { ok: false, runs: 3 }],
+      [`${hangUp} process.exit(1);`, 1, { ok: false, runs: 1 }],
+      [bySignal, 1, { ok: false, runs: 1 }],
+      [byCode, 1, { ok: false, runs: 1 }],
+    ] as const) {
+      const file = `${temporaryDirectory()}/runs`;
+      const script = `
+      fs.appendFileSync(process.argv[1], "x");
+      if (fs.statSync(process.argv[1]).size <= ${times}) { ${ending} }`;
+      const { ok } = await tryProgram([process.execPath, "-e", script, file]);
+      assert.deepEqual({ ok, runs: statSync(file).size }, expected, ending);
     }
   },
 );

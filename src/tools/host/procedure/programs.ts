@@ -2,10 +2,12 @@
 
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { shellWords } from "../../../base/shell.ts";
 import { NOBODY } from "../../../node/guarded/user.ts";
 import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
+import { watchHangUps } from "./hang-up.ts";
 import { Refusal } from "./plan.ts";
 
 export type Outcome =
@@ -36,18 +38,24 @@ const HANG_UPS_MAX = 2;
 /**
  * Never rejects. `problem` has the command line and the last line of its error output. The command must be safe to
  * repeat, like the step that runs it: SIGHUP still ends a program that has only just started, or that resets the signal.
+ * It is repeated only if this process has received the signal too, because any program may exit with 129.
  */
 export async function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
   for (let hangUps = 0; ; hangUps++) {
-    const { outcome, isHungUp } = await runOnce(command, seconds);
-    if (!isHungUp || hangUps === HANG_UPS_MAX) return outcome;
+    const hasHungUp = watchHangUps();
+    const { outcome, mayBeHungUp } = await runOnce(command, seconds);
+    if (!mayBeHungUp || hangUps === HANG_UPS_MAX) return outcome;
+    // The signal may arrive just after the child's exit. Only the second turn is sure to follow a poll for signals.
+    await nextTurn();
+    await nextTurn();
+    if (!hasHungUp()) return outcome;
   }
 }
 
 function runOnce(
   command: readonly string[],
   seconds: number,
-): Promise<{ outcome: Outcome; isHungUp?: boolean }> {
+): Promise<{ outcome: Outcome; mayBeHungUp?: boolean }> {
   const [program, ...args] = command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
@@ -65,8 +73,8 @@ function runOnce(
           : errors.trim().split("\n").at(-1) || `exit code ${error.code}`;
       const problem = `${shellWords(command)} failed: ${reason}`;
       // A shell reports the signal that ended its command as 128 plus its number.
-      const isHungUp = error?.signal === "SIGHUP" || error?.code === 129;
-      resolve({ outcome: { ok: false, problem, isMissing }, isHungUp });
+      const mayBeHungUp = error?.signal === "SIGHUP" || error?.code === 129;
+      resolve({ outcome: { ok: false, problem, isMissing }, mayBeHungUp });
     });
   });
 }
