@@ -14,6 +14,7 @@ import {
   type Suite,
   withServer,
 } from "../../../test/framework/case.ts";
+import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
 import { mustRun, runCommand, tail } from "../../../test/framework/process/command.ts";
@@ -43,8 +44,28 @@ function withReadme({ subject }: Settings, body: (code: string) => Promise<void>
   );
 }
 
-function runsOn(runtime: readonly string[], settings: Settings): Promise<void> {
-  return withReadme(settings, async (code) => {
+const runtimeEnvironment = (cwd: string): Record<string, string> => ({
+  DENO_DIR: join(cwd, "deno"),
+  DENO_NO_UPDATE_CHECK: "1",
+  DO_NOT_TRACK: "1",
+});
+
+function usesMutualTls(runtime: readonly string[], { subject }: Settings): Promise<void> {
+  return withServer(subject, { tls: true }, async (server, dir) => {
+    const cwd = await userProject({
+      "tls.mjs": textOf("interop/clients/package-tls.mjs"),
+      "package.json": '{"dependencies":{"cairnd":"*","cairnd-client":"*"}}',
+    });
+    const { ca, clientCert, clientKey } = server.options.tls!;
+    const other = await makeCertificates(join(dir, "other"));
+    const command = [...runtime, "tls.mjs", server.clientUrl, ca, clientCert, clientKey, other.ca];
+    match(await mustRun(command, { cwd, env: runtimeEnvironment(cwd) }), /hello/, "tls.mjs");
+  });
+}
+
+async function runsOn(runtime: readonly string[], settings: Settings): Promise<void> {
+  await usesMutualTls(runtime, settings);
+  await withReadme(settings, async (code) => {
     const [, name] = match(code, /^\/\/ Save this as (\S+), and run: node \1$/m, "the README's file name");
     const files = { [name!]: code, "readme.cjs": commonJs(asMain(code)), "probe.mjs": probe() };
     const cwd = await userProject({
@@ -52,7 +73,7 @@ function runsOn(runtime: readonly string[], settings: Settings): Promise<void> {
       // `npm init -y` makes a CommonJS project.
       "package.json": '{"type":"commonjs","dependencies":{"cairnd":"*","cairnd-client":"*"}}',
     });
-    const env = { DENO_DIR: join(cwd, "deno"), DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" };
+    const env = runtimeEnvironment(cwd);
     for (const file of Object.keys(files))
       match(await mustRun([...runtime, file], { cwd, env }), /hello/, file);
   });
@@ -223,6 +244,8 @@ export const suite: Suite = {
   schedule: "weekly/release",
   covers: [
     "src/client/",
+    "src/node/tls/",
+    "src/node/x509/",
     "src/testkit/",
     "src/sim/",
     "src/server/embed/",

@@ -1,7 +1,7 @@
 // The certificates of a TLS connection's peer. No other code may get them from Node: `getPeerCertificate` parses
 // untrusted input, and on some versions `getPeerX509Certificate` returns a result only once.
 import type { Duplex } from "node:stream";
-import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
+import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
 import type { Certificate } from "../x509/certificate.ts";
 import { CLIENT_USAGE, SENT_MAX, type Verdict, type Verifier } from "../x509/verifier.ts";
@@ -78,7 +78,7 @@ export function sentCertificates(socket: TLSSocket): readonly Buffer[] {
   const screened = screenedChains.get(socket);
   screenedChains.delete(socket);
   // Take the leaf from OpenSSL, because only OpenSSL knows which certificate the peer has proved to own.
-  if (screened !== undefined) return [socket.getPeerCertificate().raw, ...screened.slice(1)];
+  if (screened !== undefined) return [rawOf(socket.getPeerCertificate()), ...screened.slice(1)];
   const isNode = !("bun" in process.versions || "deno" in process.versions);
   if (!isNode || leakedBytes > LEAKED_BYTES_MAX) return linkedCertificates(socket);
   const sent: Buffer[] = [];
@@ -100,5 +100,10 @@ function linkedCertificates(socket: TLSSocket): readonly Buffer[] {
     linked.push(next);
     next = next.issuerCertificate;
   }
-  return linked.map(({ raw }) => raw);
+  return linked.map(rawOf);
+}
+
+/** Deno returns a plain Uint8Array. */
+function rawOf({ raw }: PeerCertificate): Buffer {
+  return Buffer.from(raw.buffer, raw.byteOffset, raw.length);
 }
