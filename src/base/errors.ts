@@ -151,6 +151,14 @@ export const OUT_OF_MEMORY: EtcdError = unavailable("this member is out of memor
 export const CANNOT_KEEP_UP: EtcdError = unavailable("this member cannot keep up; use another endpoint");
 /** Their refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
 export const NO_CONNECTION: EtcdError = etcdError(Code.Unavailable, "there is no connection available");
+/** Whether a member that sends its clients away has refused the request unexecuted. */
+export function isSentAway(error: unknown): boolean {
+  return error === OUT_OF_MEMORY || error === CANNOT_KEEP_UP;
+}
+/** No client may retry this: it would get the same key, and a late deletion would give the lock a second owner. */
+export const SENT_AWAY_WITH_KEY: EtcdError = unknown(
+  "etcdserver: this member serves no clients, and may still delete the key of this call; revoke the lease, and use a new one on another endpoint",
+);
 /** With these, a learner or a member that sends its clients away refuses a request unexecuted. Another member may serve it. */
 export const MEMBER_REFUSALS: readonly EtcdError[] = [
   errors.notSupportedForLearner,

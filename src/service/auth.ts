@@ -59,6 +59,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { utf8Length } from "../wire/utf8.ts";
 import type { CostlyWrites } from "./admission/costly-writes.ts";
+import { retryableIfSentAway } from "./admission/divert.ts";
 import { type Handler, ReplyWaiter, unary } from "./handler.ts";
 import type { Headers } from "./headers.ts";
 import type { Request } from "./request.ts";
@@ -230,7 +231,7 @@ export class AuthService {
     this.#logIn(call, message).then(
       (granted) => {
         if (isEtcdError(granted)) {
-          call.fail(granted);
+          call.fail(retryableIfSentAway(call, granted));
           return;
         }
         const header = this.#headers.fill(granted.result.response?.header);

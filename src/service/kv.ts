@@ -47,6 +47,7 @@ import {
   type TxnResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import type { CostlyWrites } from "./admission/costly-writes.ts";
+import { retryableIfSentAway } from "./admission/divert.ts";
 import type { FairQueue } from "./admission/fair-queue.ts";
 import { readFlow, readTxnFlow } from "./admission/request-flow.ts";
 import { checkDelete, checkPut, checkRange, checkTxn } from "./check-request.ts";
@@ -323,7 +324,7 @@ export class KvService {
     if (this.#readsNow(isSerializableTxn(decoded))) respond(decoded);
     else {
       const kept = request.retain().decode(decodeTxnRequest);
-      this.#read(request, { ready: () => respond(kept), failed: (error) => call.fail(error) });
+      this.#read(request, { ready: () => respond(kept), failed: (error) => this.#refuse(call, error) });
     }
   }
 
@@ -352,7 +353,7 @@ export class KvService {
 
   #refuse(call: ServerCall, error: EtcdError): void {
     if (error === errors.noSpace) this.#parts.alarms.whenRaised(() => call.fail(error));
-    else call.fail(error);
+    else call.fail(retryableIfSentAway(call, error));
   }
 }
 

@@ -2,7 +2,7 @@
 // be arbitrarily old, so it serves almost nothing. This stage comes before the user is identified, because that may wait
 // for a token's entry.
 import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
-import { CANNOT_KEEP_UP, type EtcdError, errors, NO_CONNECTION } from "../../base/errors.ts";
+import { CANNOT_KEEP_UP, type EtcdError, errors, isSentAway, NO_CONNECTION } from "../../base/errors.ts";
 import { unhealthy } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { ServerCall } from "../../ports/call.ts";
@@ -14,6 +14,8 @@ import { cancel } from "./gate.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
+/** clientv3 retries this read only as it retries a write. */
+const AUTH_STATUS = "/etcdserverpb.Auth/AuthStatus";
 const HEALTH_KEY = utf8ToBytes("health");
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 /** Streams that have ended are forgotten this often. */
@@ -42,15 +44,14 @@ export class Divert implements Stage {
     // A member that is rebuilding does not know its users yet, and has no state to describe.
     if (path === STATUS) return () => (conditions.has("rebuilding") ? errors.noLeader : undefined);
     if (kind !== "unary") return ({ call }) => this.#streamRefusal(path) ?? this.#track(call, path);
-    const isWrite = traitsOf(path).retry === undefined;
+    const isWrite = traitsOf(path).retry === undefined || path === AUTH_STATUS;
     return (request) => {
       const { call } = request;
       const { refusal, failure } = conditions;
       if (failure === undefined || call.isCleanup === true) return undefined;
       if (refusal === undefined)
         return path === RANGE && isHealthCheck(request) ? unhealthy(failure) : undefined;
-      const isClientV3 = (call.metadata("client-api-version") ?? "") !== "";
-      return isWrite && isClientV3 ? NO_CONNECTION : refusal;
+      return isWrite && isClientV3(call) ? NO_CONNECTION : refusal;
     };
   }
 
@@ -75,6 +76,18 @@ export class Divert implements Stage {
       if (this.#streams.size > 0 && !this.#replica.stopped) this.#scheduleSweep();
     });
   }
+}
+
+/**
+ * Returns the error for a running call that clientv3 treats as a write. A refusal gets the text that clientv3 retries, so
+ * the call must have left nothing behind that a repetition could conflict with.
+ */
+export function retryableIfSentAway(call: ServerCall, error: EtcdError): EtcdError {
+  return isSentAway(error) && isClientV3(call) ? NO_CONNECTION : error;
+}
+
+function isClientV3(call: ServerCall): boolean {
+  return (call.metadata("client-api-version") ?? "") !== "";
 }
 
 /** Every version of `etcdctl endpoint health` reads this key, and so do the tools that imitate it. */

@@ -2,6 +2,7 @@
 // of a promise does not matter.
 import { type EtcdError, isEtcdError } from "../../base/errors.ts";
 import type { ServerCall } from "../../ports/call.ts";
+import { retryableIfSentAway } from "../admission/divert.ts";
 import { type UnaryHandler, unary } from "../handler.ts";
 import { passException } from "../pipeline.ts";
 
@@ -15,7 +16,7 @@ export function asyncUnary<Message>(
     void run(call, request.retain().decode(decode))
       .then((reply) => {
         if (isEtcdError(reply)) {
-          call.fail(reply);
+          call.fail(retryableIfSentAway(call, reply));
           return;
         }
         call.send(reply);

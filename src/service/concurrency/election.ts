@@ -25,6 +25,7 @@ import { InnerCalls } from "./inner-calls.ts";
 import { observe } from "./observe.ts";
 import {
   enter,
+  errorAfterDeletion,
   get,
   keyOf,
   prefixOf,
@@ -74,13 +75,11 @@ async function campaign(calls: InnerCalls, request: CampaignRequest): Promise<Ui
   const own: LeaderKey = { name, key, rev: known?.createRevision ?? entered.header!.revision, lease };
   if (known !== undefined && !equalBytes(known.value, value)) {
     const changed = await setValue(calls, own, value);
-    if (isEtcdError(changed)) {
-      await withdraw(calls, own);
-      return changed;
-    }
+    if (isEtcdError(changed)) return errorAfterDeletion(changed, await withdraw(calls, own));
   }
   const lost = await waitForOlder(calls, prefix, own.rev);
-  if (calls.canceled !== undefined || (lost !== undefined && entered.succeeded)) await withdraw(calls, own);
+  if (lost !== undefined && entered.succeeded) return errorAfterDeletion(lost, await withdraw(calls, own));
+  if (calls.canceled !== undefined) await withdraw(calls, own);
   return lost ?? encodeCampaignResponse({ header: entered.header, leader: own });
 }
 

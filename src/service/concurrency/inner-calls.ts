@@ -2,7 +2,7 @@
 // and are canceled when the client disconnects. Errors match those of clientv3, which etcd's Lock and Election services
 // use for such calls.
 import { concatBytes } from "../../base/bytes.ts";
-import { Code, type EtcdError, errors, etcdError, isEtcdError } from "../../base/errors.ts";
+import { Code, type EtcdError, errors, etcdError, isEtcdError, isSentAway } from "../../base/errors.ts";
 import type { MethodTable, ServerCall } from "../../ports/call.ts";
 import {
   createWatchCreateRequest,
@@ -147,9 +147,10 @@ function endOf(response: WatchResponse): EtcdError {
 
 /**
  * Converts an error as clientv3 does: errors that clientv3 recognizes lose their gRPC code, so clients see code Unknown
- * with the same message.
+ * with the same message. It does not know the refusals of a member that sends its clients away.
  */
 export function clientError(error: EtcdError): EtcdError {
+  if (isSentAway(error)) return error;
   return error.message.startsWith("etcdserver: ") ? etcdError(Code.Unknown, error.message) : error;
 }
 

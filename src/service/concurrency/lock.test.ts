@@ -2,7 +2,7 @@
 // Method: a real member on the simulated clock; after each call, check which callers are still waiting.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isEtcdError } from "../../base/errors.ts";
+import { CANNOT_KEEP_UP, isEtcdError, NO_CONNECTION } from "../../base/errors.ts";
 import type { ProcessClock } from "../../sim/clock.ts";
 import { Serving } from "../../sim/testing/member.ts";
 import {
@@ -280,3 +280,47 @@ for (const [name, begin] of [
     assert.deepEqual([await namesOf(serving), rival.done], [["n/1", "n/2"], false]);
   });
 }
+
+const CLIENT_V3 = { metadata: { "client-api-version": "3.7" } };
+
+for (const [path, encode] of [
+  [LOCK, encodeLockRequest],
+  [`${ELECTION}/Campaign`, encodeCampaignRequest],
+] as const)
+  for (const moment of ["before its write", "during its write", "while it waits"] as const)
+    test(`a caller of ${path} that is sent away ${moment} gets an error that it retries`, async () => {
+      const serving = await Serving.start();
+      for (const id of [1n, 2n, 3n]) await grant(serving, id);
+      await locked(serving, lock(serving, 1n));
+      const calls = [CLIENT_V3, {}].map((options, i) =>
+        serving.begin(path, encode({ name: NAME, lease: BigInt(i + 2), value: NAME }), options),
+      );
+      if (moment === "during its write") await new Promise(setImmediate);
+      if (moment === "while it waits") await serving.pass(1000);
+      const { conditions } = serving.machine.member.replica;
+      conditions.set("lagging", true);
+      for (const call of calls) await serving.until(call.ended);
+      assert.deepEqual([calls[0]!.error, calls[1]!.error], [NO_CONNECTION, CANNOT_KEEP_UP]);
+      conditions.set("lagging", false);
+      assert.deepEqual(await namesOf(serving), ["n/1"]);
+    });
+
+test("a member that sends its clients away refuses a proclamation unapplied, or finishes it", async () => {
+  const serving = await Serving.start();
+  const leader = await elected(serving, campaign(serving, await grant(serving, 1n), "first"));
+  const proclaim = (value: string): LocalCall =>
+    serving.begin(
+      `${ELECTION}/Proclaim`,
+      encodeProclaimRequest({ leader, value: Buffer.from(value) }),
+      CLIENT_V3,
+    );
+  const proposed = proclaim("proposed");
+  await new Promise(setImmediate);
+  const refused = proclaim("refused");
+  const { conditions } = serving.machine.member.replica;
+  conditions.set("lagging", true);
+  for (const call of [proposed, refused]) await serving.until(call.ended);
+  assert.deepEqual([proposed.error, refused.error], [undefined, NO_CONNECTION]);
+  conditions.set("lagging", false);
+  assert.equal(text((await keysOf(serving))[0]!.value), "proposed");
+});

@@ -18,6 +18,7 @@ import { InnerCalls } from "./inner-calls.ts";
 import {
   deleteKey,
   enter,
+  errorAfterDeletion,
   get,
   keyOf,
   prefixOf,
@@ -87,10 +88,7 @@ async function waitForTurn(
 ): Promise<ResponseHeader | EtcdError> {
   const lost = await waitForOlder(calls, prefix, revision);
   const own = lost ?? (await range(calls, readKey(key)));
-  if (isEtcdError(own)) {
-    await deleteKey(calls, key);
-    return own;
-  }
+  if (isEtcdError(own)) return errorAfterDeletion(own, await deleteKey(calls, key));
   return own.kvs.length === 0 ? errors.sessionExpired : own.header!;
 }
 

@@ -2,7 +2,7 @@
 // prefix, and the candidate whose key was created first is the owner. Keys and transactions match clientv3's
 // concurrency package (3.7.4), so a lock held through that package also blocks users of these services, and vice versa.
 import { concatBytes, utf8ToBytes } from "../../base/bytes.ts";
-import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
+import { type EtcdError, errors, isEtcdError, isSentAway, SENT_AWAY_WITH_KEY } from "../../base/errors.ts";
 import { prefixEnd } from "../../base/key-range.ts";
 import {
   CompareResult,
@@ -130,6 +130,14 @@ export function rangeOf(response: ResponseOp | undefined): RangeResponse | undef
 export function deleteKey(calls: InnerCalls, key: Uint8Array): Promise<DeleteRangeResponse | EtcdError> {
   const message = encodeDeleteRangeRequest({ ...createDeleteRangeRequest(), key });
   return calls.always("/etcdserverpb.KV/DeleteRange", message, decodeDeleteRangeResponse);
+}
+
+/**
+ * Returns the error of a call that has failed with `error`, and has then tried to delete its key. Clients repeat a call
+ * that was refused, which is safe only if the deletion is known to be applied.
+ */
+export function errorAfterDeletion(error: EtcdError, deletion: object): EtcdError {
+  return isSentAway(error) && isEtcdError(deletion) ? SENT_AWAY_WITH_KEY : error;
 }
 
 /**

@@ -1,6 +1,7 @@
 // A lock that is held when the faults begin, with a waiting client on every member. After all of them have left, the
 // next client must get it. A client that a member has refused does not clean up, because that is the member's duty.
 import { latin1ToBytes } from "../../base/bytes.ts";
+import { SENT_AWAY_WITH_KEY } from "../../base/errors.ts";
 import { encodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { encodeLockRequest } from "../../wire/generated/v3lockpb.ts";
 import { deleteRequest, op } from "../client.ts";
@@ -28,7 +29,8 @@ export class ContendedLock {
       const lease = await grant(endpoints, SESSION_SECONDS);
       this.#sessions.add(lease);
       void endpoint.call(LOCK, lockRequest(lease), HUNG_MILLIS).then(({ error }) => {
-        if (isRefusal(error) && cleansUp(member)) this.#sessions.delete(lease);
+        if ((isRefusal(error) || error === SENT_AWAY_WITH_KEY) && cleansUp(member))
+          this.#sessions.delete(lease);
       });
     }
   }

@@ -2,7 +2,7 @@
 // disks, or with a tenth of the CPU time, under a steady load.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CANNOT_KEEP_UP, errors } from "../../base/errors.ts";
+import { CANNOT_KEEP_UP, errors, NO_CONNECTION, SENT_AWAY_WITH_KEY } from "../../base/errors.ts";
 import { proposeMemberChange } from "../../member/membership/member-change.ts";
 import { MemberPeerService } from "../../member/open/peer-service.ts";
 import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
@@ -14,10 +14,12 @@ import {
   decodeWatchResponse,
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
+  encodeTxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeHealthCheckResponse, ServingStatus } from "../../wire/generated/health.ts";
 import { encodeCampaignRequest } from "../../wire/generated/v3electionpb.ts";
 import { encodeLockRequest } from "../../wire/generated/v3lockpb.ts";
+import { op, rangeRequest } from "../client.ts";
 import { starve } from "../fault/degradation.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
@@ -319,7 +321,23 @@ for (const [path, encode] of [
     await overrun(cluster, follower, leader);
     await cluster.until("the call fails", () => call.error !== undefined);
     assert.equal(await cluster.get(leader, "name/7"), undefined);
+    assert.equal(call.error, SENT_AWAY_WITH_KEY, "a member with a frozen disk cannot confirm the deletion");
   });
+
+test("clientv3 can repeat a read-only transaction and a login that wait when it is sent away", async () => {
+  const { cluster, follower } = await roles();
+  const clientV3 = { metadata: { "client-api-version": "3.7" } };
+  const txn = encodeTxnRequest({ compare: [], success: [op.range(rangeRequest("k"))], failure: [] });
+  const calls = [
+    follower.call("/etcdserverpb.KV/Txn", txn, () => {}, clientV3)!,
+    follower.call("/etcdserverpb.Auth/Authenticate", new Uint8Array(0), () => {}, clientV3)!,
+  ];
+  assert.ok(!calls.some(({ done }) => done));
+  follower.member.replica.conditions.set("lagging", true);
+  calls.push(follower.call("/etcdserverpb.Auth/AuthStatus", new Uint8Array(0), () => {}, clientV3)!);
+  await cluster.until("the calls fail", () => calls.every(({ done }) => done));
+  for (const { error } of calls) assert.equal(error, NO_CONNECTION);
+});
 
 test("beside members that report no figures, a leader stays until it can no longer apply entries", async (t) => {
   t.mock.getter(MemberPeerService.prototype, "traits", () => undefined);
