@@ -6,6 +6,7 @@ import { configureProcess } from "./config/process.ts";
 import { readProcessMemory } from "./node/host/memory-limit.ts";
 import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
+import { openSink } from "./node/logger/sinks.ts";
 import { writeHeapSnapshot } from "./node/process/heap-snapshot.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
@@ -57,9 +58,8 @@ async function serve(args: readonly string[]): Promise<void> {
     };
     if (isInteractive(config, surroundings)) {
       await logger.flush();
-      // A closed pipe on stdout must not crash the server.
-      process.stdout.on("error", () => undefined);
-      process.stdout.write(welcomeText(config, unlessRefused(process.cwd) ?? "/"));
+      // process.stdout would block this thread on a terminal that is stopped with Ctrl-S.
+      openSink("stdout", undefined).write(welcomeText(config, unlessRefused(process.cwd) ?? "/"));
     }
   } catch (error) {
     if (!(error instanceof StartError)) throw error;

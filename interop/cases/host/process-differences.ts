@@ -73,11 +73,6 @@ export const DIFFERENCES: readonly Difference[] = [
     trials: /^etcd with a wrong flag: broken stderr$/,
     ours: { status: "exit 2" },
   },
-  {
-    row: "A socket",
-    trials: /^etcd: socket stderr$/,
-    ours: { "descriptor 2 during the run": "non-blocking", "descriptor 2 afterwards": "non-blocking" },
-  },
   { row: "If its output cannot be written", trials: /^get: full stdout$/, ours: { status: "exit 1" } },
   {
     row: "If its output cannot be written",

@@ -22,6 +22,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { AuditSink } from "../../service/audit/auditor.ts";
 import { LINE_BYTES_MAX, type LineBuilder, textJson } from "../../service/audit/line.ts";
+import { endPoolWrites } from "../host/pool-writes.ts";
 import { backupsAmong, isObsolete, nextBackupName, type RotationConfig } from "../logger/rotation.ts";
 
 export const STANDARD_OUTPUT = "-";
@@ -39,6 +40,13 @@ const NEWLINE = 0x0a;
 const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | (constants.O_NONBLOCK ?? 0);
 
 const writeBytes = promisify(write);
+
+/** Stdout may be blocking, and a reader that has stopped must not keep the process from exiting. */
+function writeToStdout(bytes: Buffer): Promise<{ bytesWritten: number }> {
+  const end = (): void => void endPoolWrites(1, CLOSE_MILLIS_MAX);
+  process.on("exit", end);
+  return writeBytes(1, bytes).finally(() => process.off("exit", end));
+}
 
 export type AuditFileOptions = {
   readonly path: string;
@@ -246,7 +254,10 @@ export class AuditFile implements AuditSink {
   async #writeFully(bytes: Buffer, progress: { at: number }): Promise<void> {
     while (progress.at < bytes.length) {
       try {
-        const { bytesWritten } = await writeBytes(this.#handle?.fd ?? 1, bytes.subarray(progress.at));
+        const rest = bytes.subarray(progress.at);
+        const { bytesWritten } = await (this.#handle
+          ? writeBytes(this.#handle.fd, rest)
+          : writeToStdout(rest));
         progress.at += bytesWritten;
         this.#isTorn = bytes[progress.at - 1] !== NEWLINE;
         if (this.#size !== undefined) this.#size += bytesWritten;

@@ -6,8 +6,8 @@ import type * as Net from "node:net";
 import type * as Tty from "node:tty";
 
 const NAMES = ["stdin", "stdout", "stderr"] as const;
-/** Opened once, however many loggers the process creates. */
-const logDescriptors = new Map<number, number>();
+/** The device number of /dev/ptmx. Opening it again would create another pseudo-terminal. */
+const PSEUDO_TERMINAL_MASTER = 0x502;
 
 export function isTerminal(fd: number): boolean {
   return isDevice(fd) && (createRequire(import.meta.url)("node:tty") as typeof Tty).isatty(fd);
@@ -77,6 +77,18 @@ function reopenPipe(fd: number): number | undefined {
   }
 }
 
+/** Like `reopenPipe`, but also for a terminal. */
+export function reopenPipeOrTerminal(fd: number): number | undefined {
+  if (process.platform !== "linux") return undefined;
+  if (!isTerminal(fd)) return reopenPipe(fd);
+  try {
+    if (fstatSync(fd).rdev === PSEUDO_TERMINAL_MASTER) return undefined;
+    return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns undefined on a system without /proc. */
 export function isBlocking(fd: number): boolean | undefined {
   try {
@@ -93,13 +105,16 @@ function setBlocking(stream: object, shouldBlock: boolean): void {
 }
 
 /**
- * Returns the descriptor through which a log writes to stdout or stderr. A reader that has stopped must not keep a member
- * from exiting, so a socket or a pipe that cannot be opened again does become non-blocking.
+ * Runs `write` while the shared descriptor is non-blocking. Another process can undo that at any moment, so this is only
+ * for a process that does not serve yet, or is about to exit.
  */
-export function logDescriptor(fd: 1 | 2): number {
-  if (process.platform !== "linux") return fd;
-  const own = logDescriptors.get(fd) ?? reopenPipe(fd);
-  if (own !== undefined) logDescriptors.set(fd, own);
-  else if (!isDevice(fd)) setBlocking(process[NAMES[fd]], false);
-  return own ?? fd;
+export function withoutBlocking<T>(fd: 1 | 2, write: () => T): T {
+  if (isBlocking(fd) !== true) return write();
+  const stream = process[NAMES[fd]];
+  setBlocking(stream, false);
+  try {
+    return write();
+  } finally {
+    setBlocking(stream, true);
+  }
 }

@@ -1,9 +1,11 @@
 // Outputs of the log: a file descriptor, a file, a rotated file, or the journal. Lines are buffered for one
 // turn and written together. The buffer is limited; lines dropped because of a slow pipe are counted and
-// reported. Nothing here may throw into a caller.
+// reported. Nothing here may throw into a caller. While it serves, a thread writes only to a non-blocking descriptor
+// whose flags no other process can change, and leaves all others to the thread pool (decision 035).
 import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import { isBlocking, logDescriptor } from "../host/standard-streams.ts";
+import { endPoolWrites, pause } from "../host/pool-writes.ts";
+import { isBlocking, reopenPipeOrTerminal, withoutBlocking } from "../host/standard-streams.ts";
 import { type RotationConfig, rotateFile } from "./rotation.ts";
 
 /** Maximum size of the buffered lines. Further lines are dropped and counted. */
@@ -20,8 +22,8 @@ export interface LogSink {
   flush(): Promise<void>;
   /**
    * Writes all buffered lines synchronously, before the process exits. The newest line must be the last, because
-   * it says why. Lines that the thread pool is still writing may appear twice on a terminal, in a file that something
-   * else writes too, and in a pipe on other systems than Linux.
+   * it says why. Lines that the thread pool is still writing may appear twice: in a file that something else writes
+   * too, in a socket that is full or non-blocking, and on other systems than Linux.
    */
   flushSync(): void;
   close(): void;
@@ -31,13 +33,16 @@ export interface LogSink {
  * Writes to an open descriptor. If `rotation` and a path are given, a new file is started when the next lines would
  * exceed the size limit.
  */
-export class DescriptorSink implements LogSink {
+class DescriptorSink implements LogSink {
   #fd: number;
   readonly #path: string | undefined;
   readonly #rotation: RotationConfig | undefined;
   readonly #isFile: boolean;
-  /** A write to a non-blocking pipe or socket returns at once, and so needs no other thread. */
+  /** A write to a non-blocking descriptor of this process alone returns at once, and so needs no other thread. */
   readonly #needsPool: boolean;
+  /** Set for a socket, pipe or terminal whose flags are shared with other processes. */
+  readonly #shared: 1 | 2 | undefined;
+  #isInPool = false;
   #waiting: string[] = [];
   #waitingBytes = 0;
   /**
@@ -51,16 +56,19 @@ export class DescriptorSink implements LogSink {
   #scheduled = false;
   /** The size of the file once all lines that have left the buffer are written. */
   #fileBytes: number;
-  #isRotating = false;
   #onIdle: (() => void)[] = [];
 
   constructor(fd: number, path?: string, rotation?: RotationConfig) {
-    this.#fd = fd;
-    this.#path = path;
-    this.#rotation = rotation;
     const stats = fstatSync(fd);
+    const own = reopenPipeOrTerminal(fd);
+    if (own !== undefined && path !== undefined) closeSync(fd);
+    this.#fd = own ?? fd;
+    this.#path = path;
+    // A FIFO or a terminal must not be replaced by a file.
+    this.#rotation = stats.isFile() ? rotation : undefined;
     this.#isFile = stats.isFile();
-    this.#needsPool = this.#isFile || isBlocking(fd) !== false;
+    this.#needsPool = own === undefined;
+    this.#shared = this.#needsPool && !this.#isFile && (fd === 1 || fd === 2) ? fd : undefined;
     this.#fileBytes = stats.size;
   }
 
@@ -88,14 +96,17 @@ export class DescriptorSink implements LogSink {
   }
 
   flushSync(): void {
+    const parts: Buffer[] = [];
     if (this.#inFlight !== undefined && !this.#inFlightCopied) {
-      if (!this.#waitForPool()) this.#writeSync(this.#inFlight);
+      if (!this.#waitForPool()) parts.push(this.#inFlight);
       this.#inFlightCopied = true;
     }
     const bytes = this.#take();
-    if (bytes === undefined) return;
-    this.#fileBytes += bytes.length;
-    this.#writeSync(bytes);
+    if (bytes !== undefined) {
+      this.#fileBytes += bytes.length;
+      parts.push(bytes);
+    }
+    this.#writeSync(Buffer.concat(parts));
   }
 
   close(): void {
@@ -118,11 +129,14 @@ export class DescriptorSink implements LogSink {
   };
 
   /**
-   * A write in the thread pool cannot be cancelled, and even runs while the process exits. Its callback needs the event
-   * loop, so only the size of the file shows that it has ended. Returns true if it certainly has.
+   * A write in the thread pool even runs while the process exits, and its callback needs the event loop. Returns true
+   * if it has certainly written all its bytes, which a write to a non-blocking descriptor need not do.
    */
   #waitForPool(): boolean {
-    if (!this.#isFile || this.#isRotating) return false;
+    if (!this.#isInPool) return false;
+    if (this.#shared !== undefined)
+      return endPoolWrites(this.#shared, FINAL_FLUSH_MILLIS_MAX) && isBlocking(this.#shared) === true;
+    if (!this.#isFile) return false;
     const deadline = performance.now() + FINAL_FLUSH_MILLIS_MAX;
     try {
       while (fstatSync(this.#fd).size < this.#fileBytes && performance.now() < deadline) pause();
@@ -146,7 +160,9 @@ export class DescriptorSink implements LogSink {
 
   #writeAsync(bytes: Buffer): void {
     this.#inFlight = bytes;
+    this.#isInPool = this.#needsPool;
     (this.#needsPool ? write : writeAtOnce)(this.#fd, bytes, (error, written) => {
+      this.#isInPool = false;
       const again = error !== null && error.code === "EAGAIN";
       // After any other error these lines are lost; there is nowhere to report it.
       const rest = error === null ? bytes.subarray(written) : undefined;
@@ -168,9 +184,10 @@ export class DescriptorSink implements LogSink {
   #writeSync(bytes: Buffer): void {
     const deadline = performance.now() + FINAL_FLUSH_MILLIS_MAX;
     let at = 0;
+    const writeSome = (): number => writeSync(this.#fd, bytes, at);
     while (at < bytes.length) {
       try {
-        at += writeSync(this.#fd, bytes, at);
+        at += this.#shared === undefined ? writeSome() : withoutBlocking(this.#shared, writeSome);
       } catch (error) {
         // After other errors, for example a closed pipe, the lines are dropped.
         if (
@@ -192,9 +209,7 @@ export class DescriptorSink implements LogSink {
   /** If no new file can be opened, the lines go into the old one. */
   async #rotate(bytes: Buffer): Promise<void> {
     this.#inFlight = bytes;
-    this.#isRotating = true;
     const fd = await rotateFile(this.#path!, this.#rotation!).catch(() => undefined);
-    this.#isRotating = false;
     if (fd !== undefined) {
       close(this.#fd, () => {});
       this.#fd = fd;
@@ -202,10 +217,6 @@ export class DescriptorSink implements LogSink {
     this.#fileBytes = bytes.length;
     this.#writeRest(bytes);
   }
-}
-
-function pause(): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MILLIS);
 }
 
 /** Like `write` of node:fs, but calls `done` before it returns. */
@@ -265,20 +276,32 @@ function journalPriority(line: string): number {
   }
 }
 
+/** All loggers of a process share these, so that a reader that has stopped blocks only one thread of the pool. */
+const standardSinks = new Map<1 | 2, LogSink>();
+
+function standardSink(fd: 1 | 2): LogSink {
+  const known = standardSinks.get(fd);
+  if (known !== undefined) return known;
+  const sink = new DescriptorSink(fd);
+  standardSinks.set(fd, sink);
+  process.on("exit", () => sink.flushSync());
+  return sink;
+}
+
 /** Opens one target of --log-outputs. Throws the file system's error. */
 export function openSink(target: string, rotation: RotationConfig | undefined): LogSink {
   switch (target) {
     case "default":
     case "stderr":
-      return new DescriptorSink(logDescriptor(2));
+      return standardSink(2);
     case "stdout":
-      return new DescriptorSink(logDescriptor(1));
+      return standardSink(1);
     case "systemd/journal":
       if (!existsSync(JOURNAL_SOCKET)) {
         const reason = `dial unixgram ${JOURNAL_SOCKET}: connect: no such file or directory`;
         throw new Error(`can't find journal (${reason})`);
       }
-      return new JournalSink(new DescriptorSink(logDescriptor(2)));
+      return new JournalSink(standardSink(2));
     case "/dev/null":
       return { write() {}, flush: () => Promise.resolve(), flushSync() {}, close() {} };
     default:

@@ -62,13 +62,20 @@ function endWithSignal(signal: StopSignal, logger: NodeLogger): void {
   process.kill(process.pid, signal);
 }
 
-/** Exits on a failed assertion or any other uncaught error, because the state is then unknown. */
+/**
+ * Exits on a failed assertion or any other uncaught error, because the state is then unknown. Node's warnings go to the
+ * log too, because Node would write them to stderr on this thread.
+ */
 export function handleUncaught(logger: NodeLogger): void {
   // Replaces the handlers that were set before the log existed.
   process.removeAllListeners("uncaughtException");
   process.removeAllListeners("unhandledRejection");
   process.on("uncaughtException", (error) => endOnBug(logger, describeBug(error), error));
   process.on("unhandledRejection", (error) => endOnBug(logger, describeBug(error), error));
+  // With --no-warnings, Node has no listener.
+  if (process.listenerCount("warning") === 0) return;
+  process.removeAllListeners("warning");
+  process.on("warning", ({ name, message }) => logger.warn("Node reported a warning", { name, message }));
 }
 
 function describeBug(error: unknown): string {

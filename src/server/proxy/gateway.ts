@@ -11,7 +11,7 @@ import { nameResolver } from "../../node/dns/resolver.ts";
 import { createLogger, DEFAULT_LOGGING, type NodeLogger } from "../../node/logger/logger.ts";
 import { bindAddresses } from "../../node/net/socket-address.ts";
 import { notifySystemd } from "../../node/process/sd-notify.ts";
-import { handleSignals } from "../../node/process/signals.ts";
+import { handleSignals, handleUncaught } from "../../node/process/signals.ts";
 import { discover, type Target } from "./discover.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
@@ -66,7 +66,7 @@ function refuse(output: Output, text: string): never {
 
 async function startGateway({ flags, output }: Invocation): Promise<void> {
   const logger = createLogger(DEFAULT_LOGGING, "server/proxy/gateway.ts");
-  process.on("exit", () => logger.flushSync());
+  handleUncaught(logger);
   logger.info("Running: ", { args: process.argv.slice(1) });
   const targets = await targetsOf(flags, output, logger);
   const listenAddress = flags.string("listen-addr");

@@ -23,7 +23,7 @@ import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { limitReporter } from "../../node/net/limit-reporter.ts";
 import { parseUrl } from "../../node/net/urls.ts";
 import { notifySystemd } from "../../node/process/sd-notify.ts";
-import { handleSignals } from "../../node/process/signals.ts";
+import { handleSignals, handleUncaught } from "../../node/process/signals.ts";
 import { plainBridge } from "../embed/plain-bridge.ts";
 import type { GrpcCall } from "../grpc/call.ts";
 import { GrpcServer } from "../grpc/server.ts";
@@ -57,7 +57,7 @@ async function startGrpcProxy({ flags, output }: Invocation): Promise<void> {
   if (problem !== undefined) return refuse(problem);
   const level = flags.bool("debug") ? "debug" : "info";
   const logger = createLogger({ ...DEFAULT_LOGGING, level }, "server/proxy/grpc-proxy.ts");
-  process.on("exit", () => logger.flushSync());
+  handleUncaught(logger);
   try {
     const proxy = await GrpcProxy.start(flags, logger);
     logger.info("started gRPC proxy", { address: flags.string("listen-addr") });
