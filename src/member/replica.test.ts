@@ -114,7 +114,7 @@ test("a request that is refused as too large or too many is not in the log, and 
   replica.propose(RequestField.Put, putOf(""), waiter);
   assert.deepEqual([outcomes.splice(0), engine.log], [[errors.requestTooLarge, errors.tooManyRequests], []]);
   engine.refusal = errors.noLeader;
-  replica.propose(RequestField.Put, putOf(""), waiter, "member", { isCleanup: true });
+  replica.propose(RequestField.Put, putOf(""), waiter, "member", { inner: "cleanup" });
   assert.deepEqual([outcomes, replica.proposals.size], [[errors.noLeader], 0]);
 });
 

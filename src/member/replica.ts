@@ -62,18 +62,17 @@ export type ReplicaParts = {
  */
 const APPLY_GAP_MAX = 5000;
 /**
- * This many pending proposals are enough to fill the batches. Even with one more turn's proposals, the total normally
- * stays below APPLY_GAP_MAX.
+ * This many pending proposals are enough to fill the batches. Those of locks and elections are counted separately, so that
+ * a flood of either kind cannot keep the other in its queue. Even with one more turn's proposals, the total normally stays
+ * below APPLY_GAP_MAX.
  */
-const BACKLOG_MAX = 3000;
-/** The writes of locks and elections have a higher limit, so that a flood of other writes does not hold them up. */
-export const LOCK_BACKLOG_MAX = 4500;
+const BACKLOG_MAX = { locks: 1500, others: 3000 } as const;
 
 /** What a proposal needs of the call that has caused it. */
 type Origin = {
   readonly observer?: WriteObserver | undefined;
   readonly done?: boolean;
-  readonly isCleanup?: boolean;
+  readonly inner?: "request" | "cleanup" | undefined;
 };
 
 export class Replica {
@@ -224,7 +223,7 @@ export class Replica {
     const { engine, proposals } = this;
     const isOverloaded =
       engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length);
-    if (isOverloaded && call?.isCleanup !== true) {
+    if (isOverloaded && call?.inner !== "cleanup") {
       this.counters.onLimit("pending-writes");
       waiter.failed(errors.tooManyRequests);
       return;
@@ -254,7 +253,9 @@ export class Replica {
     // the write, so a proposal gets the whole time to commit, however long it has waited (decision 350).
     const deadline = started + requestTimeoutMillis(this.options);
     const observer = call?.observer;
-    proposals.add({ id, waiter, observer, type: requestName(field), bytes: data.length, started, deadline });
+    const type = requestName(field);
+    const isForLock = call?.inner !== undefined;
+    proposals.add({ id, waiter, observer, type, bytes: data.length, started, deadline, isForLock });
     observer?.proposed();
   }
 
@@ -297,9 +298,13 @@ export class Replica {
   }
 }
 
-/** Whether another proposal would be rejected, or would have to wait behind thousands of others. */
-export function isBacklogged({ engine, proposals, conditions }: Replica, backlogMax = BACKLOG_MAX): boolean {
+/** Whether another proposal of this kind would be rejected, or would have to wait behind thousands of others. */
+export function isBacklogged(
+  { engine, proposals, conditions }: Replica,
+  kind: keyof typeof BACKLOG_MAX,
+): boolean {
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
-  return proposals.backlog >= backlogMax || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
+  const backlog = kind === "locks" ? proposals.lockBacklog : proposals.backlog - proposals.lockBacklog;
+  return backlog >= BACKLOG_MAX[kind] || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -125,8 +125,11 @@ export interface ServerCall {
   caller: Caller | undefined;
   /** Set before the method is called, if the call is audited or traced. */
   observer?: CallObserver | undefined;
-  /** True if the call removes what another one has written. Such a call is not refused for the member's load or health. */
-  readonly isCleanup?: boolean;
+  /**
+   * Set if the Lock or Election service makes this call on behalf of a client. A cleanup removes what another call has
+   * written, and is not refused for the member's load or health.
+   */
+  readonly inner?: "request" | "cleanup" | undefined;
   /** The call's deadline in monotonic milliseconds (Clock.now), or Infinity. */
   readonly deadline: number;
   /** True after cancellation, deadline, reset or loss of the connection. Later sends are ignored. */

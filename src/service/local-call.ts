@@ -26,8 +26,8 @@ export type LocalCallOptions = {
   readonly onException?: CallPeer["onException"];
   readonly metadata?: Readonly<Record<string, string>>;
   /**
-   * The call on whose behalf this one is made, and whose credentials it uses. If undefined, credentials come from the
-   * `token` or `authorization` metadata.
+   * The call of a lock or an election on whose behalf this one is made, and whose credentials it uses. If undefined,
+   * credentials come from the `token` or `authorization` metadata.
    */
   readonly onBehalfOf?: ServerCall;
   readonly isCleanup?: boolean;
@@ -86,7 +86,7 @@ export class LocalCall implements ServerCall {
   caller: Caller | undefined;
   observer: CallObserver | undefined;
   readonly deadline: number;
-  readonly isCleanup: boolean;
+  readonly inner: ServerCall["inner"];
   done = false;
   /** Set to false to simulate a client that does not read. Messages are then consumed only by calling read(). */
   reading = true;
@@ -116,7 +116,7 @@ export class LocalCall implements ServerCall {
     const { onBehalfOf } = options;
     this.#metadata = options.metadata ?? {};
     this.#onChunk = options.onChunk;
-    this.isCleanup = options.isCleanup ?? false;
+    this.inner = options.isCleanup ? "cleanup" : onBehalfOf && "request";
     this.#onBehalfOf = onBehalfOf;
     const remoteAddress = options.relay?.address ?? LOCAL_ADDRESS;
     this.peer = onBehalfOf?.peer ?? {

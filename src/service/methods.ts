@@ -4,7 +4,7 @@ import { mayOvershoot } from "../core/apply/quota.ts";
 import type { Health } from "../member/health/health.ts";
 import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
-import { isBacklogged, LOCK_BACKLOG_MAX, type Replica } from "../member/replica.ts";
+import { isBacklogged, type Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { TokenGranter } from "../member/requests/grant-token.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
@@ -76,7 +76,7 @@ export function methodTable(
     get bytesMax() {
       return (memory.limits.requestBytesMax * 3) / 8;
     },
-    admitsWrites: () => !isBacklogged(replica),
+    admitsWrites: () => !isBacklogged(replica, "others"),
     holdsNextWrite: () => mayOvershoot(replica),
     onLimit: memory.onLimit,
   };
@@ -98,7 +98,7 @@ export function methodTable(
     rules: FLOWS,
     rejectsLate: false,
     bytesMax: Number.POSITIVE_INFINITY,
-    admitsWrites: () => !isBacklogged(replica, LOCK_BACKLOG_MAX),
+    admitsWrites: () => !isBacklogged(replica, "locks"),
     onLimit: memory.onLimit,
   });
   const { clock, ownDamage, options } = replica;

@@ -99,3 +99,14 @@ test("the proposals of a lost leader are no backlog, although their callers stil
   );
   assert.deepEqual(counts, ["2 of 4", "1 of 3", "1 of 2", "1 of 1", "0 of 0"]);
 });
+
+test("the backlog of locks counts only their proposals, and none that a lost leader had", () => {
+  const proposals = new Proposals();
+  const add = (id: number, isForLock: boolean) => proposals.add({ ...pending(id, 1), isForLock });
+  add(1, true);
+  proposals.leaderLost();
+  add(2, false);
+  add(3, true);
+  const counts = [1n, 2n, 3n].map((id) => proposals.take(id) && proposals.lockBacklog);
+  assert.deepEqual(counts, [1, 1, 0]);
+});

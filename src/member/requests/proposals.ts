@@ -30,6 +30,8 @@ export type Pending = {
   readonly bytes: number;
   readonly started: number;
   readonly deadline: number;
+  /** True for a write of a lock or an election. */
+  readonly isForLock?: boolean;
 };
 
 export class Proposals {
@@ -45,6 +47,7 @@ export class Proposals {
   /** The proposals up to this id went to a leader that is gone, and `#stranded` of them are still pending. */
   #strandedId = 0n;
   #stranded = 0;
+  #lockBacklog = 0;
 
   get size(): number {
     return this.#pending.size;
@@ -59,6 +62,11 @@ export class Proposals {
     return this.#pending.size - this.#stranded;
   }
 
+  /** The part of the backlog that locks and elections have proposed. */
+  get lockBacklog(): number {
+    return this.#lockBacklog;
+  }
+
   /**
    * Call when the leader is lost or replaced. What it had is mostly lost, and must hold up no new write. The callers still
    * wait, because any of those entries may yet be committed.
@@ -66,6 +74,7 @@ export class Proposals {
   leaderLost(): void {
     this.#strandedId = this.#newestId;
     this.#stranded = this.#pending.size;
+    this.#lockBacklog = 0;
     this.wereStranded.emit();
   }
 
@@ -80,6 +89,7 @@ export class Proposals {
     this.#firstDeadline = Math.min(this.#firstDeadline, pending.deadline);
     this.#pending.set(lowBits(pending.id), pending);
     this.#bytes += pending.bytes;
+    if (pending.isForLock) this.#lockBacklog++;
   }
 
   /** Whether a caller here waits for the result of this proposal. */
@@ -98,6 +108,7 @@ export class Proposals {
     this.#pending.delete(key);
     this.#bytes -= pending.bytes;
     if (this.#stranded > 0 && id <= this.#strandedId) this.#stranded--;
+    else if (pending.isForLock) this.#lockBacklog--;
     return pending;
   }
 

@@ -48,7 +48,7 @@ export class Divert implements Stage {
     return (request) => {
       const { call } = request;
       const { refusal, failure } = conditions;
-      if (failure === undefined || call.isCleanup === true) return undefined;
+      if (failure === undefined || call.inner === "cleanup") return undefined;
       if (refusal === undefined)
         return path === RANGE && isHealthCheck(request) ? unhealthy(failure) : undefined;
       return isWrite && isClientV3(call) ? NO_CONNECTION : refusal;

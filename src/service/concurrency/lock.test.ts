@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CANNOT_KEEP_UP, isEtcdError, NO_CONNECTION } from "../../base/errors.ts";
+import { putRequest } from "../../sim/client.ts";
 import type { ProcessClock } from "../../sim/clock.ts";
 import { Serving } from "../../sim/testing/member.ts";
 import {
@@ -14,6 +15,7 @@ import {
   encodeLeaseGrantRequest,
   encodeLeaseLeasesRequest,
   encodeLeaseRevokeRequest,
+  encodePutRequest,
   encodeRangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
@@ -259,6 +261,29 @@ test("the transactions of many locks are spread over several turns, and none is 
   assert.ok(proposals.size > 0 && proposals.size < 20, `${proposals.size} proposals in one turn`);
   for (const [i, call] of calls.entries()) assert.equal(await locked(serving, call), `n${i}/1`);
 });
+
+const WRITES = {
+  put: ["KV/Put", encodePutRequest(putRequest("k", "v"))],
+  unlock: [UNLOCK, encodeUnlockRequest({ key: NAME })],
+} as const;
+
+for (const [flood, other, backlogMax] of [
+  ["unlock", "put", 1500],
+  ["put", "unlock", 3000],
+] as const) {
+  test(`while a flood of ${flood}s waits for the backlog, one ${other} is proposed at once`, async () => {
+    const serving = await Serving.start();
+    const { proposals } = serving.machine.member.replica;
+    const begin = (kind: keyof typeof WRITES): LocalCall => serving.begin(WRITES[kind][0], WRITES[kind][1]);
+    // The simulated clock does not advance, so nothing is committed.
+    for (let n = 0; n < 3100; n++) begin(flood);
+    await new Promise(setImmediate);
+    const before = proposals.size;
+    begin(other);
+    await new Promise(setImmediate);
+    assert.deepEqual([proposals.size - before, before], [1, backlogMax]);
+  });
+}
 
 for (const [name, begin] of [
   ["lock", lock],
