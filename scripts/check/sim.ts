@@ -68,10 +68,10 @@ async function simulateSeed(task: Task): Promise<Report> {
   };
 }
 
-async function backlogResult({ seed, log }: Task): Promise<SimulationResult> {
+async function backlogResult({ seed, mixed, log }: Task): Promise<SimulationResult> {
   // Imported late, because no other mode needs the peer network.
   const { simulateBacklog } = await import("./backlog/backlog.ts");
-  const { plan, violations, summary } = await simulateBacklog(seed, log ? console.log : undefined);
+  const { plan, violations, summary } = await simulateBacklog(seed, mixed, log ? console.log : undefined);
   const drawn = [`outages: ${plan.outage}`, ...plan.kinds.map((kind) => `waiters: ${kind}`)];
   const calls = 5 * plan.clients * plan.kinds.length;
   return {

@@ -14,22 +14,28 @@ const ETCD_SALT = 0x0e7cd000;
 /** Unless it is told otherwise, one cluster in this many is mixed. */
 const MIXED_EVERY = 3;
 
+/** Whether a cluster has members that behave like etcd. "drawn" leaves that to the seed. */
+export type Mixed = boolean | "drawn";
+
+export function isMixed(seed: number, mixed: Mixed): boolean {
+  return mixed === "drawn" ? new SeededRandom(seed ^ ETCD_SALT).once(MIXED_EVERY) : mixed;
+}
+
 export function likeEtcd({ memory: _, ...options }: MemberOptions): MemberOptions {
   return { ...options, imitatesEtcd: true, scrubMillis: 0 };
 }
 
 /**
  * Returns the function that is called for each member in turn, also for those that are added later, and makes some of
- * them behave like etcd. A mixed cluster begins with members of both kinds. If `isMixed` is undefined, the seed decides.
+ * them behave like etcd. A mixed cluster begins with members of both kinds.
  */
 export function drawEtcdMembers(
   seed: number,
   members: number,
-  isMixed: boolean | undefined,
+  mixed: Mixed,
 ): (options: MemberOptions) => MemberOptions {
-  const random = new SeededRandom(seed ^ ETCD_SALT);
-  const isDrawn = random.once(MIXED_EVERY);
-  if (members < 2 || !(isMixed ?? isDrawn)) return (options) => options;
+  if (members < 2 || !isMixed(seed, mixed)) return (options) => options;
+  const random = new SeededRandom(~seed ^ ETCD_SALT);
   // Mostly a minority runs etcd, because only then can Cairn's rules decide an election.
   const count = random.once(3) ? random.between(1, members - 1) : random.between(1, members >> 1);
   const first = random.below(members);

@@ -44,7 +44,7 @@ import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
 import { PROCESS_IS_DEAD } from "./disk.ts";
-import { drawEtcdMembers } from "./etcd-member.ts";
+import { drawEtcdMembers, type Mixed } from "./etcd-member.ts";
 import { damageTogether } from "./fault/damage.ts";
 import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
@@ -83,8 +83,8 @@ export type SimulationOptions = {
   readonly degraded?: boolean;
   /** In a cluster on Raft, a short history is followed by faults that stay, under which the cluster must work. */
   readonly liveness?: boolean;
-  /** Whether some members of a cluster on Raft behave like etcd; "drawn" leaves that to the seed. None do by default. */
-  readonly mixed?: boolean | "drawn";
+  /** Only for a cluster on Raft; false by default. */
+  readonly mixed?: Mixed;
   /** Receives the members' log lines and the injected damage. */
   readonly log?: ((line: string) => void) | undefined;
   readonly digest: Digest;
@@ -211,12 +211,7 @@ class Simulation {
       isJournal: journal !== undefined,
       clockRateMax: 1 + drift,
     });
-    const { mixed = false } = options;
-    const kindOf = drawEtcdMembers(
-      options.seed,
-      journal ? 1 : members,
-      mixed === "drawn" ? undefined : mixed,
-    );
+    const kindOf = drawEtcdMembers(options.seed, journal ? 1 : members, options.mixed ?? false);
     const withMemory = (member: MemberOptions): MemberOptions =>
       hasMemoryFaults ? { ...member, memory: { ...AMPLE_MEMORY } } : member;
     // A copy starts on a damaged or salvaged directory, outside of the cluster's history.

@@ -1,6 +1,7 @@
 // `npm run sim -- --backlog`: plays a seed's outage with N and with 4 N waiting clients, and checks the rules for waiting
 // work (docs/limits.md). It judges by counted steps and virtual time, never by a real clock.
 import { BATCH_ENTRIES_MAX } from "../../../src/member/journal/proposal-queue.ts";
+import type { Mixed } from "../../../src/sim/etcd-member.ts";
 import { FULL_TURN_MILLIS, STEP_MILLIS } from "./event-loop.ts";
 import { describe, drawPlan, type Plan } from "./plan.ts";
 import { type Recovery, recover } from "./recovery.ts";
@@ -28,8 +29,8 @@ export type BacklogResult = {
   readonly summary: string;
 };
 
-export async function simulateBacklog(seed: number, log?: Log): Promise<BacklogResult> {
-  const plan = drawPlan(seed);
+export async function simulateBacklog(seed: number, mixed: Mixed, log?: Log): Promise<BacklogResult> {
+  const plan = drawPlan(seed, mixed);
   const small = await recover(plan, plan.clients, log);
   const large = await recover(plan, 4 * plan.clients, log);
   const broken = [

@@ -14,6 +14,7 @@ import { MemorySocket, systemError } from "../../../src/server/peer/testing/memo
 import { NO_TLS } from "../../../src/server/peer/testing/no-tls.ts";
 import { VirtualTime } from "../../../src/server/peer/testing/virtual-time.ts";
 import type { SimClock } from "../../../src/sim/clock.ts";
+import { drawEtcdMembers } from "../../../src/sim/etcd-member.ts";
 import { SimDatabase } from "../../../src/sim/journal/database.ts";
 import { Machine, SIM_MEMBER_OPTIONS } from "../../../src/sim/machine.ts";
 import { SimNetwork } from "../../../src/sim/network.ts";
@@ -31,6 +32,8 @@ export type ClusterSettings = {
   readonly seed: number;
   readonly members: number;
   readonly journal: boolean;
+  /** Whether some members behave like etcd. */
+  readonly isMixed: boolean;
   readonly log: ((line: string) => void) | undefined;
 };
 
@@ -54,7 +57,7 @@ export class CountedCluster {
   readonly #processes = new Map<string, Process>();
   #restoreTime = async (): Promise<void> => {};
 
-  constructor({ seed, members, journal, log }: ClusterSettings) {
+  constructor({ seed, members, journal, isMixed, log }: ClusterSettings) {
     const after = (restore: () => Promise<void>): void => {
       this.#restoreTime = restore;
     };
@@ -70,11 +73,12 @@ export class CountedCluster {
     const authentication = { ...SIM_MEMBER_OPTIONS.authentication, tokenTtlMillis: TOKEN_TTL_MILLIS };
     // A checkpoint that only the larger crowd causes would look like a growth of the work.
     const settings = { ...SIM_MEMBER_OPTIONS, authentication, checkpointEntries: 1_000_000 };
+    const kindOf = drawEtcdMembers(seed, members, isMixed);
     this.machines = clusterOptions(settings, members, nodeDigest()).map(
       (member, n) =>
         new Machine({
           clock,
-          member,
+          member: kindOf(member),
           random: random.fork(),
           digest: nodeDigest(),
           logLimits: { ...LOG_LIMITS, segmentBytesFirst: 1 << 20, reserveBytes: 16 << 10 },

@@ -1,4 +1,5 @@
 // What a seed draws: an outage, the crowd that waits for its end, and when that crowd arrives.
+import { isMixed, type Mixed } from "../../../src/sim/etcd-member.ts";
 import type { Machine } from "../../../src/sim/machine.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { HABITS, type Habit } from "./client.ts";
@@ -53,6 +54,8 @@ export type Plan = {
   readonly seed: number;
   readonly members: number;
   readonly journal: boolean;
+  /** Whether some members behave like etcd. The crowd's member never does. */
+  readonly isMixed: boolean;
   readonly outage: OutageKind;
   readonly outageMillis: number;
   readonly kinds: readonly WaiterKind[];
@@ -67,6 +70,7 @@ export type Plan = {
 const USUAL = {
   members: 3,
   journal: false,
+  isMixed: false,
   outageMillis: 3000,
   clients: 400,
   habit: "wait",
@@ -99,7 +103,13 @@ const FIRST_PLANS: readonly Omit<Plan, "seed">[] = [
   { ...USUAL, outage: "lost quorum", kinds: ["lists"], habit: "leave" },
 ];
 
-export function drawPlan(seed: number): Plan {
+export function drawPlan(seed: number, mixed: Mixed): Plan {
+  const plan = drawOutage(seed);
+  const mayMix = plan.members > 1 && !plan.journal && (mixed === true || seed > FIRST_PLANS.length);
+  return { ...plan, isMixed: mayMix && isMixed(seed, mixed) };
+}
+
+function drawOutage(seed: number): Plan {
   const first = FIRST_PLANS[seed - 1];
   if (first !== undefined) return { ...first, seed };
   const random = new SeededRandom(seed);
@@ -109,6 +119,7 @@ export function drawPlan(seed: number): Plan {
   const forwardsReads = kinds.includes("read index requests");
   const plan = {
     seed,
+    isMixed: false,
     // Among three members, the leader and the sender of a read index request are a quorum, so the request never waits.
     members: forwardsReads ? 5 : 3,
     journal: random.once(6) && !forwardsReads && outage !== "lost quorum",
@@ -129,7 +140,7 @@ export function describe(plan: Plan): string {
   const { outage, outageMillis, clients, kinds, isAtLeader, arrival, habit } = plan;
   const home = plan.members === 1 ? "the only member" : isAtLeader ? "the leader" : "a follower";
   return (
-    `${outage} for ${outageMillis / 1000} s${plan.journal ? " on a journal" : ""}; ${clients} and ${4 * clients} ` +
+    `${outage} for ${outageMillis / 1000} s${plan.journal ? " on a journal" : ""}${plan.isMixed ? " beside etcd" : ""}; ${clients} and ${4 * clients} ` +
     `${kinds.join(" and ")} reach ${home} ${arrival}; their clients ${habit}`
   );
 }

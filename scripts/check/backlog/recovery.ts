@@ -43,8 +43,15 @@ async function start(cluster: CountedCluster, plan: Plan): Promise<Site> {
   const { machines, stepper } = cluster;
   for (const machine of machines) await stepper.finish("a start", machine.start(), PATIENCE_MILLIS);
   await stepper.until(() => machines.every((machine) => cluster.leaderOf(machine)), PATIENCE_MILLIS);
+  const cairn = machines.filter(({ imitatesEtcd }) => !imitatesEtcd);
+  const findHome = () => cairn.find((machine) => machine.leadsTerm > 0 === plan.isAtLeader);
+  if (findHome() === undefined) {
+    const leader = cluster.leaderOf(machines[0]!)!;
+    const next = (plan.isAtLeader ? cairn : machines).find((machine) => machine !== leader)!;
+    leader.member.replica.engine.transferLeader(next.id);
+  }
   await stepper.pass(1000);
-  return { cluster, home: machines.find((machine) => machine.leadsTerm > 0 === plan.isAtLeader)! };
+  return { cluster, home: findHome()! };
 }
 
 class Crowd {
