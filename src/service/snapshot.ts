@@ -10,7 +10,9 @@ import { humanBytes } from "../base/go/human-bytes.ts";
 import { READ_ABORTED } from "../member/reads/long-reads.ts";
 import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
+import type { Callers } from "../member/requests/callers.ts";
 import { type Backup, openBackup, type StoppedState } from "../member/snapshot/backup.ts";
+import { REPLAY_TIME } from "../member/snapshot/replayer.ts";
 import { lastStrandedIndex, survivorState } from "../member/snapshot/survivor-state.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
@@ -52,6 +54,7 @@ const PREFIX_BYTES = 5;
 /** The parts of a member that a backup needs. */
 type BackupParts = {
   readonly replica: Replica;
+  readonly callers: Pick<Callers, "mayAdminister" | "mayAdministerReplayed" | "tokenOf">;
   readonly digest: Pick<Digest, "sha256Stream">;
   readonly random: (bound: number) => number;
 };
@@ -68,7 +71,13 @@ export class Snapshots {
     this.#parts = parts;
   }
 
+  /** The call may have waited since its permission was checked, so it is checked again for the state that is sent. */
   send(call: ServerCall): void {
+    const refused = this.#parts.callers.mayAdminister(call);
+    if (refused !== undefined) {
+      call.fail(refused);
+      return;
+    }
     // A client that requires a leader, such as a continuous backup, gets only committed entries.
     const lastIndex = wantsLeader(call) ? undefined : lastStrandedIndex(this.#parts.replica);
     if (lastIndex === undefined) this.#stream(call, undefined);
@@ -77,7 +86,7 @@ export class Snapshots {
   }
 
   async #sendCopy(call: ServerCall, lastIndex: Index): Promise<void> {
-    const { replica, random } = this.#parts;
+    const { replica } = this.#parts;
     const fields = { "applied-index": replica.engine.appliedIndex, "last-index": lastIndex };
     const unpin = replica.log.pin();
     this.#hasCopy = true;
@@ -85,7 +94,7 @@ export class Snapshots {
       this.#hasCopy = false;
       unpin();
     };
-    const state = await survivorState(replica, lastIndex, random(2 ** 31)).catch((error: unknown) => {
+    const state = await this.#permittedCopy(call, lastIndex).catch((error: unknown) => {
       if (!call.done) call.fail(replica.stopped ? errors.stopped : copyError(error));
       return undefined;
     });
@@ -96,6 +105,27 @@ export class Snapshots {
     }
     replica.logger.warn("the snapshot includes uncommitted entries that may have been acknowledged", fields);
     this.#stream(call, { state, release });
+  }
+
+  /**
+   * Fails the call unless the copy permits it too. The copy's entries may never be committed, so they can withdraw a
+   * permission, but cannot grant one.
+   */
+  async #permittedCopy(call: ServerCall, lastIndex: Index): Promise<StoppedState | undefined> {
+    const { replica, callers, random } = this.#parts;
+    const state = await survivorState(replica, lastIndex, random(2 ** 31), callers.tokenOf(call));
+    if (state === undefined) return undefined;
+    const refused = await callers.mayAdministerReplayed(call, state.tables.access, REPLAY_TIME);
+    if (refused === undefined) return state;
+    replica.logger.warn(
+      "refused a snapshot, because the newest entries of the log do not permit its caller",
+      {
+        error: refused.message,
+        advice: "call as a user with the root role; or stop this member, and see docs/quorum-loss.md",
+      },
+    );
+    if (!call.done) call.fail(refused);
+    return undefined;
   }
 
   #stream(call: ServerCall, copy: Copy | undefined): void {

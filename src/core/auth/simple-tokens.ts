@@ -49,6 +49,13 @@ export class SimpleTokens {
     return token.user;
   }
 
+  /** Gives one token, if it is known, to a copy of the state. */
+  copyTo(copy: SimpleTokens, text: string): void {
+    const index = tokenIndex(text);
+    const token = index === undefined ? undefined : this.#tokens.get(index);
+    if (token !== undefined) copy.#tokens.set(index!, { ...token });
+  }
+
   /** Drops the tokens of a user that was deleted or has a new password. */
   revoke(user: string): void {
     for (const [index, token] of this.#tokens) if (token.user === user) this.#tokens.delete(index);

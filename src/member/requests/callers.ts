@@ -88,6 +88,23 @@ export class Callers {
     return this.#access.enabled ? this.#access.mayAdminister(this.of(call)) : undefined;
   }
 
+  /**
+   * Like `mayAdminister`, by the users, roles and tokens of a state that was replayed beyond the member's. Authentication may
+   * be enabled only there, so the caller is identified again. `now` is the time by which that state's tokens expire.
+   */
+  async mayAdministerReplayed(
+    call: ServerCall,
+    access: AccessControl,
+    now: number,
+  ): Promise<EtcdError | undefined> {
+    if (!access.enabled) return undefined;
+    const [token, signed] = [tokenOf(call), this.#signed];
+    if (token === undefined) return access.mayAdminister(this.#byCertificate(call));
+    if (signed === undefined) return access.mayAdminister(this.#ofSimpleToken(token, access, now));
+    const caller = await new Promise<Caller>((resolve) => signed.verify(token, resolve));
+    return access.mayAdminister(this.#checked(caller, token));
+  }
+
   /** Checks a request that needs an authenticated user but no particular permission. */
   requireUser(call: ServerCall): EtcdError | undefined {
     return this.#access.enabled ? this.#access.requireUser(this.of(call)) : undefined;
@@ -161,10 +178,9 @@ export class Callers {
     return this.#checked(this.#signed.known(token) ?? call.caller ?? INVALID, token);
   }
 
-  #ofSimpleToken(token: string): Caller {
-    const { clock, options } = this.#replica;
-    const { tokens, store } = this.#access;
-    const name = options.authentication.tokens === "none" ? undefined : tokens.userOf(token, clock.now());
+  #ofSimpleToken(token: string, { tokens, store } = this.#access, now = this.#replica.clock.now()): Caller {
+    const { options } = this.#replica;
+    const name = options.authentication.tokens === "none" ? undefined : tokens.userOf(token, now);
     if (name === undefined) return this.#checked(INVALID, token);
     return { name, revision: store.revision, refusal: undefined, expiresAt: Number.POSITIVE_INFINITY };
   }

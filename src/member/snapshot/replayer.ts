@@ -11,6 +11,9 @@ import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import type { Tables } from "../checkpoint/tables.ts";
 import { replayMemberChange } from "../membership/member-change.ts";
 
+/** The time at which all entries are replayed, so that nothing expires meanwhile. */
+export const REPLAY_TIME = 0;
+
 export function replayContext(tables: Tables, store: Store, reader: ValueReader): ApplyContext {
   return {
     ...tables,
@@ -37,6 +40,6 @@ export function replayer(
     const { term, index, type } = entry;
     if (type !== EntryType.Normal) return replayMemberChange(tables.membership, entry);
     const data = convertV2EntryData(entry.data);
-    if (data.length > 0) applier.apply({ term, index, data, file, offset, now: 0 });
+    if (data.length > 0) applier.apply({ term, index, data, file, offset, now: REPLAY_TIME });
   };
 }

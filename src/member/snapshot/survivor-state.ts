@@ -34,17 +34,20 @@ export function lastStrandedIndex({ engine, appliedWaits, log }: Parts): Index |
 
 /**
  * Returns the state after entry `lastIndex`, or undefined if the member finds a leader meanwhile. The caller must pin the
- * log's files first. Rejects if an entry cannot be read or applied.
+ * log's files first. Rejects if an entry cannot be read or applied. The state knows the client's simple `token`, unless an
+ * entry has revoked it.
  */
 export async function survivorState(
   parts: Parts,
   lastIndex: Index,
   seed: number,
+  token: string | undefined,
 ): Promise<StoppedState | undefined> {
   const { engine, log, reader } = parts;
   const lastTerm = Number(log.raft.term(lastIndex));
   const first = engine.appliedIndex + 1;
   const { tables, store } = await copyState(parts, seed);
+  if (token !== undefined) parts.applyContext.access.tokens.copyTo(tables.access.tokens, token);
   const apply = replayer(tables, store, reader);
   const step = (index: Index): boolean => {
     if (lastStrandedIndex(parts) === undefined || log.raft.term(lastIndex) !== lastTerm) return false;
