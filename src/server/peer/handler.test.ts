@@ -112,6 +112,15 @@ test("a single message is accepted, or rejected with the reason", async (t) => {
   assert.equal(member.messages.length, 1);
 });
 
+test("a member that stops accepts no message, so that its peers count one disconnection", async (t) => {
+  const network = new MemoryNetwork(t);
+  const member = network.member(0xbn);
+  const heartbeat = message(MessageType.MsgHeartbeat, { localId: memberId(0xan) } as TestMember, member);
+  await member.network.transport.close();
+  const reply = await network.call(member, "POST", "/raft", FROM_A, encodeMessage(messageToWire(heartbeat)));
+  checks(reply, 500, "error processing raft message\n");
+});
+
 test("snapshots with an invalid, truncated or oversized message or a corrupt body are rejected", async (t) => {
   const network = new MemoryNetwork(t);
   const member = network.member(0xbn);

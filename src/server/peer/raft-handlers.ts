@@ -83,6 +83,13 @@ export async function handlePipeline(
     sendError(response, 400, "error unmarshalling raft message");
     return;
   }
+  // A member that stops keeps listening during its last checkpoint, but refuses streams. If it accepted a message, the
+  // sender would count it as connected, and as disconnected again at the next dial.
+  if (host.transport.isClosed) {
+    response.setHeader("Connection", "close");
+    sendError(response, 500, "error processing raft message");
+    return;
+  }
   host.metrics.received(message.from, body.length);
   recordMessage(host, request, message);
   const refused = receiveChecked(host.receiver, host.introduction, host.logger, message);

@@ -16,6 +16,10 @@ export class HttpTransport implements Transport {
   #context: PeerContext | undefined = undefined;
   #closed = false;
 
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
   /** Called when the member exists: dials the peers. */
   start(context: PeerContext): void {
     this.#context = context;
