@@ -38,6 +38,7 @@ import { PeerReports } from "./network/peer-reports.ts";
 import { Peers } from "./network/peers.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import { Callers } from "./requests/callers.ts";
+import { countFailure } from "./requests/proposals.ts";
 import { AlarmRaiser, type Headroom } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
@@ -116,9 +117,8 @@ export class Member implements EngineEvents {
   #peers: Peers | undefined;
   /** When the current leader was elected. */
   #leaderSince = 0;
-  /** The leader at the last change of role, and the last one that was not 0. */
+  /** The leader at the last change of role. */
   #leader = 0n;
-  #lastLeader = 0n;
   #replication: Replication | undefined;
 
   constructor(parts: MemberParts) {
@@ -275,11 +275,9 @@ export class Member implements EngineEvents {
     const { engine, counters, clock, proposals } = this.replica;
     // Proposals made without a leader are held for the next one, and remain its backlog.
     if (this.#leader !== 0n && this.#leader !== engine.leader) proposals.leaderLost();
+    // As in etcd, the same leader counts again after a time without one.
+    if (engine.leader !== this.#leader && engine.leader !== 0n) counters.leaderChanges++;
     this.#leader = engine.leader;
-    if (engine.leader !== this.#lastLeader && engine.leader !== 0n) {
-      counters.leaderChanges++;
-      this.#lastLeader = engine.leader;
-    }
     if (engine.leader !== 0n) this.#leaderSince = clock.now();
     if (!engine.isLeader) this.leadershipProved(false);
   }
@@ -346,12 +344,10 @@ export class Member implements EngineEvents {
    * event.
    */
   #sweep(): void {
-    const { clock, proposals, appliedWaits, counters, timings, store } = this.replica;
+    const { clock, proposals, appliedWaits, store } = this.replica;
     const now = clock.now();
-    for (const { type, started } of proposals.expire(now, (began) => this.#timeoutReason(began))) {
-      counters.proposalsFailed++;
-      if (type !== "") timings.requests.observe(type, false, (now - started) / 1000);
-    }
+    for (const pending of proposals.expire(now, (began) => this.#timeoutReason(began)))
+      countFailure(this.replica, pending);
     appliedWaits.expire(now);
     this.#started.guard?.poll(now);
     this.leases.tick();

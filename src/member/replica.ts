@@ -34,7 +34,7 @@ import { OwnDamage } from "./reads/own-damage.ts";
 import { PacedWork } from "./reads/paced-work.ts";
 import { retryLater } from "./reads/retry-later.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./requests/applied-waits.ts";
-import { Proposals, type Waiter } from "./requests/proposals.ts";
+import { countFailure, Proposals, type Waiter } from "./requests/proposals.ts";
 import { encodeRequest, type RequestField, requestName } from "./requests/request.ts";
 
 type Proposer = Caller | "member" | "leader";
@@ -244,7 +244,8 @@ export class Replica {
     const isWithdrawn = call !== undefined && engine.holdsProposals ? this.#withdrawal(id, call) : undefined;
     const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data, isWithdrawn);
     if (refused !== undefined) {
-      this.counters.proposalsFailed++;
+      // etcd does not propose the decisions of a leader that is in doubt, so they do not count as failed.
+      if (by !== "leader") this.counters.proposalsFailed++;
       waiter.failed(refused);
       return;
     }
@@ -255,14 +256,16 @@ export class Replica {
     const observer = call?.observer;
     const type = requestName(field);
     const isForLock = call?.inner !== undefined;
-    proposals.add({ id, waiter, observer, type, bytes: data.length, started, deadline, isForLock });
+    proposals.add({ id, waiter, observer, call, type, bytes: data.length, started, deadline, isForLock });
     observer?.proposed();
   }
 
   #withdrawal(id: RequestId, call: Origin): () => boolean {
     return () => {
       if (call.done !== true) return false;
-      this.proposals.take(id)?.waiter.failed(errors.canceled);
+      const pending = this.proposals.take(id);
+      if (pending !== undefined) countFailure(this, pending);
+      pending?.waiter.failed(errors.canceled);
       return true;
     };
   }

@@ -208,10 +208,13 @@ export class ApplyLoop {
    */
   #sendReplies(now: number): void {
     const replies = this.#replies;
-    const { requests } = this.#replica.timings;
+    const { timings, counters } = this.#replica;
+    const { requests } = timings;
     for (let i = 0; i < replies.length; i++) {
       const { pending, result } = replies[i]!;
       if (pending.type !== "") requests.observe(pending.type, true, (now - pending.started) / 1000);
+      // etcd counts a proposal as failed when its client stops waiting, whatever becomes of the entry.
+      if (pending.call?.done === true) counters.proposalsFailed++;
       pending.waiter.applied(result);
     }
     replies.length = 0;

@@ -220,7 +220,11 @@ export class RaftEngine implements Engine {
       onTick: (ticks) => this.#ticked(ticks),
       onPaused: options.onPaused,
       confirmedAt: () => this.#responses.confirmedAt,
-      onHeartbeatLate: () => counters.heartbeatsLate++,
+      // etcd counts the heartbeat to each of the other members.
+      onHeartbeatLate: () => {
+        const { voters, learners } = this.#confState;
+        counters.heartbeatsLate += voters.length + learners.length - 1;
+      },
       extendElectionTimeout: (ticks) => this.#node.extendElectionTimeout(ticks),
     });
     this.#acknowledgements = new Acknowledgements(clock, (message) => {

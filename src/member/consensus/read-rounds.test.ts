@@ -102,20 +102,21 @@ test("a read index is requested again after half a second, and either response c
   assert.equal(counts.slow, 2);
 });
 
-test("a round is repeated when the leader changes, and counted as failed unless that is the first leader", () => {
+test("a round is repeated when a leader is new or back, and counted as failed unless that is the first leader", () => {
   const { reads, asked, results, add, counts } = rounds();
   add("a");
   reads.begin(NONE);
   reads.leaderKnown(A);
   assert.equal(asked.length, 2);
+  assert.equal(counts.failed, 0);
   reads.leaderKnown(NONE);
   reads.leaderKnown(A);
-  assert.deepEqual([results, counts.failed], [[], 0]);
+  assert.deepEqual([results, counts.failed], [[], 1]);
   reads.leaderKnown(B);
   assert.deepEqual([results, asked.length], [[], 4]);
   reads.received({ index: 1, requestContext: asked[3]! }, 1);
   assert.equal(results.length, 1);
-  assert.equal(counts.failed, 1);
+  assert.equal(counts.failed, 2);
 });
 
 test("a read without a read index fails after the request timeout", () => {
@@ -214,8 +215,8 @@ test("a read fails at its deadline in every stage, and is then forgotten", () =>
   assert.deepEqual(results, ["younger"]);
 });
 
-test("a round goes on for its younger reads when the oldest one times out", () => {
-  const { clock, reads, asked, results, add } = rounds();
+test("a round goes on for its younger reads when the oldest one times out, and is not counted as slow", () => {
+  const { clock, reads, asked, results, add, counts } = rounds();
   add("old");
   pass(clock, 1);
   add("young");
@@ -224,6 +225,7 @@ test("a round goes on for its younger reads when the oldest one times out", () =
   reads.tick();
   reads.received({ index: 1, requestContext: asked[0]! }, 1);
   assert.deepEqual(results, ["old: etcdserver: request timed out", "young"]);
+  assert.equal(counts.slow, 0);
 });
 
 test("the lag is the time since the oldest unapplied read index arrived", () => {

@@ -30,9 +30,9 @@ export type ReadRoundsOptions = {
   readonly onLimit?: OnLimit;
   /** Requests a read index from raft. The response, if one arrives, is a read state with the same context. */
   readonly ask: (context: Uint8Array) => void;
-  /** Called when a round times out, or a response arrives after its round has ended (etcd's slow_read_indexes). */
+  /** Called when the last read of a round times out, or a response arrives after its round has ended (etcd's slow_read_indexes). */
   readonly onSlow: () => void;
-  /** Called when a round must be repeated because the leader changed (etcd's read_indexes_failed). */
+  /** Called when a round must be repeated because a leader is new or back (etcd's read_indexes_failed). */
   readonly onFailed: () => void;
 };
 
@@ -45,7 +45,7 @@ type Reader = {
 type Round = {
   readonly ids: Set<bigint>;
   readonly readers: Reader[];
-  /** The leader when the round was requested; NONE until there is one. */
+  /** The leader that was asked; NONE while there is none. */
   leader: MemberId;
   askedAt: number;
 };
@@ -68,6 +68,7 @@ export class ReadRounds {
   /** All waiting reads, in any stage. */
   #size = 0;
   #term = 0;
+  #hasHadLeader = false;
 
   constructor(options: ReadRoundsOptions) {
     this.#options = options;
@@ -100,9 +101,14 @@ export class ReadRounds {
    */
   leaderKnown(leader: MemberId): void {
     const round = this.#round;
-    if (round === undefined || leader === NONE) return;
-    if (round.leader !== NONE && round.leader !== leader) this.#options.onFailed();
+    const isFirst = !this.#hasHadLeader;
+    this.#hasHadLeader ||= leader !== NONE;
+    if (round === undefined) return;
+    const isNew = round.leader !== leader;
     round.leader = leader;
+    if (leader === NONE) return;
+    // etcd serves no read before its first leader.
+    if (isNew && !isFirst) this.#options.onFailed();
     this.#ask(round);
   }
 
@@ -204,10 +210,8 @@ export class ReadRounds {
     const round = this.#round;
     if (round !== undefined) {
       const readers = inTime(round.readers);
-      if (readers !== round.readers) {
-        this.#options.onSlow();
-        this.#round = readers.length === 0 ? undefined : { ...round, readers };
-      }
+      if (readers.length === 0) this.#options.onSlow();
+      if (readers !== round.readers) this.#round = readers.length === 0 ? undefined : { ...round, readers };
     }
     this.#confirmed = this.#confirmed
       .map((each) => ({ ...each, readers: inTime(each.readers) }))

@@ -170,7 +170,7 @@ export class Ticker {
     onTick(ticks);
   }
 
-  /** A late heartbeat is reported once, whereas etcd reports it for each follower. */
+  /** A late heartbeat is logged once, whereas etcd logs it for each follower. */
   #checkHeartbeat(): void {
     const { clock, logger, heartbeatMillis, onHeartbeatLate } = this.#options;
     const now = clock.now();

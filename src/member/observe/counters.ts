@@ -9,11 +9,12 @@ export class Counters {
   /** Counts client messages on watch streams that could not be decoded. */
   watchReceiveFailures = 0;
   keepAliveReceiveFailures = 0;
+  /** Proposals that were refused or timed out, or whose client had left before their result. */
   proposalsFailed = 0;
   slowApplies = 0;
   slowReadIndexes = 0;
   readIndexesFailed = 0;
-  /** How often this member, as the leader, sent its heartbeats too late. */
+  /** The heartbeats that this member, as the leader, sent too late: one for each follower. */
   heartbeatsLate = 0;
   leaderChanges = 0;
   leasesGranted = 0;

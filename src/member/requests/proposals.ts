@@ -7,6 +7,9 @@ import { IdTable } from "../../base/id-table.ts";
 import { Signal } from "../../base/signal.ts";
 import type { Applied } from "../../core/apply/applier.ts";
 import type { WriteObserver } from "../../ports/call.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Counters } from "../observe/counters.ts";
+import type { Timings } from "../observe/timings.ts";
 
 /** Exactly one of these methods is called, once. */
 export interface Waiter {
@@ -25,7 +28,9 @@ export type Pending = {
   readonly id: bigint;
   readonly waiter: Waiter;
   readonly observer?: WriteObserver | undefined;
-  /** etcd's name for the request. Requests with an empty name are not timed. */
+  /** The client's call, which is done once the client has left. */
+  readonly call?: { readonly done?: boolean } | undefined;
+  /** etcd's name for the request. It is empty for a membership change, which is neither timed nor counted. */
   readonly type: string;
   readonly bytes: number;
   readonly started: number;
@@ -150,6 +155,15 @@ export class Proposals {
       this.#overdue.delete(id);
     }
   }
+}
+
+type Meters = { readonly clock: Pick<Clock, "now">; readonly counters: Counters; readonly timings: Timings };
+
+/** Counts a proposal that has ended without a result. */
+export function countFailure({ clock, counters, timings }: Meters, { type, started }: Pending): void {
+  if (type === "") return;
+  counters.proposalsFailed++;
+  timings.requests.observe(type, false, (clock.now() - started) / 1000);
 }
 
 function lowBits(id: bigint): number {
