@@ -142,8 +142,12 @@ export class Member implements EngineEvents {
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
     const headroom = (): Headroom => this.health.memory?.headroom ?? "none";
-    this.alarms = new AlarmRaiser(replica, headroom, new PrefixQuotas(replica), new GrowthTracker(replica));
-    this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
+    const quotas = new PrefixQuotas(replica);
+    this.alarms = new AlarmRaiser(replica, headroom, quotas, new GrowthTracker(replica));
+    this.compaction = new Compaction(replica, () => {
+      quotas.compacted();
+      this.alarms.clearNoSpace();
+    });
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     const reports = new PeerReports(replica);
     const { cpu, recovery } = parts;

@@ -31,6 +31,8 @@ const HEAP_SHARE = 0.25;
 const SMALL_UPDATE_MEMORY = 0.75;
 /** The discount for Store.keptTombstones. It is limited to this share of the index, because their memory is still in use. */
 const KEPT_SHARE_MAX = 0.2;
+/** Kept tombstones that no compaction can free yet fill the quota only up to this share. */
+const KEPT_FILL_MAX = 0.8;
 
 type Data = {
   readonly store: Pick<Store, "memoryBytes" | "rows" | "keptTombstones" | "heapBytes">;
@@ -53,8 +55,34 @@ export type MemoryUse = { readonly indexBytes: number; readonly heapBytes: numbe
 
 export function memoryUseOf({ store, lessor }: Omit<Data, "options">): MemoryUse {
   const heapBytes = store.heapBytes + lessor.heapBytes;
-  const keptShare = Math.min(KEPT_SHARE_MAX, store.keptTombstones / (store.rows || 1));
-  return { indexBytes: (1 - keptShare) * store.memoryBytes + HEAP_WEIGHT * heapBytes, heapBytes };
+  const discount = Math.min(KEPT_SHARE_MAX, store.keptTombstones.count / (store.rows || 1));
+  return { indexBytes: (1 - discount) * store.memoryBytes + HEAP_WEIGHT * heapBytes, heapBytes };
+}
+
+/** `indexBytes` at the end of a compaction, and what it would have been without the share of Store.keptTombstones. */
+export type CompactedUse = { readonly indexBytes: number; readonly otherBytes: number };
+
+export function compactedUseOf(data: Omit<Data, "options">): CompactedUse {
+  const { indexBytes, heapBytes } = memoryUseOf(data);
+  const { keptTombstones, memoryBytes } = data.store;
+  return { indexBytes, otherBytes: (1 - keptTombstones.share) * memoryBytes + HEAP_WEIGHT * heapBytes };
+}
+
+/**
+ * The use by which writes are admitted and NOSPACE is raised. Only a compaction after another write frees the tombstones of
+ * the compacted revision, so they must never be the reason why no write is admitted. The discount is fixed when the
+ * compaction ends, which limits how far the index can grow beyond what the process has held then.
+ */
+export function chargedUseOf(
+  data: Omit<Data, "options">,
+  compacted: CompactedUse | undefined,
+  { limitBytes }: ProcessMemory,
+): MemoryUse {
+  const use = memoryUseOf(data);
+  if (compacted === undefined) return use;
+  const { indexBytes, otherBytes } = compacted;
+  const discount = indexBytes - Math.max(otherBytes, KEPT_FILL_MAX * memoryQuotaBytes(limitBytes));
+  return discount <= 0 ? use : { ...use, indexBytes: Math.max(0, use.indexBytes - discount) };
 }
 
 /** The share of the memory quota that `use` takes under these limits. */

@@ -39,7 +39,7 @@ export function databaseBytes({ store, lessor }: Database): number {
   return (
     TABLES_BYTES +
     store.liveBytes +
-    (store.rows - store.keptTombstones) * ROW_BYTES +
+    Math.max(0, store.rows - store.keptTombstones.count) * ROW_BYTES +
     lessor.size * LEASE_BYTES
   );
 }

@@ -8,6 +8,7 @@ import type { KeyId } from "./key-entry.ts";
 import { KeyPacker } from "./key-packer.ts";
 import { CompactionHashes, KeyValueHasher } from "./key-value-hash.ts";
 import { Pins } from "./pins.ts";
+import { MEMORY_BYTES } from "./prefix-sizes.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, ROW_WORDS } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
 
@@ -25,6 +26,13 @@ type Job = {
   readonly hasher: KeyValueHasher | undefined;
 };
 
+/** The tombstones of the compacted revision itself, which a watch from that revision still gets. */
+export type KeptTombstones = {
+  readonly count: number;
+  /** Their estimated share of the index, if there was no later revision at which to compact again. Otherwise 0. */
+  readonly share: number;
+};
+
 export class Compactor {
   readonly pins = new Pins();
   readonly hashes = new CompactionHashes();
@@ -39,9 +47,13 @@ export class Compactor {
   /** The rows that the newest pass has kept because of pins, and the bytes of their keys and values. */
   pinnedRows = 0;
   pinnedBytes = 0;
-  /** The tombstones of the compacted revision itself, as of the last complete pass, and of the current one. */
-  keptTombstones = 0;
+  /** As of the last complete pass. */
+  kept: KeptTombstones = { count: 0, share: 0 };
+  /** The tombstones that the current pass has kept. */
   #tombstonesSeen = 0;
+  /** The estimated memory of the rows that the current pass has kept, and of the tombstones among them. */
+  #bytesSeen = 0;
+  #tombstoneBytesSeen = 0;
   readonly #tables: Tables;
   readonly #view: SlotView;
   readonly #packer: KeyPacker;
@@ -143,6 +155,8 @@ export class Compactor {
     this.#row = 0;
     this.#leftover = false;
     this.#tombstonesSeen = 0;
+    this.#bytesSeen = 0;
+    this.#tombstoneBytesSeen = 0;
     this.pinnedRows = 0;
     this.pinnedBytes = 0;
     this.#releasesSeen = this.pins.releases;
@@ -192,8 +206,10 @@ export class Compactor {
       // The hasher skips rows that survive only because of a pin, since etcd would have removed them.
       cost = job.hasher.write(slot, !gone, values);
     }
-    if (tombstone && !gone) this.#tombstonesSeen++;
-    if (!gone) return cost;
+    if (!gone) {
+      this.#countKept(job, slot, tombstone);
+      return cost;
+    }
     // A tombstone must stay as long as a pin holds older rows of its key, or the deleted key would reappear.
     const held = tombstone ? rows.word(slot, PREVIOUS) !== -1 : this.pins.covers(main, nextMain);
     if (!held) return cost + (this.#tables.dropRow(slot) ? KEY_COST : 1);
@@ -201,6 +217,14 @@ export class Compactor {
     this.pinnedRows++;
     this.pinnedBytes += this.#view.keyLengthOf(slot) + rows.lengthOf(slot);
     return cost;
+  }
+
+  #countKept(job: Job, slot: Slot, tombstone: boolean): void {
+    if (tombstone) this.#tombstonesSeen++;
+    if (job.revision !== this.#tables.current) return;
+    const bytes = MEMORY_BYTES.row + MEMORY_BYTES.key + this.#view.keyLengthOf(slot);
+    this.#bytesSeen += bytes;
+    if (tombstone) this.#tombstoneBytesSeen += bytes;
   }
 
   /**
@@ -226,7 +250,9 @@ export class Compactor {
 
   #finish(job: Job): void {
     this.#job = undefined;
-    this.keptTombstones = this.#tombstonesSeen;
+    const isNewest = job.revision === this.#tables.current;
+    const share = isNewest ? this.#tombstoneBytesSeen / (this.#bytesSeen || 1) : 0;
+    this.kept = { count: this.#tombstonesSeen, share };
     this.#packer.begin();
     if (!job.compacts) return;
     this.finished = job.revision;

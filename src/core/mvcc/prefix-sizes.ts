@@ -9,7 +9,7 @@ import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, type RowTable, SUB, SUB_MA
 /** What a revision adds to the database size, besides key and value. It must not exceed what it takes in etcd's file. */
 export const ROW_BYTES = 44;
 /** The memory of a revision, and that of a key without its bytes. */
-const MEMORY_BYTES = { row: 52, key: 24 };
+export const MEMORY_BYTES = { row: 52, key: 24 };
 /** Up to this many prefixes, all figures are exact. Beyond it, the smaller half is forgotten. */
 export const PREFIXES_MAX = 1024;
 /** The rows are counted again if a figure may be too low by this share of the total. A new count is within 1/512. */

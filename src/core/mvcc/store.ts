@@ -6,7 +6,7 @@ import type { LeaseId, Revision } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { isSingleKey, type RangeEnd } from "../../base/key.ts";
 import { type Checkpoint, RunningCheckpoint } from "./checkpoint.ts";
-import { Compactor } from "./compactor.ts";
+import { Compactor, type KeptTombstones } from "./compactor.ts";
 import type {
   FileNumber,
   KeyName,
@@ -126,11 +126,11 @@ export class Store implements ReadView {
   }
 
   /**
-   * The number of tombstones at the compacted revision. As in etcd, only a later compaction removes them, and that needs
+   * The tombstones at the compacted revision. As in etcd, only a later compaction removes them, and that needs
    * another write. The quotas therefore discount them, or deleting and compacting could leave a full store full.
    */
-  get keptTombstones(): number {
-    return Math.min(this.#compactor.keptTombstones, this.rows);
+  get keptTombstones(): KeptTombstones {
+    return this.#compactor.kept;
   }
 
   /** Number of active long reads: pinned revisions and holds. */

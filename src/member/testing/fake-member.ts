@@ -93,7 +93,13 @@ export class FakeMember {
     full: false,
     raft: { lastIndex: () => this.lastIndex, bytesAfter: (_index: number) => 0 },
   };
-  readonly store = { memoryBytes: 0, heapBytes: 0, liveBytes: 0, rows: 0, keptTombstones: 0 };
+  readonly store = {
+    memoryBytes: 0,
+    heapBytes: 0,
+    liveBytes: 0,
+    rows: 0,
+    keptTombstones: { count: 0, share: 0 },
+  };
   readonly lessor = {
     heapBytes: 0,
     size: 0,

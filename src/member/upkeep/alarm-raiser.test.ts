@@ -13,7 +13,7 @@ const [OTHER_ID, REMOVED_ID] = [memberId(77n), memberId(78n)];
 
 function setup(version = "3.7.0") {
   const alarms = new Alarms();
-  const store = { liveBytes: 0, rows: 0, keptTombstones: 0 };
+  const store = { liveBytes: 0, rows: 0, keptTombstones: { count: 0, share: 0 } };
   const replica = fakeReplica({
     engine: {},
     applyContext: { alarms },
@@ -26,6 +26,7 @@ function setup(version = "3.7.0") {
     replica,
     () => "none",
     {
+      memoryCharged: 0,
       admits: () => true,
       admitsToReserve: (_, cost) => cost < 100,
       poll() {},

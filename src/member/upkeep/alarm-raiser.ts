@@ -4,7 +4,7 @@
 import type { MemberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
+import { memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
 import { mayLiftCorruptAlarm } from "../../core/apply/older-versions.ts";
 import { announcesCompaction, type StoredValues, type Write } from "../../core/apply/put-effect.ts";
 import { databaseBytes, exceedsQuota, RESERVE_SHARES } from "../../core/apply/quota.ts";
@@ -49,7 +49,7 @@ const ANNOUNCEMENTS_MAX = 100;
  */
 export type Headroom = "quorum" | "absent" | "none" | "unknown";
 
-type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "poll">;
+type Prefixes = Pick<PrefixQuotas, "admits" | "admitsToReserve" | "poll" | "memoryCharged">;
 type Growth = Pick<GrowthTracker, "alarmFields" | "poll" | "report">;
 
 export class AlarmRaiser {
@@ -197,9 +197,14 @@ export class AlarmRaiser {
     if (used >= MEMORY_STOP_SHARE && !isFreeing) this.raise(AlarmType.NoSpace);
   }
 
+  /** The used share of the memory quota, by which the alarm is raised and cleared. */
+  get memoryCharged(): number {
+    return this.#prefixes.memoryCharged;
+  }
+
   /** The used share of the memory quota, or 0 if it is reached but is no reason for an alarm. */
   get #memoryUsed(): number {
-    const used = memoryQuotaUsed(this.#replica);
+    const used = this.memoryCharged;
     if (used < 1) return used;
     const headroom = this.#headroom();
     return headroom === "none" || headroom === "absent" ? used : 0;
@@ -249,7 +254,7 @@ export class AlarmRaiser {
     if (alarm === undefined || engine.raft?.applyState === "awaitingMemory") return;
     const clearAtBytes = own === undefined ? Number.POSITIVE_INFINITY : this.#clearAtBytes;
     if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, clearAtBytes)) return;
-    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#headroom() !== "quorum") return;
+    if (this.memoryCharged > QUOTA_CLEAR_SHARE && this.#headroom() !== "quorum") return;
     logger.info(
       `space is available again; disarming the NOSPACE alarm of ${own ? "this" : "a removed"} member`,
     );

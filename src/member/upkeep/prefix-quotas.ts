@@ -3,7 +3,13 @@
 import { latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { isLeasePrefix, prefixOf, startsWith } from "../../base/key-prefix.ts";
-import { memoryQuotaBytes, memoryUseOf } from "../../core/apply/memory-quota.ts";
+import {
+  type CompactedUse,
+  chargedUseOf,
+  compactedUseOf,
+  memoryQuotaBytes,
+  quotaShare,
+} from "../../core/apply/memory-quota.ts";
 import {
   effectOf,
   putsOf,
@@ -42,6 +48,7 @@ export class PrefixQuotas {
   #polls = 0;
   #isCounting = false;
   #reserves: SharedReserve[] = [];
+  #compactedUse: CompactedUse | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -59,6 +66,19 @@ export class PrefixQuotas {
     if (prefixes.chosen.length !== this.#accounts.length)
       prefixes.choose(this.#accounts.map(({ prefix }) => prefix));
     return prefixes;
+  }
+
+  /** The share of the memory quota that counts for the alarm, and 0 if the limits are unknown. */
+  get memoryCharged(): number {
+    const { memory } = this.#parts.options;
+    return memory === undefined
+      ? 0
+      : quotaShare(chargedUseOf(this.#parts, this.#compactedUse, memory), memory);
+  }
+
+  /** Call when a compaction has nothing left to delete. */
+  compacted(): void {
+    this.#compactedUse = compactedUseOf(this.#parts);
   }
 
   /** Call it once per heartbeat. `isFull` says whether a quota alarm is raised or proposed. */
@@ -155,7 +175,7 @@ export class PrefixQuotas {
     if (this.#reserves.length === 0) {
       const storage = () => ({ used: databaseBytes(parts), quota: quotaBytes });
       const index = () => ({
-        used: memoryUseOf(parts).indexBytes,
+        used: chargedUseOf(parts, this.#compactedUse, memory!).indexBytes,
         quota: memoryQuotaBytes(memory!.limitBytes),
       });
       this.#reserves.push(new SharedReserve(parts, "bytes", storage));

@@ -3,7 +3,6 @@
 
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { CAIRN_RELEASE, SERVER_VERSION } from "../../base/version.ts";
-import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { CONDITION_NAMES } from "../../member/health/conditions.ts";
@@ -103,7 +102,7 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
 
 function registerMemory(
   metrics: MetricsRegistry,
-  { replica, health }: Member,
+  { replica, health, alarms }: Member,
   clients: HeldMemory | undefined,
 ): void {
   registerMemoryParts(metrics, () => ({
@@ -115,7 +114,7 @@ function registerMemory(
   const limit = "The memory limit of this member's cgroup, or else the memory of its host.";
   metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);
   const used = "The used share of the memory for keys, revisions and leases. At 1 the quota is reached.";
-  metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));
+  metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => alarms.memoryCharged);
   const needed =
     "The memory limit that this member needs while it is out of memory and serves no clients; else 0.";
   metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => health.memory?.neededBytes ?? 0);

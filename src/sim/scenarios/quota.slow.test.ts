@@ -2,6 +2,7 @@
 // accepted again as soon as a compaction has freed space. Method: three real members in simulated time.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import {
   CompareResult,
@@ -186,3 +187,60 @@ test("a follower that runs short of memory while no quorum reports room stops gr
   await cluster.put(leader, "new", "");
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });
+
+/** Its memory quota is the smallest, 16 MiB. */
+const LOW_LIMIT = { limitBytes: 2 ** 27, heapLimitBytes: 2 ** 30 };
+const QUOTA_KEYS = 64;
+
+/** Puts keys that take this many memory quotas, and returns false at the first refusal. */
+async function putLongKeys(cluster: Cluster, prefix: string, quotas: number): Promise<boolean> {
+  const leader = await cluster.leader();
+  for (let n = 0; n < quotas * QUOTA_KEYS; n++)
+    if (
+      (await put(cluster, leader, `${prefix}${n}`.padEnd(2 ** 24 / QUOTA_KEYS - 100, "k"), "")) !== undefined
+    )
+      return false;
+  return true;
+}
+
+for (const [members, deleted, left, canEnd] of [
+  [1, 1.4, 0, true],
+  [1, 3, 0, true],
+  [1, 1, 0.7, true],
+  [1, 1, 1.3, false],
+  [3, 1.6, 0, true],
+] as const)
+  test(`under a lowered memory limit in a cluster of ${members}, deleting ${deleted} quotas of keys beside ${left} and compacting ${canEnd ? "ends" : "leaves"} the alarm`, async () => {
+    const cluster = await started(members);
+    assert.ok((await putLongKeys(cluster, "live/", left)) && (await putLongKeys(cluster, "old/", deleted)));
+    for (const machine of cluster.machines) machine.kill();
+    for (const machine of cluster.machines)
+      machine.memberOptions = { ...machine.memberOptions, memory: LOW_LIMIT };
+    await cluster.start();
+    const leader = await cluster.leader();
+    const { replica } = leader.member;
+    const { alarms } = replica.applyContext;
+    const compact = async (): Promise<void> => {
+      const request = encodeCompactionRequest({ revision: replica.store.currentRevision, physical: true });
+      assert.equal(await errorOf(cluster, leader, "KV/Compact", request), undefined);
+      await cluster.pass(5000);
+    };
+    await cluster.until("the end of all writes", () => alarms.stopsWrites);
+    const all = encodeDeleteRangeRequest({ ...deleteRequest("old/"), rangeEnd: Buffer.from("old0") });
+    assert.equal(await errorOf(cluster, leader, "KV/DeleteRange", all), undefined);
+    await compact();
+    assert.equal(replica.store.keptTombstones.count, Math.ceil(deleted * QUOTA_KEYS), "a watch needs them");
+    assert.equal(alarms.get(0).length === 0, canEnd);
+    if (!canEnd) return;
+    for (const machine of cluster.machines) await cluster.put(machine, "new", "");
+
+    // The tombstones are still in memory, so the index must not grow by another whole quota.
+    const held = memoryQuotaUsed(replica);
+    assert.ok(!(await putLongKeys(cluster, "more/", 1)));
+    assert.ok(memoryQuotaUsed(replica) < held + 0.35);
+    const more = encodeDeleteRangeRequest({ ...deleteRequest("more/"), rangeEnd: Buffer.from("more0") });
+    assert.equal(await errorOf(cluster, leader, "KV/DeleteRange", more), undefined);
+    await compact();
+    assert.deepEqual(alarms.get(0), []);
+    assert.equal(new Set(await cluster.hashes()).size, 1);
+  });
