@@ -11,7 +11,8 @@ import {
   type Observation,
 } from "../../../src/tools/doctor/observation.ts";
 import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
-import { findSnapshots } from "../../../src/tools/host/copies/inventory.ts";
+import { searchCopies } from "../../../src/tools/host/copies/inventory.ts";
+import type { SnapshotFile } from "../../../src/tools/host/copies/search.ts";
 import { followLines } from "../../../src/tools/lab/follower.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { doctor, type Finding } from "../../../test/framework/doctor.ts";
@@ -109,7 +110,9 @@ async function nodeOf({ name, home, peerUrl, url }: Machine, site: Site): Promis
     settings: { form: "unit", path: "etcd.service" },
     directory: await directoryView(directories, directories),
     certificates: [],
-    snapshots: findSnapshots([home], directories, home),
+    snapshots: (await searchCopies({ member: directories, directories: [home], root: home })).copies.filter(
+      (one): one is SnapshotFile => !one.isDirectory,
+    ),
   };
 }
 

@@ -100,13 +100,15 @@ export function descriptors(pid: number): { readonly used: number; readonly limi
 /** Undefined if the process has exited. A frozen process was stopped by a signal or a debugger. */
 export function processState(
   pid: number,
-): { readonly isFrozen: boolean; readonly uptimeSeconds: number } | undefined {
+): Readonly<{ isFrozen: boolean; isRunnable: boolean; cpuTicks: number; uptimeSeconds: number }> | undefined {
   const stat = readText(`/proc/${pid}/stat`);
   // The fields after the name begin with the state. The twentieth is the start time, in hundredths of a second.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   if (fields.length < 20) return undefined;
   return {
     isFrozen: /^t$/i.test(fields[0]!),
+    isRunnable: fields[0] === "R",
+    cpuTicks: Number(fields[11]) + Number(fields[12]),
     uptimeSeconds: Math.max(0, uptime() - Number(fields[19]) / 100),
   };
 }

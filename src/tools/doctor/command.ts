@@ -175,9 +175,10 @@ function timeoutOf(flags: Flags): number {
 }
 
 async function withStore(looking: Promise<Observation>, flags: Flags, isHere: boolean): Promise<Observation> {
+  const read = (seen?: Observation) => readBackupStore(flags, isHere, seen).then(withoutSecrets);
   const [observation, store] = await Promise.all([
     looking,
-    readBackupStore(flags, isHere).then(withoutSecrets),
+    flags.string("store") ? read() : looking.then(read),
   ]);
   return { ...observation, ...store, gaps: [...observation.gaps, ...store.gaps] };
 }

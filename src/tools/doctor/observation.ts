@@ -7,7 +7,8 @@ import type { Mount } from "../../node/host/mounts.ts";
 import type { Growth } from "../../wire/load.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { Candidate } from "../host/copies/choice.ts";
-import type { SnapshotFile } from "../host/copies/inventory.ts";
+import type { History } from "../host/copies/history.ts";
+import type { Skipped, SnapshotFile } from "../host/copies/search.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
@@ -414,12 +415,14 @@ export type NodeView = Usage & {
   readonly log?: LogView;
   /** The log of this machine's kube-apiserver. */
   readonly apiServerLog?: LogView;
-  /** Only searched for if `directory` is not intact, or the member serves a new store. */
+  /** Not searched for while the member serves a store that is not new. */
   readonly spareCopies?: readonly Candidate[];
   /** Those of the running member, if there are spare copies to compare them with. */
-  readonly oldestRows?: Candidate["oldestRows"];
+  readonly data?: History;
   readonly deletedFile?: string;
   readonly snapshots?: readonly SnapshotFile[];
+  /** The places that may have further copies. */
+  readonly unsearched?: readonly Skipped[];
   /**
    * The directories searched for snapshots. `isNamed`: the operator named them, so missing snapshots are a
    * fault.
@@ -432,6 +435,7 @@ export type DirectoryView = Omit<Partial<DirectoryFacts>, "clusterId" | "memberI
   Pick<DirectoryFacts, keyof MemberDirectories | "condition"> & {
     /** Set if the damaged data can be salvaged. The revision, the keys and the last entry are then those of the result. */
     readonly salvage?: { readonly mayLackKeys: boolean; readonly needsLaterWrites: boolean };
+    readonly data?: History;
     /** What a member that has set its log aside, and finds no leader, has learned from the others. */
     readonly waiting?: {
       readonly why: string;

@@ -12,6 +12,8 @@ import { advisedLimitMib } from "../../core/apply/memory-quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Loss, writesKept } from "../../member/damage/salvage/loss.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
+import { SEARCH_FLAG } from "../host/copies/inventory.ts";
+import { printSearch } from "../host/copies/search.ts";
 import { type DirectoryFacts, startOnDamage, type Use } from "../host/data-directory/facts.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
@@ -53,6 +55,7 @@ const INSPECT: CommandSpec = {
       "the member's --wal-dir (default: from its process, manifest, unit or configuration file)",
     ),
     outputFlag(),
+    { ...string(SEARCH_FLAG, "used by other commands to search for copies of the data"), hidden: true },
   ],
   run,
 };
@@ -68,6 +71,7 @@ type Inspected = DirectoryFacts & {
 };
 
 async function run({ flags, args, output }: Invocation): Promise<void> {
+  if (flags.changed(SEARCH_FLAG)) return await printSearch(flags.string(SEARCH_FLAG));
   if (args.length === 0 || args.includes(""))
     throw new ExitError(Exit.BadArgs, "specify a data directory: cairn inspect DIR");
   if (args.length > 1 && flags.changed("wal-dir"))

@@ -3,7 +3,7 @@
 import { dirname } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
 import { rmSync, syncDirectory } from "../../node/guarded/files.ts";
-import { directoriesBeside } from "../host/copies/inventory.ts";
+import { directoriesBeside } from "../host/copies/search.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
 import { oldCopiesOf } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";

@@ -8,8 +8,8 @@ import { type Access, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { ELECTION_MILLIS } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
-import { candidateLines } from "../host/copies/choice.ts";
 import { clusterCopy, memberCopy } from "../host/copies/cluster.ts";
+import { copyTable } from "../host/copies/copy-table.ts";
 import { directoryCopy } from "../host/copies/directory.ts";
 import { inventoryOf } from "../host/copies/inventory.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
@@ -68,8 +68,10 @@ export async function start(procedure: Procedure): Promise<void> {
   const isChecked = !isStarted && !isJoining && !isReplica(local);
   const isBootstrap =
     invocation.flags.lookup("bootstrap") !== undefined && invocation.flags.bool("bootstrap");
-  if (isChecked && (facts.condition === "absent" || facts.condition === "empty"))
-    for (const line of candidateLines(await inventoryOf(local))) procedure.print(`Found     ${line}`);
+  if (isChecked && (facts.condition === "absent" || facts.condition === "empty")) {
+    const { copies, skipped } = await inventoryOf(local);
+    for (const line of copyTable(copies, undefined, skipped)) procedure.print(`Found     ${line}`);
+  }
   if (isChecked) enforce(checkNoSplit(procedure, found.others, facts, { isBootstrap }));
   const copy = isChecked ? await beforeStartSteps(procedure, found.others, facts) : [];
   const serves = async (): Promise<boolean> => (await probe(listedOf(local), access)).state === "serving";

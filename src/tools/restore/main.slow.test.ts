@@ -101,7 +101,7 @@ test("a restore lists the other copies, and passes over another cluster's only w
   }
   assert.match(
     (await member.restore(pathOf("earlier"), "--apply")).text,
-    /present.db: not used, revision 2, another history.*Lost: .*present.db.*needs --accept-loss/s,
+    /present.db: another history.*Lost: .*present.db.*needs --accept-loss/s,
   );
   fs.chmodSync(pathOf("earlier"), 0o666);
   assert.match(

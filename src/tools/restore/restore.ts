@@ -15,9 +15,11 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
-import { candidateLines, passedOver } from "../host/copies/choice.ts";
+import { rivalsOf, rivalsOfMember } from "../host/copies/choice.ts";
 import type { Comparison } from "../host/copies/compare.ts";
-import { historyOf, historyOfFile, inventoryOf } from "../host/copies/inventory.ts";
+import { copyTable } from "../host/copies/copy-table.ts";
+import { historyOf, historyOfFile } from "../host/copies/history.ts";
+import { type Inventory, inventoryOf } from "../host/copies/inventory.ts";
 import { type RestoredIdentity, restoredIdentity } from "../host/copies/origin.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
@@ -54,7 +56,9 @@ export async function restoreCluster(procedure: Procedure, source: Source): Prom
   }
   const facts = await inspectDestination(procedure);
   if (await finishEarlierRestore(procedure, source, facts)) return;
-  await source.open((snapshot) => new Restore(procedure, source, snapshot, facts).run());
+  // The search runs while the source is verified.
+  const inventory = inventoryOf(procedure.local);
+  await source.open((snapshot) => new Restore(procedure, source, snapshot, facts).run(inventory));
 }
 
 class Restore {
@@ -81,7 +85,7 @@ class Restore {
     this.#work = { signal: new AbortController().signal, progress: progressLines(procedure.print) };
   }
 
-  async run(): Promise<void> {
+  async run(inventory: Promise<Inventory>): Promise<void> {
     const snapshot = this.#snapshot && {
       ...this.#snapshot,
       members: readTables(this.#snapshot.file).members,
@@ -93,7 +97,7 @@ class Restore {
     const revision =
       snapshot === undefined ? this.#facts.revision : await this.#describeSnapshot(snapshot.file);
     if (snapshot !== undefined) await keepNewestData(procedure, [procedure.again()], revision);
-    const inOtherCopies = await this.#describeOtherCopies();
+    const inOtherCopies = this.#describeOtherCopies(await inventory);
     // A revision can never be lowered again, so its problems are reported before the member is stopped.
     for (const warning of this.#identity(revision ?? this.#highest, Date.now()).warnings)
       print(`Warning: ${warning}`);
@@ -181,21 +185,22 @@ class Restore {
   }
 
   /** Lists the node's other copies. Returns a sentence if the restore passes over one that may have more. */
-  async #describeOtherCopies(): Promise<string | undefined> {
-    const { local, print } = this.#procedure;
-    const found = await inventoryOf(local);
-    const file = found.find((one) => isSamePath(one.path, this.#source.name));
+  #describeOtherCopies({ copies, skipped }: Inventory): string | undefined {
+    const file = copies.find((one) => isSamePath(one.path, this.#source.name));
     const path = file?.path ?? this.#source.name;
     const chosen = {
       ...file,
       path,
       ...(this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts)),
     };
-    if (found.some((one) => one.path !== path || one.distrust !== undefined))
-      for (const line of candidateLines(found, chosen)) print(`Found     ${line}`);
+    const isAlone = copies.every((one) => one === file && one.distrust === undefined);
+    for (const line of copyTable(isAlone ? [] : copies, chosen, skipped))
+      this.#procedure.print(`Found     ${line}`);
     // If the member has data, that data shows which history is the cluster's.
     const hasData = this.#snapshot === undefined || (isUsable(this.#facts) && this.#facts.revision !== 1);
-    const paths = passedOver(found, chosen, hasData).map((one) => one.path);
+    const trusted = copies.filter((one) => one !== file && one.distrust === undefined);
+    const rivals = hasData ? rivalsOfMember(trusted, chosen) : rivalsOf(trusted, chosen);
+    const paths = rivals.map((one) => one.path);
     const more = paths.length > 1 ? `, or in ${countOf(paths.length - 1, "older file")}` : "";
     return (
       paths[0] &&

@@ -10,7 +10,7 @@ import { Catalog } from "../../backup/catalog.ts";
 import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
 import { STORE_FLAGS } from "../../backup/store/flags.ts";
-import { USUAL_PLACES } from "../../host/copies/inventory.ts";
+import { USUAL_PLACES } from "../../host/copies/search.ts";
 import { variablesIn } from "../../host/settings/units.ts";
 import type { BackupStoreView, Observation } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
@@ -19,12 +19,16 @@ import { ownClock } from "./own-delay.ts";
 export async function readBackupStore(
   flags: FlagSet,
   isHere: boolean,
+  { node }: Pick<Observation, "node"> = {},
 ): Promise<Pick<Observation, "backupStore" | "gaps">> {
   const root = flags.string("root");
   const usual = isHere ? [unitStore(root), ...USUAL_PLACES].map((path) => root + path) : [];
   const url =
     flags.string("store") ||
-    [...flags.strings("backup-dir"), ...usual].find((path) => existsSync(join(path, "timelines")));
+    [...flags.strings("backup-dir"), ...usual]
+      // A place that the search has skipped may be a dead mount.
+      .filter((path) => !node?.unsearched?.some((skipped) => `${path}/`.startsWith(`${skipped.path}/`)))
+      .find((path) => existsSync(join(path, "timelines")));
   if (url === undefined) return { gaps: [] };
   let cancel: (() => void) | undefined;
   try {

@@ -5,9 +5,8 @@ import { hexId } from "../../../core/cluster/ids.ts";
 import { REBUILDING_NAME, WAITING_NAME } from "../../../member/damage/rebuild/set-aside.ts";
 import { readRecord } from "../../../node/guarded/files.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
+import { readHistory } from "../../host/copies/read-copy.ts";
 import type { MemberDirectories } from "../../host/data-directory/facts.ts";
-import { inspectDirectory } from "../../host/data-directory/inspect.ts";
-import { withSalvaged } from "../../host/data-directory/salvage.ts";
 import type { DirectoryView } from "../observation.ts";
 
 /** `directories` has the paths as this process reaches them, and `shown` the paths as the machine's operator sees them. */
@@ -15,16 +14,8 @@ export async function directoryView(
   directories: MemberDirectories,
   shown: MemberDirectories,
 ): Promise<DirectoryView> {
-  const found = await inspectDirectory(directories);
-  const attempt = async (keepsLaterWrites: boolean) =>
-    found.isSalvageable
-      ? await withSalvaged({ ...found, keepsLaterWrites }).catch(() => undefined)
-      : undefined;
-  const exact = await attempt(false);
-  // If the log's beginning is lost, only the writes after the gap are left.
-  const needsLaterWrites = !exact?.contents.keys;
-  const salvaged = needsLaterWrites ? await attempt(true) : exact;
-  const loss = salvaged?.loss;
+  const { facts: found, history, salvaged } = await readHistory(directories);
+  const { loss, needsLaterWrites = false } = salvaged ?? {};
   const facts = {
     ...found,
     ...salvaged?.contents,
@@ -32,6 +23,7 @@ export async function directoryView(
     // The lost part of the log may have added members, which other files still show.
     members: found.members?.length ? found.members : (salvaged?.contents.members ?? found.members),
     users: undefined,
+    data: history,
     salvage: loss && {
       needsLaterWrites,
       mayLackKeys:

@@ -11,7 +11,9 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
-import { findDirectories, findSnapshots, readHistory } from "../../host/copies/inventory.ts";
+import { SEARCH_MILLIS, searchCopies } from "../../host/copies/inventory.ts";
+import { readHistory } from "../../host/copies/read-copy.ts";
+import type { SnapshotFile } from "../../host/copies/search.ts";
 import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
@@ -244,14 +246,11 @@ export class Nodes {
     const supervisor = supervisorOf(member);
     const neighbours = supervisor.kind === "unknown" && root === "" ? await neighboursOf(directories) : [];
     const isFilled = hasData(directory, member.directory?.condition === "empty");
-    const isWhole = (member.directory?.condition ?? "whole") === "whole";
     const view = viewOf(flags, members);
-    const needsData = root === "" && (!isWhole || isNewStore(view) || isNewlyRestored(view));
-    const owned = { ...member, ...directories };
-    const peerUrls = (flags["initial-advertise-peer-urls"] ?? "http://localhost:2380").split(",");
-    const spareCopies = needsData ? await findDirectories(owned, peerUrls, backupDirectories) : [];
-    const isCompared = isNewStore(view) && spareCopies.some((one) => one.intact && !one.isSetAside);
-    return known<NodeView>({
+    const serves = member.directory === undefined && (view?.status?.leader ?? "0") !== "0";
+    const isBrief = serves && !isNewStore(view) && !isNewlyRestored(view);
+    const search = { member: { ...member, ...directories }, directories: backupDirectories, root, isBrief };
+    const node = known<NodeView>({
       hostname: hostname(),
       memberName: name,
       dataDirectory: shown.dataDirectory,
@@ -290,10 +289,19 @@ export class Nodes {
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
       deletedFile: pid === undefined ? undefined : deletedFileOf(pid),
-      spareCopies,
-      oldestRows: isCompared ? (await readHistory(directories)).history.oldestRows : undefined,
-      snapshots: findSnapshots(backupDirectories, owned, root),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
+    });
+    // This comes last, so that the search is not measured as load.
+    const { copies, skipped } = await searchCopies(search, Math.max(SEARCH_MILLIS, deadline.left()));
+    for (const { path, reason } of skipped)
+      gaps.push({ what: `the backups in ${path}`, why: reason, advice: "check that place and its mount" });
+    const isCompared = isNewStore(view) && copies.some((one) => one.intact && !one.isSetAside);
+    return known<NodeView>({
+      ...node,
+      spareCopies: copies.filter(({ isDirectory }) => isDirectory),
+      data: isCompared ? (await readHistory(directories)).history : undefined,
+      snapshots: copies.filter((one): one is SnapshotFile => !one.isDirectory),
+      unsearched: skipped.length === 0 ? undefined : skipped,
     });
   }
 

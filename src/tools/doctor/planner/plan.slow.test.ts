@@ -18,7 +18,7 @@ const [NEWEST, BEHIND, BACKUP] = [30, 20, 10];
 const STATES = "well stopped damaged wiped foreign behind ?well ?stopped ?wiped ?behind ?damaged".split(" ");
 
 function backupOn(on: string, revision: number): Backup {
-  return { on, path: "file", modified: "", revision, memberIds: ["1"], isCertain: true };
+  return { on, path: "file", modified: "", revision, rows: { "9.0": 1 }, isProposed: true };
 }
 
 function multisets(size: number, from = 0): string[][] {
@@ -360,13 +360,13 @@ test("a backup is preferred only to a salvage that has less of the same history,
         (one) => one.do === "restore" && (one.backup?.path ?? "own"),
       ),
     );
-  const damaged = { ...salvaged("a", 9, true), memberIds: ["1"] };
+  const damaged = { ...salvaged("a", 9, true), rows: { "9.0": 1 }, lastRow: "9.0" };
   for (const [change, expected] of [
     [{}, "own,file,file"],
     [{ history: undefined }, "own,file,file"],
     [{ mayLackKeys: false }, "own,own,file"],
-    [{ memberIds: ["2"] }, "own,own,own"],
-    [{ memberIds: [] }, "file,file,file"],
+    [{ rows: { "9.0": 2 } }, "own,own,own"],
+    [{ rows: {} }, "file,file,file"],
     [{ state: "stopped", condition: "whole", mayLackKeys: undefined }, "own,own,own"],
   ] as const)
     assert.equal(sources({ ...damaged, ...change }).join(), expected);

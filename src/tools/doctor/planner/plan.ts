@@ -3,13 +3,16 @@
 // operator may discard a copy that the surviving history does not contain.
 import { isRescueFile } from "../../../base/rescue-file.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
-import { type Candidate, type History, leadOf, relationOf } from "../../host/copies/choice.ts";
+import { type Candidate, mayBeAhead, precedes, relationOf } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import type { Copy as Contents } from "../../host/copies/copy.ts";
 
+import type { History } from "../../host/copies/history.ts";
+import type { Skipped } from "../../host/copies/search.ts";
+
 /** One node's copy of the data. A fact that is not known is undefined. */
 export type Copy = Contents &
-  Pick<History, "memberIds"> & {
+  Pick<History, "memberIds" | "rows" | "lastRow" | "active" | "kubernetes"> & {
     /** The first three are intact; "waiting" runs without a leader. "gone" is known never to run again. */
     readonly state: "serving" | "waiting" | "stopped" | "damaged" | "wiped" | "unseen" | "gone";
     /**
@@ -30,12 +33,13 @@ export type Copy = Contents &
     readonly mayLackKeys?: boolean | undefined;
   };
 
-export type Backup = Candidate & { readonly on: string; readonly isCertain: boolean };
+export type Backup = Candidate & { readonly on: string; readonly isProposed: boolean };
 
 export type Situation = {
   readonly copies: readonly Copy[];
-  /** The other copies on all machines, and the one of them that is proposed if no member is intact. */
+  /** The other copies on all machines, and the one of them that is chosen if no member is intact. */
   readonly candidates?: readonly Candidate[];
+  readonly unsearched?: readonly Skipped[];
   readonly backup?: Backup | undefined;
   /** The member whose data the operator has chosen. */
   readonly keep?: string | undefined;
@@ -286,7 +290,7 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
   };
   if (backup !== undefined && (best === undefined || (!keep && isBetter(backup, best, whole)))) {
     const stays: Contents = { name: backup.path, condition: "whole", revision: backup.revision };
-    const host = present.find(({ name }) => name === backup.on && backup.isCertain);
+    const host = present.find(({ name }) => name === backup.on && backup.isProposed);
     return restore(backup.on, stays, { backup, loss: host && lossOf(host, stays, situation) });
   }
   if (best === undefined) return [{ do: "find-backup", names: names(copies) }];
@@ -298,10 +302,9 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
 
 /** An intact member comes before a backup, but not before the rescued data that a member had only in its memory. */
 function isBetter(backup: Backup, best: Copy, whole: readonly Copy[]): boolean {
-  const lead = leadOf(backup, best);
-  if (whole.length > 0) return lead > 0 && isRescueFile(backup.path);
-  if (backup.isDirectory && lead === 0) return true;
-  return lead > 0 || (best.mayLackKeys === true && (lead === 0 || relationOf(backup, best) === "unknown"));
+  if (whole.length > 0) return mayBeAhead(backup, best) && isRescueFile(backup.path);
+  if (best.mayLackKeys && relationOf(backup, best) === "unknown") return true;
+  return precedes(best, backup) && (backup.isDirectory || best.mayLackKeys || mayBeAhead(backup, best));
 }
 
 /**

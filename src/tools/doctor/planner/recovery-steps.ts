@@ -3,7 +3,8 @@
 
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
-import { candidateLines, type History, propose } from "../../host/copies/choice.ts";
+import { type Candidate, chooseCopy } from "../../host/copies/choice.ts";
+import { copyTable } from "../../host/copies/copy-table.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
@@ -14,7 +15,7 @@ import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { NodeView, Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
-import { FIND_BACKUP, fileOf, NOT_PROPOSED, render } from "./render.ts";
+import { FIND_BACKUP, fileOf, NOT_PROPOSED, render, tableOf } from "./render.ts";
 import { candidatesOf, machinesOf, situationOf } from "./situation.ts";
 
 /** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
@@ -57,10 +58,10 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
  * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
  * backup is older than the loss, so these steps change nothing. `earlier` is a copy from before the loss.
  */
-export function emptiedSteps(observation: Observation, node: NodeView, earlier?: History): Step[] {
+export function emptiedSteps(observation: Observation, node: NodeView, earlier?: Candidate): Step[] {
   const { memberName: on, dataDirectory } = node;
-  const backup = propose(candidatesOf(node), earlier);
-  const items = candidateLines(candidatesOf(node), backup);
+  const backup = earlier ?? chooseCopy(candidatesOf(node));
+  const items = copyTable(candidatesOf(node), backup, node.unsearched);
   const { file = "", steps = [] } = backup ? fileOf(observation, on, backup) : {};
   const restore =
     "only if this was the only member, and its data is gone, restore a backup from before the loss.";
@@ -149,13 +150,14 @@ function dryRun(on: string, text: string, command: Shell): Step {
 function agreedSteps(
   observation: Observation,
   { name, command }: { name: string; command: string },
-  { copies, candidates = [] }: Situation,
+  situation: Situation,
 ): Step[] {
+  const { copies } = situation;
   const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.`;
   const restore =
     reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`);
-  const items = candidateLines(
-    candidates,
+  const items = tableOf(
+    situation,
     copies.find((copy) => copy.name === name),
   );
   return [
@@ -168,7 +170,7 @@ function agreedSteps(
 function ownSteps(
   { node }: Observation,
   actions: readonly Action[],
-  { candidates = [] }: Situation,
+  situation: Situation,
 ): Step[] | undefined {
   const restore = actions.find((action) => action.do === "restore");
   const changes = restore
@@ -183,10 +185,10 @@ function ownSteps(
         ? `remove ${action.member}`
         : action.do === "join"
           ? `replace the data of ${action.on}`
-          : `continue from ${action.backup?.isCertain === false ? "the copy that you choose below" : (action.backup?.path ?? "the data")} on ${action.on}`;
+          : `continue from ${action.backup?.isProposed === false ? "the copy that you choose below" : (action.backup?.path ?? "the data")} on ${action.on}`;
     const loss = action.do === "remove" ? undefined : action.loss;
     const text = `${goal} with the procedure of ${node!.distribution}, which manages etcd itself. ${loss ? `${loss.text} ` : ""}${procedure}`;
-    const items = action.do === "restore" ? candidateLines(candidates, action.backup) : [];
+    const items = action.do === "restore" ? tableOf(situation, action.backup) : [];
     return [{ text, items, on: action.on, destructive: true, losesData: action.do !== "remove" }];
   });
   if (steps.length === 0) return undefined;

@@ -2,8 +2,9 @@
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
-import { type Candidate, candidateLines, passedOver } from "../../host/copies/choice.ts";
+import { type Candidate, type Data, rivalsOfMember } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
+import { copyTable } from "../../host/copies/copy-table.ts";
 import {
   cairnCommand,
   goneFlag,
@@ -56,6 +57,10 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
   // A restore stops every member.
   const stopping = restore ? scene.machines : [];
   return [...stopping.flatMap(({ view }) => rescueSteps(scene.observation, view)), ...steps];
+}
+
+export function tableOf({ candidates = [], unsearched }: Situation, chosen?: Data): string[] {
+  return copyTable(candidates, chosen, unsearched);
 }
 
 /** A restore needs a snapshot file, so a directory is exported first. */
@@ -111,12 +116,12 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const source =
         backup === undefined
           ? `the data of ${described(known)}`
-          : `${backup.path} of ${backup.modified}, unless the data is only on a volume that is not mounted`;
+          : `${backup.path} of ${backup.active ?? backup.modified}, unless the data is only on a volume that is not mounted`;
       const file = backup && fileOf(observation, on, backup).file;
       const words = sh`restore ${[file === undefined ? sh`--from-member` : sh`${file}`]}${[goneFlag(action.gone)]}`;
       const { salvage, isLogMissing } = machine(on).node?.directory ?? {};
       const { candidates = [] } = situation;
-      const items = candidateLines(candidates, backup ?? known);
+      const items = tableOf(situation, backup ?? known);
       const dryRun = (text: string, flags: readonly Shell[]): Step => ({
         ...step(text, words),
         items,
@@ -136,11 +141,11 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       // The plan restores one node, and the others join it.
       const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
       const text = `start a new cluster from ${source}.${lost}`;
-      if (backup?.isCertain === false) return dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only);
-      const [ahead] = passedOver(candidates, backup ?? known, true);
+      if (backup?.isProposed === false) return dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only);
+      const [ahead] = backup ? [] : rivalsOfMember(candidates, known);
       if (ahead !== undefined)
         return dryRun(
-          `${text} ${ahead.path} has a higher revision: if it is of this cluster, restore it instead. ${DRY_RUN}.`,
+          `${text} ${ahead.path} may have later writes: if it is of this cluster, restore it instead. ${DRY_RUN}.`,
           only,
         );
       return { ...step(text, sh`${[words, ...only]}`, loss), items };
@@ -190,7 +195,7 @@ function question(
     return [{ text, items, unless: ALL_SERVE, askAgainWith }];
   }
   if (action.do !== "find-backup") return [{ text, askAgainWith: { flag: "--gone", values: names } }];
-  const items = candidateLines(situation.candidates ?? []);
+  const items = tableOf(situation);
   return [items.length === 0 ? { text } : { text: `${text} ${NOT_PROPOSED}`, items }];
 }
 

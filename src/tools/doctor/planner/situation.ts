@@ -2,7 +2,7 @@
 // was replaced has another id, and sometimes another name.
 
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
-import { type Candidate, propose } from "../../host/copies/choice.ts";
+import { type Candidate, chooseCopy } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { areAtOneIndex } from "../corrupt-member.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
@@ -84,13 +84,24 @@ export function situationOf(
     const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
     return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
   });
+  const nodes = machines.flatMap(({ node }) => node ?? []);
+  // Members that share a machine find each other's directories.
+  const seen = new Set(nodes.map(({ hostname, dataDirectory }) => `${hostname} ${dataDirectory}`));
   const candidates = machines.flatMap(({ name: on, node }) =>
-    candidatesOf(node).map((one) => ({ ...one, on })),
+    candidatesOf(node)
+      .filter(({ path }) => !seen.has(`${node!.hostname} ${path}`))
+      .map((one) => ({ ...one, on })),
   );
-  // A member that has started empty shows nothing of the history that was lost.
-  const member = bestFirst(copies).find(({ memberIds, revision }) => memberIds?.length && revision !== 1);
-  const peerUrls = machines.flatMap((machine) => machine.peerUrls);
-  return { copies, candidates, backup: propose(candidates, member ?? { peerUrls }), keep };
+  const unsearched = nodes.flatMap((node) => node.unsearched ?? []);
+  const backup = chooseCopy(candidates, {
+    peerUrls: machines.flatMap(({ peerUrls }) => peerUrls),
+    // A member that has started empty shows nothing of the history that was lost.
+    remains: copies
+      .map((copy, at) => ({ ...copy, ...machines[at]!.node?.directory?.data }))
+      .filter(({ revision = 1 }) => revision > 1),
+    isSearchComplete: unsearched.length === 0,
+  });
+  return { copies, candidates, unsearched, backup, keep };
 }
 
 /**
@@ -162,6 +173,7 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
   const isRemoved = leader?.memberList?.every(({ id }) => id !== directory.memberId) === true;
   const isWhole = condition === "whole" && !isRemoved && node?.log?.endings?.[0]?.isDamage !== true;
   return {
+    ...directory.data,
     name,
     state: isWhole ? "stopped" : "damaged",
     condition: condition === "whole" ? "whole" : "partial",

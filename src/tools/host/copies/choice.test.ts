@@ -1,112 +1,140 @@
-// Goal: the choice of a copy is safe for every inventory. Method: generated inventories, in which the test knows each
-// copy's true history, and the choice sees only the evidence.
+// Goal: a copy is proposed only on the evidence of its data, and the table hides no copy that may be the newest. Method: one
+// small inventory on each side of each rule. The generated lives of whole machines test their combinations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
-import { SeededRandom } from "../../../sim/random.ts";
-import { type Candidate, candidateLines, passedOver, propose, relationOf } from "./choice.ts";
+import { type Candidate, chooseCopy, relationOf, rivalsOfMember } from "./choice.ts";
+import { copyTable } from "./copy-table.ts";
 
-type Known = Candidate & { readonly truth: number };
+const PEER_URLS = ["http://cp1:2380"];
+const dayOf = (day: number): string => new Date(Date.UTC(2027, 0, day)).toISOString();
 
-/** History 2 was created again with the ids and the peer URL of history 0. */
-function candidate(random: SeededRandom, at: number): Known {
-  const truth = random.pick([0, 0, 0, 0, 1, 2]);
-  const hours = random.below(60);
-  const kind = random.pick(["file", "file", "file", "packed", "directory", "set-aside"]);
-  const isRead = kind !== "packed" && !random.once(8);
+/** Each letter of `writes` is the row of one revision, from 2 on. A dot is a row that was compacted. */
+function copy(name: string, day: number, writes: string, more: Partial<Candidate> = {}): Candidate {
+  const rows = [...writes].flatMap((letter, at) =>
+    letter === "." ? [] : [[`${at + 2}.0`, letter.charCodeAt(0)] as const],
+  );
   return {
-    truth,
-    path: `/backup/${random.pick(["nightly", "rescued"])}-${at}.db`,
-    modified: new Date(hours * 3_600_000).toISOString(),
-    revision: random.once(5) ? random.between(1, 60) : hours + 2,
-    owner: random.once(8) ? 1 : 0,
-    ...(isRead && { memberIds: [`${truth % 2}`, `added-${at}`], oldestRows: { "2.0": truth } }),
-    ...(isRead && { peerUrls: [`http://host-${truth % 2}:2380`] }),
-    isPacked: kind === "packed",
-    isDirectory: kind === "directory" || kind === "set-aside",
-    isSetAside: kind === "set-aside",
-    ...(random.once(8) && { distrust: "user 2 can change a\nb" }),
-    ...(random.once(8) && { intact: false }),
+    path: `/backup/${name}`,
+    modified: dayOf(day),
+    revision: writes.length + 1,
+    rows: Object.fromEntries(rows),
+    lastRow: rows.at(-1)?.[0],
+    memberIds: ["1"],
+    peerUrls: PEER_URLS,
+    intact: true,
+    ...more,
   };
 }
 
-function forInventories(check: (found: Known[], random: SeededRandom) => void): void {
-  for (let seed = 0; seed < fuzzRuns({ short: 1000, long: 100_000 }); seed++) {
-    const random = new SeededRandom(seed);
-    const found = Array.from({ length: random.pick([1, 2, 2, 3, 9]) }, (_, at) => candidate(random, at));
-    assert.doesNotThrow(() => check(found, random), `seed ${seed}`);
-  }
-}
-
-const hasData = ({ intact, revision }: Known): boolean => intact !== false && revision !== 1;
-
-const WIPED = { peerUrls: ["http://host-0:2380"] };
-
-test("only a trusted copy is proposed, and it is certain only if it is the member's and nothing found may be later", () => {
-  let certain = 0;
-  forInventories((found, random) => {
-    const damaged = random.once(2) ? candidate(random, -1) : undefined;
-    const best = propose(found, damaged ?? WIPED);
-    const isUsable = (one: Known): boolean => hasData(one) && !one.distrust && !one.isPacked;
-    assert.equal(best !== undefined, found.some(isUsable));
-    assert.deepEqual(propose(found.toReversed(), damaged ?? WIPED), best);
-    if (best === undefined) return;
-    assert.ok(isUsable(best));
-    assert.equal(propose(found)!.isCertain, false, "nothing is known of the member");
-    if (!best.isCertain) return;
-    assert.ok(best.memberIds && !best.isSetAside);
-    if (damaged !== undefined) assert.ok(damaged.memberIds && damaged.truth === best.truth);
-    else assert.ok(best.truth !== 1 && found.some((one) => !one.isDirectory && one.truth === best.truth));
-    assert.deepEqual(passedOver(found, best, false), []);
-    for (const one of found.filter((each) => hasData(each) && each.path !== best.path)) {
-      const isRelated = one.memberIds !== undefined && one.truth === best.truth;
-      assert.ok(one.modified <= best.modified && (!isRelated || one.revision! <= best.revision!));
-      assert.ok(one.isSetAside || (!one.distrust && (isRelated || one.isPacked)));
-      certain++;
-    }
-  });
-  assert.ok(certain > 0);
+const unread = (name: string, day: number, more: Partial<Candidate> = {}): Candidate => ({
+  path: `/backup/${name}`,
+  modified: dayOf(day),
+  ...more,
 });
 
-test("the newest of a wiped member's own backups needs no choice, whichever trusted users own the older copies", () =>
-  forInventories((found) => {
-    const own = found.filter((one) => one.truth === 0 && one.memberIds && hasData(one) && !one.distrust);
-    const older = own.map((one) => ({ ...one, revision: 2 }));
-    const nightly = {
-      ...WIPED,
-      memberIds: ["0"],
-      path: "/backup/last.db",
-      modified: "2000-01-01",
-      revision: 3,
-    };
-    assert.deepEqual(propose([...older, nightly], WIPED), { ...nightly, isCertain: true });
-  }));
+const kubernetes = (day: number, uid = "u"): Partial<Candidate> => ({
+  active: dayOf(day),
+  kubernetes: {
+    uid,
+    created: dayOf(1),
+    nodeNames: ["cp1", "w1", "w2", "w3"],
+    nodes: 7,
+    namespaces: 4,
+    pods: 31,
+  },
+});
 
-test("the revisions of one history have no effect on the choice between histories", () =>
-  forInventories((found) => {
-    // Damaged copies rise too, or the order within the history would change. Revision 1 means "empty".
-    const raised = found.map((one) =>
-      one.truth === 0 && one.revision !== 1 ? { ...one, revision: one.revision! + 1e6 } : one,
-    );
-    const [before, after] = [propose(found, WIPED), propose(raised, WIPED)];
-    assert.deepEqual([after?.path, after?.isCertain], [before?.path, before?.isCertain]);
-  }));
+const NEW = copy("new", 9, "abcd");
+const NEW_CLUSTER = copy("new", 9, "a..d", kubernetes(9));
 
-test("a history without evidence is taken neither for the same nor for another", () =>
-  forInventories(([a, b = a]) => {
-    const truth = a!.truth === b!.truth ? "same" : "other";
-    assert.equal(relationOf(a!, b!), a!.memberIds && b!.memberIds ? truth : "unknown");
-  }));
+const CASES: readonly [name: string, copies: Candidate[], expected: string][] = [
+  ["the only copy", [NEW], "new"],
+  ["an earlier state", [copy("old", 5, "ab"), NEW], "new"],
+  [
+    "an empty and a destroyed copy",
+    [copy("empty", 10, ""), unread("cut", 10, { intact: false }), NEW],
+    "new",
+  ],
+  ["the directory of a running member", [unread("other", 10, { isInUse: true }), NEW], "new"],
+  ["an earlier state in a newer file", [copy("old", 10, "ab"), NEW], "new?"],
+  ["an earlier cluster with the same ids", [copy("old", 5, "vwxyz"), NEW], "new?"],
+  ["a fork with a lower revision", [copy("old", 5, "ax"), NEW], "new?"],
+  ["a last write that was compacted", [copy("old", 5, "ab"), copy("new", 9, "a.cd")], "new?"],
+  ["last deletions that were compacted", [copy("old", 5, "ab."), NEW], "new?"],
+  ["an older file that was not read", [unread("old", 5), NEW], "new?"],
+  ["a later state that is damaged", [copy("bad", 5, "abcde", { intact: false }), NEW], "new?"],
+  ["a later state that is compressed", [copy("gz", 5, "abcde", { isPacked: true }), NEW], "new?"],
+  ["a stranger's later state", [copy("theirs", 10, "abcde", { distrust: "user 2" }), NEW], "new?"],
+  ["only a stranger's copy", [copy("theirs", 10, "abcde", { distrust: "user 2" })], "none"],
+  ["only a neighbour's copy", [copy("theirs", 9, "ab", { peerUrls: ["http://cp9:2380"] })], "theirs?"],
+  [
+    "a member that was restored at the default URL",
+    [copy("old", 5, "ab"), { ...NEW, peerUrls: ["http://localhost:2380"] }],
+    "new",
+  ],
+  ["an earlier time in the data of a newer file", [copy("old", 10, "ab", kubernetes(5)), NEW_CLUSTER], "new"],
+  ["a file from before the time in the data", [unread("old", 5), NEW_CLUSTER], "new"],
+  ["a file from after that time", [unread("later", 10, { isPacked: true }), NEW_CLUSTER], "new?"],
+  ["an earlier Kubernetes cluster", [copy("old", 5, "ab", kubernetes(5, "other")), NEW_CLUSTER], "new?"],
+  ["an earlier time with a higher revision", [copy("old", 5, "a...e", kubernetes(5)), NEW_CLUSTER], "new?"],
+];
 
-test("every copy is named or counted in five lines, newest first, and the proposed one is always named", () =>
-  forInventories((found) => {
-    const best = propose(found);
-    const lines = candidateLines(found, best);
-    const named = found.filter(({ path }) => lines.some((line) => line.includes(` ${path}:`)));
-    const counted = Number(/^(\d+) more in \/backup$/.exec(lines.at(-1)!)?.[1] ?? 0);
-    assert.ok(lines.length <= 5 && named.length + counted === found.length);
-    assert.ok(best === undefined || named.some(({ path }) => path === best.path));
-    assert.doesNotMatch(lines.join(), /\n/);
-    const times = lines.slice(0, named.length).map((line) => line.slice(0, 16));
-    assert.deepEqual(times, times.toSorted().reverse());
-  }));
+const outcomeOf = (chosen: ReturnType<typeof chooseCopy>): string =>
+  chosen === undefined ? "none" : `${chosen.path.slice("/backup/".length)}${chosen.isProposed ? "" : "?"}`;
+
+for (const [name, copies, expected] of CASES)
+  test(`${name}: ${expected.endsWith("?") ? "the operator is asked" : `the choice is ${expected}`}`, () => {
+    for (const order of [copies, copies.toReversed()])
+      assert.equal(outcomeOf(chooseCopy(order, { peerUrls: PEER_URLS })), expected);
+  });
+
+test("nothing is proposed beside a place that was skipped, or a damaged member that may have later writes", () => {
+  const outcome = (more: Parameters<typeof chooseCopy>[1]) =>
+    outcomeOf(chooseCopy([NEW], { peerUrls: PEER_URLS, ...more }));
+  assert.equal(outcome({ isSearchComplete: false }), "new?");
+  assert.equal(outcome({ remains: [copy("member", 9, "ab")] }), "new");
+  assert.equal(outcome({ remains: [copy("member", 9, "xy")] }), "new?");
+  assert.equal(outcome({ remains: [{ memberIds: ["1"], revision: 3 }] }), "new?");
+});
+
+test("ids can show that two copies differ, but only a row or the UID that they are of one history", () => {
+  assert.equal(relationOf({ memberIds: ["1"] }, { memberIds: ["1"] }), "unknown");
+  assert.equal(relationOf({ memberIds: ["1"] }, { memberIds: ["2"] }), "other");
+  assert.equal(relationOf(copy("restored", 9, "a", { memberIds: ["2"] }), NEW), "same");
+  assert.equal(relationOf(kubernetes(1), kubernetes(2)), "same");
+});
+
+test("a member's own data is doubted only beside a copy that may be ahead of it, or was active later", () => {
+  const own = copy("member", 8, "abc");
+  const copies = [
+    NEW,
+    copy("old", 5, "vwxyz"),
+    copy("same", 9, "abc"),
+    copy("later", 9, "x"),
+    { ...NEW, isSetAside: true },
+  ];
+  assert.deepEqual(rivalsOfMember(copies, own), [NEW, copies[3]]);
+});
+
+test("the table has what a person can recognize, and says why a copy cannot be used", () => {
+  const copies = [
+    NEW_CLUSTER,
+    unread("a\nb.tgz", 10, { isPacked: true }),
+    copy("old", 5, "x", { distrust: "user 2 owns it" }),
+  ];
+  assert.deepEqual(copyTable(copies, NEW_CLUSTER, [{ path: "/backups", reason: "it does not respond" }]), [
+    "LAST ACTIVE               CREATED     NODES                 NAMESPACES  PODS  REVISION  COPY",
+    "2027-01-10 00:00Z (file)  ?           ?                     ?           ?     ?         /backup/a?b.tgz: unpack it to use it",
+    "2027-01-09 00:00Z         2027-01-01  cp1,w1,w2 and 4 more  4           31    5         /backup/new: used here",
+    "2027-01-05 00:00Z (file)  ?           ?                     ?           ?     2         /backup/old: another history, not trusted, user 2 owns it",
+    "/backups was not searched: it does not respond",
+  ]);
+});
+
+test("the table counts earlier states, but lists every copy that may be the newest", () => {
+  const letters = [..."abcdefghij"];
+  const earlier = letters.map((_, at) => copy(`nightly-${at}`, at + 1, letters.slice(0, at + 1).join("")));
+  assert.equal(copyTable(earlier).at(-1), "6 more, earlier or not usable, in /backup");
+  const unrelated = letters.map((letter, at) => copy(`cluster-${at}`, at + 1, letter));
+  assert.equal(copyTable(unrelated).length, 1 + letters.length);
+});

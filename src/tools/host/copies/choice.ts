@@ -1,25 +1,12 @@
-// Chooses among the copies of the inventory, and lists them (decision 165). It never proposes a copy that another user
-// could have written, and never compares the revisions of two copies unless they are of one history.
-import { dirname } from "node:path";
-import { isRescueFile } from "../../../base/rescue-file.ts";
+// Chooses among the copies of the data (decision 165). Only their contents are evidence of a common history, and whatever
+// they do not prove is a question for the operator. It never proposes a copy that another user could have written.
 import { sharesUrl } from "../cluster/peer.ts";
-
-/** What identifies the history of a copy. A snapshot file has no cluster id. */
-export type History = {
-  /** The ids of the present and the removed members, in hex. */
-  readonly memberIds?: readonly string[] | undefined;
-  /** Those of all members. They are all that the settings of a wiped member still show. */
-  readonly peerUrls?: readonly string[] | undefined;
-  /** The checksums of the oldest rows, by revision. A cluster that is created again may repeat its ids, but not these. */
-  readonly oldestRows?: Readonly<Record<string, number>> | undefined;
-  /** The revision of the last write. */
-  readonly revision?: number | undefined;
-};
+import type { History } from "./history.ts";
 
 /** A snapshot file, or a directory that no member uses. A fact that was not read is undefined. */
 export type Candidate = History & {
   readonly path: string;
-  /** When it was last written; ISO 8601, UTC. */
+  /** When its files were last written; ISO 8601, UTC. */
   readonly modified: string;
   readonly owner?: number | undefined;
   /** Who can change it, if that user is not trusted with the member's data. */
@@ -30,135 +17,94 @@ export type Candidate = History & {
   readonly walDirectory?: string;
   /** A directory that a repair has put out of use. Its writes may have been given up on purpose. */
   readonly isSetAside?: boolean;
-  /** A compressed file or an archive, of which only the time is known. */
+  /** A compressed file or an archive. */
   readonly isPacked?: boolean;
+  /** A directory on which another member runs. */
+  readonly isInUse?: boolean;
 };
 
-/** The data that is restored: a candidate, or the data of a member. */
-type Chosen = History & Partial<Pick<Candidate, "path" | "modified">>;
+/** A candidate, or the data of a member. */
+export type Data = History & Partial<Pick<Candidate, "path" | "modified">>;
 
-const LINES_MAX = 5;
-/** A backup that is fetched during an incident is a newer file than the member's own data, by up to this time. */
-const INCIDENT_MILLIS = 86_400_000;
-
-export function sharesMember(a: History, b: History): boolean {
-  return a.memberIds?.some((id) => b.memberIds?.includes(id)) === true;
-}
-
+/** "unknown" is neither of the others. Ids repeat when a cluster is created again, so they can only show a difference. */
 export function relationOf(a: History, b: History): "same" | "other" | "unknown" {
-  const rows = Object.entries(a.oldestRows ?? {});
-  if (rows.some(([revision, checksum]) => (b.oldestRows?.[revision] ?? checksum) !== checksum))
-    return "other";
-  if (!a.memberIds?.length || !b.memberIds?.length) return "unknown";
-  return sharesMember(a, b) ? "same" : "other";
+  const shared = Object.keys(a.rows ?? {}).filter((id) => b.rows?.[id] !== undefined);
+  const uids = [a, b].flatMap(({ kubernetes }) => kubernetes?.uid ?? []);
+  if (shared.some((id) => a.rows![id] !== b.rows![id]) || new Set(uids).size > 1) return "other";
+  if (shared.length > 0 || uids.length === 2) return "same";
+  const sharesMember = a.memberIds?.some((id) => b.memberIds?.includes(id));
+  return a.memberIds?.length && b.memberIds?.length && !sharesMember ? "other" : "unknown";
 }
 
-/** By how many revisions `a` is ahead of `b`. NaN, which fails every comparison, unless they are of one history. */
-export function leadOf(a: History, b: History): number {
-  return relationOf(a, b) === "same" ? (a.revision ?? Number.NaN) - (b.revision ?? Number.NaN) : Number.NaN;
+/** True if `earlier` is known to have no write that is later than those of `later`. */
+export function precedes(earlier: Data, later: Data): boolean {
+  // Copying a file can only make it seem newer.
+  if (earlier.revision === undefined)
+    return Date.parse(earlier.modified ?? "") < Date.parse(later.active ?? "");
+  if (relationOf(earlier, later) !== "same" || !(earlier.revision <= (later.revision ?? 0))) return false;
+  // A restore forks a history. So a higher revision proves nothing without the last write, or a time in the data.
+  const { lastRow = "", revision } = earlier;
+  const isLastWrite = Number.parseInt(lastRow, 10) === revision || lastRow === later.lastRow;
+  if (isLastWrite && later.rows?.[lastRow] !== undefined) return true;
+  return Date.parse(earlier.active ?? "") < Date.parse(later.active ?? "");
 }
 
-const hasData = ({ intact, revision }: Candidate): boolean => intact !== false && revision !== 1;
-const timeOf = ({ modified }: Candidate): number => Date.parse(modified);
-export const newestFirst = (a: Candidate, b: Candidate): number =>
-  timeOf(b) - timeOf(a) || (a.path < b.path ? -1 : 1);
-
-function isRestorable(one: Candidate): boolean {
-  const isUnread = one.isPacked || (one.isSetAside && one.revision === undefined);
-  return hasData(one) && one.distrust === undefined && !isUnread;
+/** Whether `a` has a higher revision than `b`, and may be of its history. */
+export function mayBeAhead(a: History, b: History): boolean {
+  return (a.revision ?? 0) > (b.revision ?? Number.POSITIVE_INFINITY) && relationOf(a, b) !== "other";
 }
 
-/**
- * Proposes the copy to restore if no member is intact. `member` is what damaged members, or else the settings, show of
- * the cluster. The proposal `isCertain` only if it is known to be of that cluster, and nothing that was found may be
- * later. Otherwise the operator must choose.
- */
-export function propose<T extends Candidate>(
-  candidates: readonly T[],
-  member: History = {},
-): (T & { readonly isCertain: boolean }) | undefined {
-  const restorable = candidates.filter(isRestorable).sort(newestFirst);
-  // A directory may be the data of a second etcd on this machine, and a rescue file may be its export. So without ids,
-  // a backup that lists the member must vouch for them.
-  const hasDirectory = restorable.some((one) => one.isDirectory && !one.isSetAside);
-  const backups = restorable
-    .filter((one) => !one.isDirectory && !(hasDirectory && isRescueFile(one.path)))
-    .filter((one) => sharesUrl(one.peerUrls ?? [], member.peerUrls ?? []));
-  const witnesses = member.memberIds?.length ? [member] : backups;
-  const isOwn = (one: Candidate): boolean => witnesses.some((each) => relationOf(one, each) === "same");
-  const mayBeOwn = (one: Candidate): boolean =>
-    isOwn(one) || (!member.memberIds?.length && !!one.isDirectory);
-  const newest = restorable.find(mayBeOwn) ?? restorable[0];
-  if (newest === undefined) return undefined;
-  const isOfIncident = (one: Candidate): boolean =>
-    (one.isDirectory || isRescueFile(one.path)) && timeOf(newest) - timeOf(one) < INCIDENT_MILLIS;
-  const best = restorable.find((one) => isOfIncident(one) && leadOf(one, newest) > 0) ?? newest;
-  // A revision never falls within a history, so a newer copy with a lower one may be of a cluster that began again.
-  const isSuperseded = (one: Candidate): boolean => {
-    if (timeOf(one) > timeOf(best)) return false;
-    if (one.isSetAside || one.intact === false) return !(leadOf(one, best) > 0);
-    return one.distrust === undefined && (one.isPacked || leadOf(best, one) >= 0);
-  };
-  // A damaged directory can be salvaged.
-  const others = candidates.filter(
-    (one) => one !== best && (hasData(one) || (one.isDirectory && one.revision !== 1)),
-  );
-  return { ...best, isCertain: isOwn(best) && !best.isSetAside && others.every(isSuperseded) };
+const timeOf = ({ active, modified }: Data): number => Date.parse(active ?? modified ?? "");
+
+export function newestFirst(a: Candidate, b: Candidate): number {
+  return timeOf(b) - timeOf(a) || (b.revision ?? 0) - (a.revision ?? 0) || (a.path < b.path ? -1 : 1);
 }
 
-/** The copies that may have writes that `chosen` lacks, newest first. If its history `isKnown` to be right, no other counts. */
-export function passedOver(candidates: readonly Candidate[], chosen: Chosen, isKnown: boolean): Candidate[] {
-  const mayHaveMore = (one: Candidate): boolean => {
-    if (isKnown) return !one.isSetAside && leadOf(one, chosen) > 0;
-    if (one.isPacked) return !(one.modified <= (chosen.modified ?? ""));
-    return one.isSetAside ? leadOf(one, chosen) > 0 : !(leadOf(one, chosen) <= 0);
-  };
+/** False if the copy is empty, or if nothing can be read from it. */
+export function mayHaveData({ intact, revision, isInUse }: Candidate): boolean {
+  return !isInUse && revision !== 1 && (intact !== false || revision !== undefined);
+}
+
+export function isRestorable(one: Candidate): boolean {
+  return mayHaveData(one) && one.intact !== false && one.distrust === undefined && !one.isPacked;
+}
+
+/** The copies that may have later writes than `chosen`, newest first. */
+export function rivalsOf<T extends Candidate>(candidates: readonly T[], chosen: Data): T[] {
   return candidates
-    .filter(
-      (one) => hasData(one) && one.distrust === undefined && one.path !== chosen.path && mayHaveMore(one),
-    )
+    .filter((one) => one !== chosen && mayHaveData(one) && !precedes(one, chosen))
     .sort(newestFirst);
 }
 
-/** One line for each candidate, newest first. If there are too many, those that matter least are only counted. */
-export function candidateLines(
-  candidates: readonly (Candidate & { readonly on?: string })[],
-  chosen?: Chosen,
-): string[] {
-  const rankOf = (one: Candidate): number => {
-    if (one.path === chosen?.path) return 0;
-    if (!hasData(one) || candidates.some((other) => isRestorable(other) && isLaterThan(other, one))) return 3;
-    return one.distrust === undefined ? 1 : 2;
-  };
-  const ranked = candidates.map((one) => ({ one, rank: rankOf(one) }));
-  const sorted = ranked.sort((a, b) => a.rank - b.rank || newestFirst(a.one, b.one)).map(({ one }) => one);
-  const rest = sorted.splice(sorted.length > LINES_MAX ? LINES_MAX - 1 : LINES_MAX);
-  const hasPlaces = new Set(candidates.map(({ on }) => on)).size > 1;
-  const lines = sorted.sort(newestFirst).map((one) => {
-    const { path, modified, owner, on } = one;
-    const facts = [
-      chosen === undefined ? [] : path === chosen.path ? "used here" : "not used",
-      ...contentsOf(one, chosen),
-      one.isSetAside ? "set aside by a repair" : [],
-      one.distrust ?? (owner === undefined ? [] : `owned by ${owner === 0 ? "root" : `user ${owner}`}`),
-    ].flat();
-    return `${modified.slice(0, 16).replace("T", " ")}Z ${path}${hasPlaces ? ` on ${on}` : ""}: ${facts.join(", ")}`;
-  });
-  const places = new Set(rest.map(({ path }) => dirname(path)));
-  if (rest.length > 0) lines.push(`${rest.length} more in ${[...places].join(", ")}`);
-  // A stranger chooses the name of their file, which must not begin a line of its own.
-  return lines.map((line) => line.replace(/\p{C}/gu, "?"));
+/** Those of them that cast doubt on a member's own data, which is otherwise the cluster's. */
+export function rivalsOfMember<T extends Candidate>(candidates: readonly T[], own: Data): T[] {
+  return rivalsOf(candidates, own).filter(
+    (one) => !one.isSetAside && (mayBeAhead(one, own) || timeOf(one) > timeOf(own)),
+  );
 }
 
-function isLaterThan(a: Candidate, b: Candidate): boolean {
-  return timeOf(a) > timeOf(b) && leadOf(a, b) >= 0;
-}
-
-function contentsOf(one: Candidate, chosen: Chosen | undefined): string[] {
-  const trust = one.distrust === undefined ? [] : ["not trusted"];
-  if (!hasData(one)) return [one.intact === false ? "not intact" : "empty", ...trust];
-  if (one.revision === undefined) return [one.isPacked ? "unpack it to use it" : "not read", ...trust];
-  if (chosen === undefined || one.path === chosen.path) return [`revision ${one.revision}`, ...trust];
-  const histories = { same: "same history", other: "another history", unknown: "history unknown" };
-  return [`revision ${one.revision}`, histories[relationOf(one, chosen)], ...trust];
+/**
+ * The copy to restore if no member is intact. It `isProposed` if it is the newest by time, and no other data may have
+ * later writes. Otherwise it is only the likeliest answer to the question that the operator must be asked.
+ */
+export function chooseCopy<T extends Candidate>(
+  candidates: readonly T[],
+  cluster: {
+    readonly peerUrls?: readonly string[];
+    /** What is left in the directories of its damaged members. */
+    readonly remains?: readonly Data[];
+    /** False if the search has skipped a place. */
+    readonly isSearchComplete?: boolean;
+  } = {},
+): (T & { readonly isProposed: boolean }) | undefined {
+  const { peerUrls = [], remains = [], isSearchComplete = true } = cluster;
+  const restorable = candidates.filter(isRestorable).sort(newestFirst);
+  const isSuperseded = (one: T): boolean =>
+    restorable.some((other) => precedes(one, other) && !precedes(other, one));
+  const best = restorable.find((one) => !isSuperseded(one)) ?? restorable[0];
+  if (best === undefined) return undefined;
+  // The copies may all be of a neighbouring cluster.
+  const mayBeOwn = restorable.some((one) => sharesUrl(one.peerUrls ?? [], peerUrls));
+  const isLatest = rivalsOf(candidates, best).length === 0 && remains.every((own) => precedes(own, best));
+  return { ...best, isProposed: best === restorable[0] && isLatest && mayBeOwn && isSearchComplete };
 }

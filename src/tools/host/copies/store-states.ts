@@ -1,6 +1,6 @@
 // Reads the keys of a key-value store that was loaded from files.
 import { revision } from "../../../base/brand.ts";
-import { EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
+import { latin1FromBytes } from "../../../base/bytes.ts";
 import { crc32c } from "../../../base/crc32c.ts";
 import { ZERO_BYTE } from "../../../base/key-range.ts";
 import type { Slot, ValueReader } from "../../../core/mvcc/contract.ts";
@@ -8,6 +8,7 @@ import { CHUNK_BITS, CHUNK_MASK, CHUNK_ROWS } from "../../../core/mvcc/row-table
 import { newSlotList } from "../../../core/mvcc/slot-list.ts";
 import type { Store } from "../../../core/mvcc/store.ts";
 import type { KeyState, KeyVersion } from "./copy.ts";
+import { readableValue } from "./history.ts";
 import { requireRoomForKeys } from "./sources.ts";
 
 const ROWS_PER_STEP = 4096;
@@ -50,11 +51,7 @@ export function statesOf(store: Store, values: ValueReader | undefined): (from: 
 }
 
 function checksumOf(store: Store, values: ValueReader, slot: Slot): number | undefined {
-  const length = store.valueLengthOf(slot);
-  try {
-    return crc32c(length === 0 ? EMPTY : values.readValue(store.fileOf(slot), store.offsetOf(slot), length));
-  } catch {
-    // The key of a damaged value is still compared by its revisions.
-    return undefined;
-  }
+  // The key of a damaged value is still compared by its revisions.
+  const value = readableValue(store, values, slot);
+  return value && crc32c(value);
 }

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { DATABASE, MARKER } from "../../../member/directory/layout.ts";
 import { bodyOf, DIRECTORY, fill, newDisk, open } from "../../../member/testing/snapshots.ts";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
@@ -21,8 +22,8 @@ import {
   createInternalRaftRequest,
   encodeInternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
-import { propose } from "../copies/choice.ts";
-import { findDirectories, findSnapshots } from "../copies/inventory.ts";
+import { chooseCopy } from "../copies/choice.ts";
+import { searchCopies } from "../copies/inventory.ts";
 import { inspectBeforeChange } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
 import { deletedFileOf } from "./use.ts";
@@ -230,35 +231,31 @@ test(
     const [url] = (await inspect(`${own}.bak`)).members![0]!.peerUrls;
     const backups = temporaryDirectory();
     fs.cpSync(`${own}.bak/member`, `${own}/member.bak`, { recursive: true });
-    const find = (peerUrl: string) => findDirectories({ dataDirectory: own, walDirectory: "" }, [peerUrl]);
-    const found = await find(url!);
+    const member = { dataDirectory: own, walDirectory: "" };
+    const find = async (...directories: string[]) => {
+      const { copies, skipped } = await searchCopies({ member, directories, root: backups }, 600_000);
+      assert.deepEqual(skipped, []);
+      return copies;
+    };
+    const found = await find();
     const suffixes = found.map(({ path }) => path.slice(own.length)).sort();
     assert.deepEqual(suffixes, [".bak", ".broken", ".open", "/member.bak"]);
-    const intact = found
-      .filter((one) => one.intact)
-      .map(({ revision, oldestRows }) => [revision, oldestRows]);
-    assert.deepEqual(
-      intact,
-      [[6, intact[0]![1]], intact[0]],
-      "a renamed member is read like a data directory",
-    );
-    assert.ok(propose(found)?.intact);
+    const intact = found.filter((one) => one.intact).map(({ revision, lastRow }) => [revision, lastRow]);
+    assert.deepEqual(intact, [[6, "6.0"], intact[0]], "a renamed member is read like a data directory");
     const nested = ["2027/01/member", "2027/01/snapshot.db", "etcd.tar.gz"].map((name) =>
       join(backups, name),
     );
     fs.mkdirSync(join(backups, "2027/01"), { recursive: true });
     fs.renameSync(`${own}/member.bak`, nested[0]!);
-    for (const path of [...nested.slice(1), join(backups, "2027/01/mail.db.gz")]) fs.writeFileSync(path, "");
-    fs.truncateSync(nested[1]!, 4096 + 32);
-    const member = { dataDirectory: own, walDirectory: "" };
-    const all = [
-      ...findSnapshots([backups], member, ""),
-      ...(await findDirectories(member, [url!], [backups])),
-    ];
-    const paths = all.map(({ path }) => path).filter((path) => path.startsWith(backups));
+    for (const path of [...nested.slice(1), join(backups, "2027/01/mail.db.gz")])
+      fs.writeFileSync(path, gzipSync(""));
+    fs.writeFileSync(nested[1]!, Buffer.alloc(4096 + 32));
+    const paths = (await find(backups)).map(({ path }) => path).filter((path) => path.startsWith(backups));
     assert.deepEqual(paths.sort(), [join(backups, "2027/01"), ...nested.slice(1)]);
-    fs.rmSync(`${own}.broken`, { recursive: true });
-    assert.equal(propose(await find("http://10.9.9.9:2380")), undefined);
+    fs.rmSync(`${own}.open`, { recursive: true });
+    const left = await find();
+    assert.equal(chooseCopy(left, { peerUrls: [url!] })?.isProposed, true);
+    assert.equal(chooseCopy(left, { peerUrls: ["http://10.9.9.9:2380"] })?.isProposed, false);
   },
 );
 

@@ -167,9 +167,9 @@ testFinding("data.emptied", [
   [
     "when the new store has overtaken that directory, and was saved since",
     withNode(withStatus(ALONE, "a", { revision: 95, raftIndex: 99, raftTerm: 2 }), {
-      spareCopies: [{ ...MOVED, memberIds: [IDS.a], oldestRows: { "2.0": 1 } }],
-      snapshots: [{ ...BACKUP, path: "/backup/new.db", memberIds: [IDS.a], oldestRows: { "2.0": 2 } }],
-      oldestRows: { "2.0": 2 },
+      spareCopies: [{ ...MOVED, memberIds: [IDS.a], rows: { "2.0": 1 } }],
+      snapshots: [{ ...BACKUP, path: "/backup/new.db", memberIds: [IDS.a], rows: { "2.0": 2 } }],
+      data: { rows: { "2.0": 2 } },
     }),
     "warning",
     "cairn export --data-dir /var/lib/etcd.bak",

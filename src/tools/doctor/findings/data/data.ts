@@ -2,7 +2,7 @@
 // and risky settings.
 
 import { sh } from "../../../../base/shell.ts";
-import { leadOf, passedOver, propose, relationOf, sharesMember } from "../../../host/copies/choice.ts";
+import { chooseCopy, mayBeAhead, relationOf, rivalsOfMember } from "../../../host/copies/choice.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
@@ -192,14 +192,16 @@ function emptiedStore(observation: Observation): Judgement {
   // A member that starts empty gets its first id again. Other ids suggest that the cluster was created on purpose.
   const own = { memberIds: member?.memberList?.map(({ id }) => id), revision };
   const copies = (node?.spareCopies ?? []).filter((one) => {
-    const isApart = relationOf(one, { ...own, oldestRows: node?.oldestRows }) === "other";
+    const isApart = relationOf(one, { ...node?.data, ...own }) === "other";
     const isRecent = Date.parse(observation.takenAt) - Date.parse(one.modified) < ADOPTED_MILLIS;
     return (
       !one.isSetAside &&
-      (isEmptied || leadOf(one, own) > 0 || (sharesMember(one, own) && isApart && isRecent))
+      (isEmptied ||
+        mayBeAhead(one, own) ||
+        (relationOf({ memberIds: one.memberIds }, own) !== "other" && isApart && isRecent))
     );
   });
-  const copy = isNewStore(member) && !node?.hasKubeadmObjects ? propose(copies) : undefined;
+  const copy = isNewStore(member) && !node?.hasKubeadmObjects ? chooseCopy(copies) : undefined;
   if (node !== undefined && copy !== undefined)
     return {
       severity: isEmptied ? "critical" : "warning",
@@ -262,7 +264,7 @@ function loweredRevision(observation: Observation): Judgement {
     );
   const here = members.find((one) => nameOf(one) === node?.memberName);
   const own = { memberIds: here?.memberList?.map(({ id }) => id), revision };
-  const [ahead] = isNewlyRestored(here) ? passedOver(node?.spareCopies ?? [], own, true) : [];
+  const [ahead] = isNewlyRestored(here) ? rivalsOfMember(node?.spareCopies ?? [], own) : [];
   if (ahead !== undefined && (uptimeSeconds(observation, here!) ?? 0) <= RECENT_SECONDS)
     return found(
       "warning",

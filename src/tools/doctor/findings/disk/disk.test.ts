@@ -117,10 +117,17 @@ test("the only copy on a read-only volume is saved, and serves again after fsck"
   assert.doesNotMatch(repairOf("disk.read-only", seen), /export/);
 });
 
-test("on a new disk, the saved data is preferred to an older backup, and to a newer one of the new store", () => {
+test("on a new disk, the saved data is preferred to an older backup, and to an earlier state in a newer file", () => {
   const peerUrls = [healthyNode().flags["initial-advertise-peer-urls"]!];
-  const old = { ...healthyNode().snapshots![0]!, memberIds: ["1"], peerUrls };
-  const rescued = { ...old, path: "/var/backups/rescued-1.db", modified: healthy().takenAt, revision: 900 };
+  const rows = { "200.0": 1, "900.0": 2 };
+  const old = { ...healthyNode().snapshots![0]!, rows, lastRow: "200.0", revision: 200, peerUrls };
+  const rescued = {
+    ...old,
+    path: "/var/backups/rescued-1.db",
+    modified: healthy().takenAt,
+    lastRow: "900.0",
+    revision: 900,
+  };
   const snapshots = [old, rescued, { ...old, modified: "2026-12-20T12:01:00.000Z", revision: 200 }];
   const empty = {
     ...here({ hasData: false, isRunning: false, snapshots, distribution: "systemd" }),
@@ -132,12 +139,12 @@ test("on a new disk, the saved data is preferred to an older backup, and to a ne
   assert.match(repairOf("disk.read-only", withLog(empty, { "disk-error": 1 })), /restore \S+rescued/);
   const withCopy = (modified: string): string => {
     const spareCopies = [
-      { path: "/var/lib/etcd.bak", modified, revision: 950, memberIds: ["1"], isDirectory: true },
+      { path: "/var/lib/etcd.bak", modified, revision: 950, rows, isDirectory: true },
     ] as const;
     return repairOf("quorum.not-serving", { ...empty, node: { ...empty.node!, spareCopies } });
   };
   assert.match(withCopy("2026-12-20T12:00:30Z"), /export --data-dir \S+bak (\S+)\n.*restore \1/);
-  assert.match(withCopy("2025-12-19T00:00:00Z"), /restore \S+rescued-1\.db/);
+  assert.doesNotMatch(withCopy("2025-12-19T00:00:00Z"), /--apply/);
 });
 
 test("defragmentation is advised if fragmentation slows the commits, and only for etcd", () => {

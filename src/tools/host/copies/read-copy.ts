@@ -1,0 +1,169 @@
+// Recognizes and reads one copy of the data: a snapshot file, or a data directory. It never changes either.
+import { closeSync, readSync } from "node:fs";
+import { basename } from "node:path";
+import { constants, gunzipSync } from "node:zlib";
+import { FormatError } from "../../../base/format-error.ts";
+import * as guarded from "../../../node/guarded/files.ts";
+import { checksumsOf, hasChecksum, readOnlyFile } from "../../../node/snapshot-file.ts";
+import { decodeMeta } from "../../../storage/bbolt/meta.ts";
+import { BoltFile, bucketName, bytesSource } from "../../../storage/bbolt/reader.ts";
+import { BucketName } from "../../../storage/etcdfile/backend.ts";
+import { FileSource } from "../../../storage/etcdfile/file-source.ts";
+import type { DirectoryFacts, MemberDirectories } from "../data-directory/facts.ts";
+import { inspectDirectory } from "../data-directory/inspect.ts";
+import { withDataDirectory } from "../data-directory/member-folder.ts";
+import { type Salvaged, withSalvaged } from "../data-directory/salvage.ts";
+import { useOf } from "../data-directory/use.ts";
+import type { Candidate } from "./choice.ts";
+import { type History, historyOf, historyOfFile, historyOfStore } from "./history.ts";
+
+const HEAD_BYTES = 8192;
+/** A compressed snapshot is read in memory, so a larger one is known only by its time. */
+const UNPACKED_BYTES_MAX = 256 << 20;
+/** gzip, bzip2, xz, Zstandard and zip. */
+const PACKED_HEADER = /^(1f8b|425a68|fd377a585a00|28b52ffd|504b0304)/;
+const TAR_MAGIC = { at: 257, text: "ustar" };
+/** Only for files whose header does not show what they hold. */
+const SNAPSHOT_NAME = /\.(db|snapshot|snap)(\.part)?$|^etcd-snapshot-/;
+const PACKED_SUFFIX = /\.(gz|tgz|bz2|xz|zst|zip|tar)$/;
+
+/**
+ * What the header of a file shows; undefined if it is another program's. `name` is its path on its machine, and `isAtTop`
+ * means that it lies directly in a place for backups.
+ */
+export function snapshotKind(
+  path: string,
+  { name, bytes, isAtTop }: { readonly name: string; readonly bytes: number; readonly isAtTop: boolean },
+): Pick<Candidate, "intact" | "isPacked"> | undefined {
+  const hasUsualName = SNAPSHOT_NAME.test(basename(path).replace(PACKED_SUFFIX, ""));
+  const isOfEtcd = /etcd/i.test(name);
+  const isExpected = hasUsualName && (isOfEtcd || isAtTop || hasChecksum(bytes));
+  try {
+    return withFile(path, (file) => {
+      const buffer = Buffer.alloc(HEAD_BYTES);
+      const head = buffer.subarray(0, readSync(file, buffer, 0, HEAD_BYTES, 0));
+      if (isBolt(head))
+        return hasKeys(path, file) ? { ...(!hasChecksum(bytes) && { intact: false }) } : undefined;
+      const inner = gunzipped(head, { finishFlush: constants.Z_SYNC_FLUSH }) ?? head;
+      const isTar = inner.toString("latin1", TAR_MAGIC.at).startsWith(TAR_MAGIC.text);
+      if (!isTar && !PACKED_HEADER.test(head.toString("hex", 0, 6)))
+        return isExpected && !head.includes("SQLite format") ? { intact: false } : undefined;
+      const holdsData = isBolt(inner) || (isTar && /member\/|etcd|\.db\0/.test(inner.toString("latin1")));
+      return holdsData || isExpected || isOfEtcd ? { isPacked: true } : undefined;
+    });
+  } catch {
+    return isExpected ? {} : undefined;
+  }
+}
+
+function isBolt(head: Uint8Array): boolean {
+  return typeof decodeMeta(head) !== "string";
+}
+
+/** False only for a sound database without etcd's buckets, such as containerd's. */
+function hasKeys(path: string, file: number): boolean {
+  const buckets = unlessDamaged(() => boltFileOf(path, file).buckets().map(bucketName));
+  return buckets?.includes(BucketName.Key) !== false;
+}
+
+export function readSnapshotFile({
+  path,
+  bytes = 0,
+  intact,
+  isPacked,
+}: Candidate & { bytes?: number }): Partial<Candidate> {
+  if (isPacked) {
+    const packed = bytes > UNPACKED_BYTES_MAX ? undefined : guarded.readFileSync(path, UNPACKED_BYTES_MAX);
+    const plain = packed && gunzipped(packed, { maxOutputLength: UNPACKED_BYTES_MAX });
+    return (plain && unlessDamaged(() => historyOfFile(new BoltFile(bytesSource(plain))))) ?? {};
+  }
+  return withFile(path, (file) => {
+    const history = unlessDamaged(() => historyOfFile(boltFileOf(path, file)));
+    const sums = history && intact !== false ? checksumsOf(file, bytes) : undefined;
+    return { ...history, intact: sums?.actual.equals(sums.expected) === true };
+  });
+}
+
+export function readDirectoryCopy(path: string, walDirectory: string): Promise<Partial<Candidate>> {
+  return withDataDirectory(path, async (dataDirectory) => {
+    const alone = { dataDirectory, walDirectory: "" };
+    if ((await useOf(alone)).state === "in-use") return { isInUse: true };
+    let read = await readHistory(alone);
+    // A data directory that was moved has left its log in the member's --wal-dir.
+    if (read.facts.isLogMissing && walDirectory !== "") {
+      const joined = await readHistory({ dataDirectory, walDirectory });
+      if (joined.facts.condition === "whole" && joined.facts.use.state === "free") read = joined;
+    }
+    const { facts, history, salvaged } = read;
+    if (facts.condition === "unreadable" && salvaged === undefined) return {};
+    const intact =
+      facts.condition === "whole" && facts.members?.some(({ id }) => id === facts.memberId) === true;
+    return { ...history, intact, ...(facts.walDirectory && { walDirectory: facts.walDirectory }) };
+  });
+}
+
+export type DirectoryHistory = {
+  readonly facts: DirectoryFacts;
+  /** That of a damaged directory has the highest revision of which its files have a trace. */
+  readonly history: History;
+  readonly salvaged?: (Salvaged & { readonly needsLaterWrites: boolean }) | undefined;
+};
+
+/** Reads a data directory, and salvages it if it is damaged. */
+export async function readHistory(directories: MemberDirectories): Promise<DirectoryHistory> {
+  let rows: History = {};
+  const facts = await inspectDirectory(directories, ({ store, values }) => {
+    rows = values === undefined ? {} : historyOfStore(store, values);
+  });
+  if (!facts.isSalvageable) return { facts, history: { ...historyOf(facts), ...rows } };
+  const attempt = (keepsLaterWrites: boolean) =>
+    withSalvaged({ ...facts, keepsLaterWrites }, async ({ store, reader }, { loss }) => {
+      // The salvage's own deletions and guesses are not part of the history.
+      rows = loss.gap?.isCrossed ? {} : historyOfStore(store, reader, loss.revision);
+    }).catch(() => undefined);
+  const exact = await attempt(false);
+  // If the log's beginning is lost, only the writes after the gap are left.
+  const needsLaterWrites = !exact?.contents.keys;
+  const salvaged = needsLaterWrites ? await attempt(true) : exact;
+  const contents = {
+    ...facts,
+    ...salvaged?.contents,
+    revision: salvaged?.loss.highestRevision ?? facts.revision,
+  };
+  return {
+    facts,
+    history: { ...historyOf(contents), ...rows },
+    salvaged: salvaged && { ...salvaged, needsLaterWrites },
+  };
+}
+
+function boltFileOf(path: string, file: number): BoltFile {
+  return new BoltFile(new FileSource(readOnlyFile(path, file)));
+}
+
+function withFile<T>(path: string, use: (file: number) => T): T {
+  const file = guarded.openSync(path, "r");
+  try {
+    return use(file);
+  } finally {
+    closeSync(file);
+  }
+}
+
+function unlessDamaged<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof FormatError) return undefined;
+    throw error;
+  }
+}
+
+/** Undefined unless the bytes are a gzip stream within the limits of `options`. */
+function gunzipped(bytes: Uint8Array, options: Parameters<typeof gunzipSync>[1]): Buffer | undefined {
+  try {
+    return gunzipSync(bytes, options);
+  } catch {
+    return undefined;
+  }
+}
