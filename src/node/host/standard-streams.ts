@@ -22,7 +22,7 @@ function isDevice(fd: number): boolean {
   }
 }
 
-/** Node resets no descriptor that is closed, so the terminal is closed after the last listener of "exit". */
+/** Node resets no descriptor that is closed, so those of the terminal are closed after the last listener of "exit". */
 export function keepTerminalModes(): void {
   let isCrashing = false;
   process.on("uncaughtExceptionMonitor", () => {
@@ -32,9 +32,31 @@ export function keepTerminalModes(): void {
   const { emit } = process;
   process.emit = ((...args: unknown[]) => {
     const result = Reflect.apply(emit, process, args);
-    if (args[0] === "exit" && !isCrashing) for (const fd of [0, 1, 2].filter(isDevice)) closeSync(fd);
+    if (args[0] === "exit" && !isCrashing) closeStandardDevices();
     return result;
   }) as typeof emit;
+}
+
+function closeStandardDevices(): void {
+  const devices = [0, 1, 2].filter(isDevice);
+  if (devices.length === 0) return;
+  const isSafe = preventHangUp();
+  // Node aborts if it cannot reset a terminal that has hung up, so such a terminal is closed in any case.
+  for (const fd of devices) if (isSafe || !isTerminal(fd)) closeSync(fd);
+}
+
+/**
+ * Keeps the controlling terminal open until the process has ended, and returns false if that fails. The program at the
+ * other end of a pseudo-terminal would otherwise see the end of the output and hang up, and SIGHUP would replace the exit code.
+ */
+function preventHangUp(): boolean {
+  try {
+    openSync("/dev/tty", constants.O_RDONLY | constants.O_NONBLOCK);
+    return true;
+  } catch (error) {
+    // A process without a controlling terminal gets no SIGHUP from one.
+    return (error as NodeJS.ErrnoException).code === "ENXIO";
+  }
 }
 
 /** From now on, the first use of process.stdin, stdout or stderr leaves the flags of the shared descriptor as they are. */

@@ -140,3 +140,28 @@ test("etcdctl keeps the terminal's modes that another program has set meanwhile"
     assert.match(run("script -qec 'sh session' /dev/null"), /-icanon/, command);
   }
 });
+
+/** As pexpect does, it reads to the end of the output, closes the terminal, and only then waits. Node cannot open a terminal. */
+const TERMINAL_DRIVER = `
+import contextlib, os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0: os.execvp(sys.argv[1], sys.argv[1:])
+with contextlib.suppress(OSError):
+    while os.read(terminal, 4096): pass
+os.close(terminal)
+print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`;
+
+test("a program keeps its exit code if its terminal is closed at the end of the output", (t) => {
+  if (spawnSync("python3", ["--version"]).status !== 0) return t.skip("needs python3");
+  const expected = {
+    "etcd --version": 0,
+    "etcd --no-such-flag": 2,
+    "etcdctl version": 0,
+    "etcdutl version": 0,
+    "etcdutl snapshot status missing.db": 1,
+    "cairn version": 0,
+  };
+  const statusOf = (line: string): number =>
+    Number(execFileSync("python3", ["-c", TERMINAL_DRIVER, ...line.split(" ")], { env, encoding: "utf8" }));
+  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((line) => [line, statusOf(line)])), expected);
+});
