@@ -22,6 +22,7 @@ type Campaign = Omit<Suite, "longOptions"> & Pick<Part, "steps"> & Partial<Pick<
 const TEST = "dist/scripts/check/test.js";
 const SEEDED = "node dist/scripts/fuzz/seeded.js --seed $SEED";
 const INTEROP = "node dist/interop/run.js --seed $SEED";
+const CONFORMANCE = "node dist/interop/conformance/run.js";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
 const seeded = (words: string): string => campaign(`${words} --seed $SEED`);
 const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
@@ -51,6 +52,13 @@ export const CAMPAIGNS: readonly Campaign[] = [
       campaign("elections"),
     ],
     sample: sim("--seeds 1"),
+  },
+  {
+    schedule: "nightly/conformance",
+    covers: ["interop/conformance/"],
+    needs: needs.programs("curl"),
+    steps: [`${CONFORMANCE} common/`, `${CONFORMANCE} e2e/`],
+    sample: `${CONFORMANCE} e2e/TestRestoreCompactionRevBump`,
   },
   {
     schedule: "weekly/simulated-faults",
@@ -85,11 +93,6 @@ export const CAMPAIGNS: readonly Campaign[] = [
     covers: ["src/tools/lab/", "src/tools/lab-state/"],
     steps: ["bin/cairn lab run --all"],
     sample: "bin/cairn lab run disk-slow",
-  },
-  {
-    schedule: "weekly/api",
-    covers: ["interop/conformance/"],
-    steps: ["node dist/interop/conformance/run.js"],
   },
   {
     schedule: "weekly/power-cuts",

@@ -128,7 +128,7 @@ export function stages(seed) {
     {
       name: "conformance",
       about: "some of etcd's own tests, and our etcdctl against the real one",
-      needs: "Go",
+      needs: "Go, curl",
       covers: [
         ...SERVER,
         "src/base/",

@@ -121,6 +121,14 @@ const peers = {
     buildTags: "e2e",
     coldSeconds: 60,
   },
+  "conformance-e2e": {
+    module: "interop/conformance",
+    package: "go.etcd.io/etcd/tests/v3/e2e",
+    isTest: true,
+    buildTags: "e2e",
+    coldSeconds: 60,
+    rare: true,
+  },
   peerproxy: { module: "interop/conformance", package: "./peerproxy", coldSeconds: 10 },
   // Kubernetes 1.38.0-rc.0, with the released staging modules (k8s.io/apiserver and the others) of v0.38.0.
   "kube-apiserver": { module: "interop/go/apiserver", package: ".", links: ["kubectl"], coldSeconds: 600 },
