@@ -52,8 +52,9 @@ export const WITH_REAL_ETCDCTL: readonly string[] = ["e2e/TestEtcdHealthyWithTin
 export const WITH_SHORT_TMPDIR: readonly string[] = ["e2e/TestEtcdAdvertiseClientUnix"];
 
 /**
- * Each of these has passed on an overloaded host. TestKVDelete and the tests of authentication in `e2e` run only at night,
- * because they start etcdctl so often that a slow host needs most of their deadline. TestCtlV3Lock allows it only 0.2 s to start.
+ * Tests with a tight deadline run only at night. TestKVDelete and the tests of authentication in `e2e` start etcdctl so often
+ * that a slow host needs most of their time, TestCtlV3Lock allows it 0.2 s to start, and TestV3MetricsSecure does not
+ * wait for it to exit. Others add members, or time a watch.
  */
 export const QUICK: readonly string[] = [
   // Some tests of each service, restarts and the loss of a leader.
@@ -73,7 +74,7 @@ export const QUICK: readonly string[] = [
   "common/TestAuthMemberAdd",
   "common/TestAuthRevisionConsistency",
   "common/TestRoleGrantRevokePermission",
-  // What `common` lacks: etcdutl, flags, logs, metrics, the JSON gateway, the proxies, and a cluster with etcd 3.6.
+  // What `common` lacks: etcdutl, flags, logs, the JSON gateway, the proxies, and a start on the data of etcd 3.6.
   "e2e/TestCtlV3Snapshot",
   "e2e/TestCtlV3SnapshotCorrupt",
   "e2e/TestCtlV3SnapshotStatusBeforeRestore",
@@ -86,8 +87,7 @@ export const QUICK: readonly string[] = [
   "e2e/TestEtcdTLSVersion",
   "e2e/TestEtcdDeprecatedFlags",
   "e2e/TestServerJsonLogging",
-  "e2e/TestV3MetricsSecure",
-  "e2e/TestCurlV3KVTxn",
+  "e2e/TestCurlV3LeaseGrantNoTLS",
   "e2e/TestCurlV3Watch",
   "e2e/TestGateway",
   "e2e/TestGrpcproxyAndCommonName",
