@@ -21,6 +21,10 @@ export function isMixed(seed: number, mixed: Mixed): boolean {
   return mixed === "drawn" ? new SeededRandom(seed ^ ETCD_SALT).once(MIXED_EVERY) : mixed;
 }
 
+export function isLikeEtcd({ memberOptions }: { readonly memberOptions: MemberOptions }): boolean {
+  return memberOptions.imitatesEtcd === true;
+}
+
 export function likeEtcd({ memory: _, ...options }: MemberOptions): MemberOptions {
   return { ...options, imitatesEtcd: true, scrubMillis: 0 };
 }

@@ -27,7 +27,7 @@ import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
 import type { SimAuditLog } from "./audit-log.ts";
 import type { ClockDrift, ProcessClock, SimClock } from "./clock.ts";
 import { type DiskCounts, type Fault, type OperationKind, SimDisk } from "./disk.ts";
-import { connectLikeEtcd, overriding } from "./etcd-member.ts";
+import { connectLikeEtcd, isLikeEtcd, overriding } from "./etcd-member.ts";
 import type { SimDatabase } from "./journal/database.ts";
 import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
@@ -115,6 +115,7 @@ export type MachineOptions = {
 /** Sees what leaves a machine, at the moment when it leaves. */
 export interface MachineObserver {
   sending(machine: Machine, message: Message): void;
+  /** Not called for a message that the member has refused. */
   received(machine: Machine, message: Message): void;
   /** Called when a call begins; a stream has no `request`. The result is called with each response. */
   calling(machine: Machine, path: string, request: Uint8Array | undefined): (response: Uint8Array) => void;
@@ -203,10 +204,6 @@ export class Machine {
 
   get clock(): SimClock {
     return this.#options.clock;
-  }
-
-  get imitatesEtcd(): boolean {
-    return this.memberOptions.imitatesEtcd === true;
   }
 
   /** The term in which its member is the leader; 0 if it is not the leader. */
@@ -454,7 +451,7 @@ export class Machine {
       );
       return this.#observed(process.network, process);
     };
-    return { connect: this.imitatesEtcd ? connectLikeEtcd(connect) : connect };
+    return { connect: isLikeEtcd(this) ? connectLikeEtcd(connect) : connect };
   }
 
   #observing(receiver: TransportReceiver): TransportReceiver {
@@ -463,7 +460,7 @@ export class Machine {
     return overriding(receiver, {
       receive: (message) => {
         const result = receiver.receive(message);
-        observer.received(this, message);
+        if (result !== "removed") observer.received(this, message);
         return result;
       },
     });

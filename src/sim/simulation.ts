@@ -44,7 +44,7 @@ import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
 import { PROCESS_IS_DEAD } from "./disk.ts";
-import { drawEtcdMembers, type Mixed } from "./etcd-member.ts";
+import { drawEtcdMembers, isLikeEtcd, type Mixed } from "./etcd-member.ts";
 import { damageTogether } from "./fault/damage.ts";
 import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
@@ -828,7 +828,7 @@ class Simulation {
     for (const [name, times] of database?.counts ?? []) faults.set(`journal: ${name}`, times);
     const early = this.#checks.find((check) => check instanceof CommittedCheck)?.earlyCommits ?? 0;
     if (early > 0) faults.set("early commits: in all", early).set("early commits: histories", 1);
-    const etcd = this.#machines.filter(({ imitatesEtcd }) => imitatesEtcd).length;
+    const etcd = this.#machines.filter(isLikeEtcd).length;
     if (etcd > 0) faults.set("like etcd: histories", 1).set("like etcd: members", etcd);
     if (network !== undefined) {
       const { lost, doubled, cut, snapshots, copies } = network.counts;

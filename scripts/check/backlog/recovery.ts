@@ -1,5 +1,7 @@
 // Plays one outage with a crowd of a given size, and measures the recovery. It judges nothing.
+
 import { errorText } from "../../../src/base/error-text.ts";
+import { isLikeEtcd } from "../../../src/sim/etcd-member.ts";
 import { Client, Left } from "./client.ts";
 import { type ClusterSettings, CountedCluster } from "./cluster.ts";
 import { meter } from "./meter.ts";
@@ -43,7 +45,7 @@ async function start(cluster: CountedCluster, plan: Plan): Promise<Site> {
   const { machines, stepper } = cluster;
   for (const machine of machines) await stepper.finish("a start", machine.start(), PATIENCE_MILLIS);
   await stepper.until(() => machines.every((machine) => cluster.leaderOf(machine)), PATIENCE_MILLIS);
-  const cairn = machines.filter(({ imitatesEtcd }) => !imitatesEtcd);
+  const cairn = machines.filter((machine) => !isLikeEtcd(machine));
   const findHome = () => cairn.find((machine) => machine.leadsTerm > 0 === plan.isAtLeader);
   if (findHome() === undefined) {
     const leader = cluster.leaderOf(machines[0]!)!;

@@ -228,11 +228,6 @@ export class RawNode {
     return this.#raft.term;
   }
 
-  /** The member for which this one has voted in its term, or NONE. */
-  get vote(): MemberId {
-    return this.#raft.vote;
-  }
-
   get state(): StateType {
     return this.#raft.state;
   }

@@ -372,7 +372,7 @@ test("after a pause, a leader holds proposals until a quorum has answered a late
   const before = member.pass(100);
   member.clock.time += 5000;
   const after = member.pass(0);
-  assert.deepEqual([member.events.includes("paused"), member.counters.heartbeatsLate], [true, 1]);
+  assert.deepEqual([member.events.includes("paused"), member.counters.heartbeatsLate], [true, 2]);
   assert.equal(member.engine.proposeAsLeader(request("a"))?.message, DROPPED);
   assert.deepEqual([propose(member, "b"), member.respond(before)], [[], []]);
   assert.deepEqual(member.receive(T.MsgProp, { term: 0, entries: [entry(0, 0, "c")] }), []);

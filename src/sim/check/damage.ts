@@ -1,10 +1,12 @@
 // Decides whether a cluster had to survive the damage that it was given, and whether it has replaced the damaged files.
 // The verdict rests on the clients' calls and on the bytes of the simulated disks. It must never ask a member what is
 // damaged, or parse a file with a member's code.
+
 import { latin1FromBytes } from "../../base/bytes.ts";
 import type { Manifest } from "../../storage/log/files/manifest.ts";
 import type { PutRequest, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Damage } from "../disk-inode.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import { fileKind } from "../file-kind.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
@@ -41,7 +43,7 @@ export class DamageCheck {
 
   /** Damages a file, and records the values that have thereby lost their last sound copy. etcd repairs nothing, and is spared. */
   inject(machine: Machine, path: string, damage: Damage): void {
-    if (machine.imitatesEtcd) return;
+    if (isLikeEtcd(machine)) return;
     const before = latin1FromBytes(machine.disk.bytesOf(path));
     const hit = this.liveValues().filter((value) =>
       before.slice(Math.max(0, damage.from - value.length + 1), damage.to + value.length - 1).includes(value),

@@ -1,6 +1,8 @@
 // Checks what an etcd leader relies on. It renews leases without asking anybody until it steps down, which can take two
 // election timeouts. Its successor adds one to each lease, so its followers must wait for the other.
+
 import { type Message, MessageType } from "../../core/raft/message.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
 
@@ -40,7 +42,7 @@ export class EtcdLeaders {
   received(machine: Machine, { type, from, term }: Message): void {
     if (type !== MessageType.MsgHeartbeat || machine.memberIfAny?.replica.engine.leader !== from) return;
     const leader = this.#machines.find(({ id }) => id === from);
-    if (leader?.imitatesEtcd)
+    if (leader !== undefined && isLikeEtcd(leader))
       this.#heard.set(machine, { from: leader, term, process: machine.process, at: machine.clock.now() });
   }
 
@@ -48,7 +50,7 @@ export class EtcdLeaders {
   look(): void {
     for (const [machine, heartbeat] of this.#heard) this.#checkFollower(machine, heartbeat);
     for (const machine of this.#machines)
-      if (machine.imitatesEtcd && machine.leadsTerm > 0) this.#noteLeader(machine);
+      if (isLikeEtcd(machine) && machine.leadsTerm > 0) this.#noteLeader(machine);
   }
 
   #checkFollower(machine: Machine, { from, term, process, at }: Heartbeat): void {

@@ -1,5 +1,6 @@
 // Takes each grant and renewal that a client receives as a promise, and checks after every applied batch that the lease
 // still exists. Unlike lease.ts, it needs neither a key on the lease nor a client that asks for it.
+
 import type { LeaseId } from "../../base/brand.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import {
@@ -7,6 +8,7 @@ import {
   decodeLeaseKeepAliveResponse,
   decodeLeaseRevokeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
 import type { EtcdLeaders } from "./etcd-leaders.ts";
@@ -63,7 +65,7 @@ export class LeasePromises {
     const { engine, lessor } = machine.member.replica;
     this.#appliedMax = Math.max(this.#appliedMax, engine.appliedIndex);
     const now = machine.clock.now();
-    if (machine.imitatesEtcd && lessor.isPrimary) this.#checkNoCheckpoint(machine);
+    if (isLikeEtcd(machine) && lessor.isPrimary) this.#checkNoCheckpoint(machine);
     for (const [id, { index, until }] of this.#promised) {
       const hasEnded = engine.appliedIndex >= index && lessor.lookup(id as LeaseId) === undefined;
       if (now >= until || hasEnded) this.#promised.delete(id);

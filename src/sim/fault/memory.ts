@@ -1,8 +1,10 @@
 // A member whose memory limit is too small for its data. Leases fill the memory, because the quota for keys has a
 // minimum that no short history reaches.
+
 import { memoryUseOf, type ProcessMemory, quotaShare } from "../../core/apply/memory-quota.ts";
 import { sleep } from "../../ports/clock.ts";
 import { countFault, type FaultKind } from "../context.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import type { Machine } from "../machine.ts";
 
 /** Each machine needs its own copy, which limitMemory changes. */
@@ -14,7 +16,7 @@ export const memoryLimit: FaultKind = {
   name: "memory-limit",
   inject: async (sim, random) => {
     const { machine } = sim;
-    if (!machine.up || machine.imitatesEtcd) return;
+    if (!machine.up || isLikeEtcd(machine)) return;
     const restore = limitMemory(machine, random.pick([0.9, 1.2, 3]));
     countFault(sim, "memory-limit");
     await sleep(sim.clock, random.between(1000, 6000));

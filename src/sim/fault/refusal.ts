@@ -1,7 +1,9 @@
 // Resets the peer connections of a member that goes on running, and refuses new ones for a while, as when its proxy
 // restarts. To the others this looks like the end of its process.
+
 import { sleep } from "../../ports/clock.ts";
 import { countFault, type FaultKind, leading, type SimContext } from "../context.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import { GOOD_CONDITIONS } from "../network.ts";
 import type { SeededRandom } from "../random.ts";
 import { LeaseOwner } from "../workload/lease-churn.ts";
@@ -34,7 +36,7 @@ export const refusal: FaultKind = {
     const [millis, term] = [random.pick(REFUSED_MILLIS), machine.leadsTerm];
     const end = sim.clock.now() + millis;
     const reopened = sim.network!.reset(machine.id, millis);
-    countFault(sim, term === 0 ? "refusal" : `refusal (${machine.imitatesEtcd ? "etcd " : ""}leader)`);
+    countFault(sim, term === 0 ? "refusal" : `refusal (${isLikeEtcd(machine) ? "etcd " : ""}leader)`);
     while (hasLease && term > 0 && machine.leadsTerm === term && sim.clock.now() < end) {
       void owner.renew(machine);
       await sleep(sim.clock, RENEWAL_MILLIS);

@@ -1,7 +1,9 @@
 // Applies lasting faults to the machines, and restarts every process that exits unless a fault keeps it down.
+
 import { ReopenError } from "../../member/membership/advice.ts";
 import { sleep } from "../../ports/clock.ts";
 import { leading, type SimContext } from "../context.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import { limitMemory } from "../fault/memory.ts";
 import type { Machine } from "../machine.ts";
 import type { SeededRandom } from "../random.ts";
@@ -34,7 +36,7 @@ export class Injector {
     if (period !== undefined) await sleep(clock, period.firstMillis);
     for (;;) {
       const machine = member === "leader" ? leading(this.#sim) : this.#machines[member];
-      const isSpared = machine === undefined || (machine.imitatesEtcd && !mayStrikeEtcd(fault));
+      const isSpared = machine === undefined || (isLikeEtcd(machine) && !mayStrikeEtcd(fault));
       const end = isSpared ? undefined : this.#begin(fault, machine);
       if (period === undefined) return;
       this.returns++;

@@ -1,7 +1,9 @@
 // The second part of a liveness history. A healthy cluster gets faults that stay or return, and its clients must be
 // served within the oracle's bounds. The faults and the clients never end; the simulation stops its clock instead.
+
 import { sleep } from "../../ports/clock.ts";
 import { countFault, leading, type SimContext } from "../context.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import type { SeededRandom } from "../random.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Injector } from "./injector.ts";
@@ -46,7 +48,7 @@ export class Liveness {
     this.#sim = sim;
     this.#random = random;
     this.#faults = drawFaults(random, machines.length).filter(
-      (fault) => fault.member === "leader" || !machines[fault.member]!.imitatesEtcd || mayStrikeEtcd(fault),
+      (fault) => fault.member === "leader" || !isLikeEtcd(machines[fault.member]!) || mayStrikeEtcd(fault),
     );
     this.#isPeriodic = this.#faults.some(({ period }) => period !== undefined);
     const expected = expectationOf(this.#faults, machines.length, leader.memberOptions);
@@ -140,7 +142,7 @@ export class Liveness {
     const end = began + 1000 * this.#seconds;
     // As in etcd, each election restarts the TTLs, so periodic elections can keep a lease alive forever. Beside etcd, so
     // does each transfer.
-    const isMixed = this.#sim.members.some(({ imitatesEtcd }) => imitatesEtcd);
+    const isMixed = this.#sim.members.some(isLikeEtcd);
     const restartsTtls = expected?.change === "election" || (isMixed && expected?.change === "transfer");
     const mustExpire = Number.isFinite(expected?.clusterMillis) && !(this.#isPeriodic && restartsTtls);
     const isOpen = (): boolean =>
