@@ -177,7 +177,7 @@ export class ElectionTimer {
   #tickEarly(): void {
     const [node, early] = [this.#node, this.#early];
     if (early === undefined) return;
-    const hasVotedSince = node.term > early.term && node.status().vote !== NONE;
+    const hasVotedSince = node.term > early.term && node.status().hardState.vote !== NONE;
     if (node.lead !== NONE || hasVotedSince || early.campaigns === 0) this.#early = undefined;
     else if (--early.ticks === 0) {
       node.campaignEarly();
