@@ -9,7 +9,7 @@ import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import type { Lease } from "../../wire/generated/leasepb.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
-import { NewestRows } from "../datafile/newest-rows.ts";
+import { NewestRows } from "../host/newest-rows.ts";
 import type { Catalog } from "./catalog.ts";
 import { type AuthCopy, decodeAuth } from "./format/auth-copy.ts";
 import { decodeRows, timeOf } from "./format/delta.ts";

@@ -7,7 +7,7 @@ import { Exit, ExitError } from "../../cli/exit.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
-import { NewestRows } from "./newest-rows.ts";
+import { NewestRows } from "../host/newest-rows.ts";
 
 export type HashKv = {
   readonly hash: number;

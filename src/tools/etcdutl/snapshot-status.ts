@@ -14,7 +14,7 @@ import { DecodeError } from "../../wire/decode-error.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
-import { NewestRows } from "../datafile/newest-rows.ts";
+import { NewestRows } from "../host/newest-rows.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
 
 type Counted = { hash: number; revision: number; readonly alive: NewestRows; version: string };

@@ -9,7 +9,7 @@ import { decodeRevision, encodeRevision, KeyValueFields } from "../../storage/et
 import { paced, type Work } from "../backup/progress.ts";
 import { keyRows, liveRows, writeSnapshot } from "../backup/rebuild.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
-import type { NewestRows } from "../datafile/newest-rows.ts";
+import type { NewestRows } from "../host/newest-rows.ts";
 
 /** The rows of clients' keys. An earlier restore has left a row without a key, which only raised the revision. */
 function* clientRows(file: BoltFile): Generator<Row> {

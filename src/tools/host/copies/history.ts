@@ -10,8 +10,8 @@ import type { Store } from "../../../core/mvcc/store.ts";
 import type { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
-import { NewestRows } from "../../datafile/newest-rows.ts";
 import type { Contents } from "../data-directory/facts.ts";
+import { NewestRows } from "../newest-rows.ts";
 import { type KubernetesFacts, KubernetesRows } from "./kubernetes-rows.ts";
 
 /** A fact that was not read is undefined. A snapshot file has no cluster id. */
