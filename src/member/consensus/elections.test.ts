@@ -34,7 +34,7 @@ test("raft accepts the election settings", () => {
   assert.equal(configProblem({ ...(rest as object), ...elections(10, true) } as never), undefined);
 });
 
-test("without pre-vote, each answered campaign adds a timeout, until there is a leader or a member connects", () => {
+test("without pre-vote, each answered campaign adds a timeout, until there is a leader, a member connects or etcd campaigns", () => {
   const node = new LoneNode(1, { voters: [1, 2, 3, 4, 5], random: () => 0 });
   const timing = {
     clock: new SimClock(),
@@ -62,6 +62,10 @@ test("without pre-vote, each answered campaign adds a timeout, until there is a 
   assert.deepEqual(campaigns(3), [1, 1, 2]);
   for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat]) receive(type, 2);
   assert.deepEqual(campaigns(3), [1, 1, 2]);
+  timer.admits(message(MessageType.MsgVote, { logSummary: Uint8Array.of(1) }));
+  assert.deepEqual(campaigns(1), [3]);
+  timer.admits(message(MessageType.MsgVote));
+  assert.deepEqual(campaigns(3), [1, 1, 2], "etcd's request has no log summary");
 });
 
 /** The timer of a member in term 2 that has no leader. */

@@ -103,7 +103,9 @@ export class ElectionTimer {
       // A member that has raised its term in vain ends this leadership, and the others would go on waiting for this leader.
       if (type === MessageType.MsgAppResp && term > this.#node.term) this.#campaignEarly(1);
     }
-    if (this.#node.lead !== NONE) this.#campaigns = 0;
+    // An etcd candidate never backs off, so it would restart a slower timer forever, even if it cannot win.
+    const isEtcdCandidate = type === MessageType.MsgVote && message.logSummary.length === 0;
+    if (this.#node.lead !== NONE || isEtcdCandidate) this.#campaigns = 0;
     else if (type === MessageType.MsgVoteResp && term > this.#answeredTerm && !this.#timing.preVote) {
       this.#answeredTerm = term;
       this.#campaigns++;

@@ -25,6 +25,7 @@ export type Rule = (typeof RULES)[number];
 
 export const HEARTBEAT_MILLIS = 100;
 const ELECTION_TICKS = 10;
+const SUMMARY = Uint8Array.of(1);
 
 type Options = {
   readonly id: MemberId;
@@ -114,7 +115,9 @@ export class Voter {
   #deliver(messages: readonly Message[]): void {
     for (const message of messages) {
       if (message.to === this.node.id) this.node.step(message);
-      else this.#options.send(message);
+      // A log summary shows that the sender runs Cairn.
+      else
+        this.#options.send(this.#options.rules.length === 0 ? message : { ...message, logSummary: SUMMARY });
     }
   }
 
