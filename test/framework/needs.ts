@@ -71,6 +71,7 @@ const ownInstall = (name: string): Need => ({
 
 export const ROOT = ofKernel("permission to create namespaces", () => works("unshare", "-mpnuiCf", "true"));
 export const NETWORK = [ROOT, ...programs("ip"), link("bridge"), link("veth")];
+export const FUSE = [ROOT, device("/dev/fuse"), ...programs("mount")];
 export const AMD64: Need = {
   name: "Linux on amd64",
   remedy: "use such a host",

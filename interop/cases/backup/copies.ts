@@ -1,6 +1,6 @@
 // Compares the directories of stopped members with running clusters, on Cairn and on etcd: after a compaction, after a
-// restore with a new cluster id, and after a majority was wiped.
-import { cpSync, readFileSync, rmSync } from "node:fs";
+// restore with a new cluster id, and after a majority was wiped. Also searches for copies beside a dead mount.
+import { cpSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
 import { newCluster } from "../../../src/member/membership/initial-cluster.ts";
@@ -13,9 +13,12 @@ import { directoryCopy } from "../../../src/tools/host/copies/directory.ts";
 import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import { snapshotCopy } from "../../../src/tools/host/copies/snapshot.ts";
 import { readAndCompare } from "../../../src/tools/host/copies/sources.ts";
-import { type Case, equal, type Suite } from "../../../test/framework/case.ts";
+import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster } from "../../../test/framework/cluster.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
+import { FUSE } from "../../../test/framework/needs.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import { ownProgram } from "../../../test/framework/process/own-programs.ts";
 import { realEtcd, type Server } from "../../../test/framework/server.ts";
 import { until } from "../../../test/framework/until.ts";
 
@@ -93,11 +96,45 @@ const run: Case["run"] = ({ subject }) =>
     await compareMembers(cluster, client).finally(() => client.close());
   });
 
+/** A FUSE mount without a server never responds, like an NFS mount whose server is gone. Arguments: the folder, and a command. */
+const BESIDE_DEAD_MOUNT =
+  'exec 9<>/dev/fuse && mount -i -t fuse -o fd=9,rootmode=40000,user_id=0,group_id=0 dead "$0" && "$@" 9<&-';
+
+const deadMount: Case["run"] = ({ subject }) =>
+  withCluster(times(1, subject), async (cluster) => {
+    const [member] = cluster.members;
+    const { dataDir } = member!.server.options;
+    const [file, dead, alive] = [`${dataDir}-nightly`, join(dataDir, "../etcd-backup"), `${dataDir}-saved`];
+    for (const folder of [dead, alive]) mkdirSync(folder);
+    await cluster.etcdctl(["put", "key", "value"]);
+    await cluster.etcdctlAt(member!, ["snapshot", "save", file]);
+    cpSync(file, join(alive, "second"));
+    await cluster.stop();
+    rmSync(join(dataDir, "member"), { recursive: true });
+    const cairn = (...words: string[]) =>
+      runCommand(["unshare", "--mount", "sh", "-c", BESIDE_DEAD_MOUNT, dead, ownProgram("cairn"), ...words], {
+        timeoutMs: 200_000,
+      });
+    const own = ["--name=m1", `--initial-advertise-peer-urls=${member!.server.peerUrl}`];
+    const restore = await cairn("restore", file, `--data-dir=${dataDir}`, ...own);
+    equal(restore.code, 0, restore.stdout + restore.stderr);
+    match(restore.stdout, /etcd-backup was not searched: it does not respond/, "the restore's plan");
+    match(restore.stdout, /-saved\/second: an earlier state/, "a place that is searched after the dead one");
+    const doctor = await cairn("doctor", `--data-dir=${dataDir}`, `--backup-dir=${dead}`, "--all");
+    match(doctor.stdout, /the backups in \S+etcd-backup/, "the doctor's report");
+  });
+
 export const suite: Suite = {
   schedule: "weekly/backup",
   covers: ["src/tools/host/", "src/tools/restore/", "src/tools/inspect/"],
 };
 export const cases: readonly Case[] = [
+  {
+    name: "copies: a dead mount holds neither a restore nor the doctor",
+    needs: FUSE,
+    limitMs: 300_000,
+    run: deadMount,
+  },
   {
     name: "copies: old members are recognised after a compaction, a restore and a wipe",
     limitMs: 300_000,
