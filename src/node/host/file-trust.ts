@@ -1,30 +1,62 @@
 // Finds out who can change what a path leads to, from the owners and modes of all its directories and links. It never
-// opens the file itself.
+// opens the file that it judges.
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { NOBODY } from "../guarded/user.ts";
 import { type Entry, O_PATH, STICKY, THROUGH_PROCESS, trace } from "../guarded/walk.ts";
-import { readText } from "../read-text.ts";
+import { readRegularFile, readText } from "../read-text.ts";
 import { isSamePath } from "./same-path.ts";
 import { unlessRefused } from "./unless-refused.ts";
 
 /** The kubelet and systemd run as root whatever is declared in these directories. */
-const ROOT_CODE_DIRECTORIES = ["/etc/kubernetes/manifests", "/etc/systemd/system"];
+const MANIFESTS = "/etc/kubernetes/manifests";
+const UNITS = "/etc/systemd/system";
+const KUBELET_PATHS = [
+  "/var/lib/kubelet/pods",
+  ...["/etc", "/usr/lib", "/lib"].map((top) => `${top}/systemd/system/kubelet.service`),
+];
+/** The first key of a manifest, in YAML or JSON. A log or a snapshot can contain any text, but does not begin like this. */
+const MANIFEST_START = /^(---\n|\{\s*)?"?(apiVersion|kind|metadata)"?:/;
 
 /**
  * The users who gain nothing by misleading this process: root, its own user, and those who can run code as root anyway,
  * such as kubespray's `kube`. `root` is the directory in which the machine's file system is mounted.
  */
 export function privilegedUsers(root = ""): number[] {
-  const owners = ROOT_CODE_DIRECTORIES.flatMap((directory) => {
+  const ownersOf = (directory: string): number[] => {
     const writers = otherWriters(root + directory, [0]);
     // Where all may write, an owner need not be somebody whom root has chosen.
     const isOpen = entriesOf(root + directory).some(
       ({ path, status }) => path.length > root.length && status.isDirectory() && (status.mode & 0o002) !== 0,
     );
-    return isOpen ? [] : writers.filter(({ by, status }) => by === "owner" && status.isDirectory());
-  });
-  return [0, process.geteuid?.() ?? 0, ...owners.map(({ status }) => status.uid)];
+    const owners = isOpen ? [] : writers.filter(({ by, status }) => by === "owner" && status.isDirectory());
+    return owners.map(({ status }) => status.uid);
+  };
+  const podAuthors = ownersOf(MANIFESTS);
+  const runsPods = podAuthors.length > 0 && hasKubelet(root);
+  return [0, process.geteuid?.() ?? 0, ...ownersOf(UNITS), ...(runsPods ? podAuthors : [])];
+}
+
+/**
+ * Whether root has set up a kubelet, which need not be running. The owner of the manifests' directory must not be able to
+ * forge the evidence, and could move or link another file of root's there.
+ */
+function hasKubelet(root: string): boolean {
+  const isInstalled = (path: string): boolean => {
+    const status = unlessRefused(() => fs.statSync(path));
+    // A masked unit is a link to /dev/null.
+    if (status === undefined || status.isCharacterDevice()) return false;
+    return otherWriters(path, [0]).every((writer) => writer.path.length <= root.length);
+  };
+  const isRootsPod = (name: string): boolean => {
+    const file = unlessRefused(() => readRegularFile(join(root + MANIFESTS, name), fs.constants.O_NOFOLLOW));
+    if (file === undefined || file.status.nlink > 1 || !isWrittenOnlyBy(file.status, [0])) return false;
+    return MANIFEST_START.test(file.bytes.toString()) && file.bytes.includes("containers");
+  };
+  return (
+    KUBELET_PATHS.some((path) => isInstalled(root + path)) ||
+    (unlessRefused(() => fs.readdirSync(root + MANIFESTS)) ?? []).some(isRootsPod)
+  );
 }
 
 /** Adds the user who has called sudo, and who has thus chosen the command's flags. */

@@ -51,15 +51,20 @@ export function evidenceOf(pid: number): Evidence | undefined {
   };
 }
 
+export function isInStaticPod({ cgroups }: Evidence): boolean {
+  return cgroups.some((path) => STATIC_POD.test(path));
+}
+
+export function systemUnitsOf({ cgroups }: Evidence): string[] {
+  return cgroups.flatMap((path) => SYSTEM_UNIT.exec(path)?.[1] ?? []);
+}
+
 /** Why the process is not believed, as the end of a sentence about it. Undefined if it belongs to the node. */
-export function whyForeign(
-  { uids, isSetuid, cgroups, isContained }: Evidence,
-  { users = [], isUnit }: Expected = {},
-): string | undefined {
+export function whyForeign(evidence: Evidence, { users = [], isUnit }: Expected = {}): string | undefined {
+  const { uids, isSetuid, cgroups, isContained } = evidence;
   if (cgroups.some((path) => SCHEDULED_POD.test(path))) return "runs in a pod that is not a static pod";
   if (isSetuid) return "runs a setuid program";
-  if (cgroups.some((path) => STATIC_POD.test(path))) return undefined;
-  if (isUnit && cgroups.flatMap((path) => SYSTEM_UNIT.exec(path)?.[1] ?? []).some(isUnit)) return undefined;
+  if (isInStaticPod(evidence) || (isUnit && systemUnitsOf(evidence).some(isUnit))) return undefined;
   const other = uids.find((uid) => ![...operators(), ...users].includes(uid));
   if (other !== undefined) return `runs as user ${other}`;
   return isContained ? "runs in a container with its own network" : undefined;

@@ -1,6 +1,7 @@
 // Goal: `cairn member repair-directory` reaches the member's files wherever root has put them, and never gives the member's
 // user anything else. Method: real files of two users, of whom one makes generated moves before the repair.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -13,10 +14,11 @@ import type { Procedure } from "../host/procedure/procedure.ts";
 import { findMembers } from "../host/settings/discovery.ts";
 import { repairDirectory } from "./repair-directory.ts";
 
-/** `author` is the user who can choose the flags. */
-function repair(dataDirectory: string, author?: number): Promise<void> {
+/** `author` is the user who can choose the flags. With a `pid`, only that process shows the member's user. */
+function repair(dataDirectory: string, author?: number, pid?: number): Promise<void> {
   const place = { dataDirectory, walDirectory: "" };
-  const settings = { ...place, kind: "unit", source: "etcd.yml", flags: {}, user: `${SERVICE.uid}`, author };
+  const user = pid === undefined ? `${SERVICE.uid}` : undefined;
+  const settings = { ...place, kind: "unit", source: "etcd.yml", flags: {}, user, author, pid };
   const line = () => ({ on: "a", command: "" });
   const run = { applies: true, print() {}, onStep() {}, here: line, again: line };
   return repairDirectory({ ...run, local: { ...place, name: "a", settings } } as unknown as Procedure);
@@ -73,6 +75,22 @@ test(
     assert.deepEqual(ownersOf(parts), [SERVICE.uid]);
   },
 );
+
+test("a process shows the owner only if it has the member's files open for writing", AS_ROOT, async (t) => {
+  const { top } = twoUsers();
+  const parts = memberIn(`${top}/data`);
+  const repairBeside = (mode: string): Promise<void> => {
+    const fd = fs.openSync(parts[3]!, mode);
+    const child = spawn("/bin/sh", { ...SERVICE, cwd: "/", stdio: ["pipe", "ignore", "ignore", fd] });
+    fs.closeSync(fd);
+    t.after(() => child.kill());
+    return repair(`${top}/data`, undefined, child.pid);
+  };
+  await assert.rejects(repairBeside("r"), /shows which user a runs as/);
+  assert.deepEqual(ownersOf(parts), [0]);
+  await repairBeside("r+");
+  assert.deepEqual(ownersOf(parts), [SERVICE.uid]);
+});
 
 test("settings that the member's user may be able to write in any way are its choice", AS_ROOT, async () => {
   const root = temporaryDirectory({

@@ -9,7 +9,6 @@ import { NOTICE_HEAD, REWRITE_REQUEST } from "../../member/directory/layout.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { accountOf, isRoot, NOBODY, type User } from "../../node/guarded/user.ts";
 import { trace } from "../../node/guarded/walk.ts";
-import { evidenceOf } from "../../node/host/process-trust.ts";
 import { filesOpenForWriting } from "../../node/host/processes.ts";
 import { decodeMeta } from "../../storage/bbolt/meta.ts";
 import { LOCK_NAME } from "../../storage/log/files/paths.ts";
@@ -20,6 +19,7 @@ import type { LocalMember } from "../host/procedure/local-member.ts";
 import { Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { isOwnDirectory } from "../host/settings/chosen-paths.ts";
+import { provenUserOf } from "../host/settings/trust.ts";
 
 /** Writing 8 GB to a slow disk takes minutes, but the member creates its first file at once. */
 const REWRITE_SECONDS = 60;
@@ -38,7 +38,7 @@ export async function repairDirectory(procedure: Procedure): Promise<void> {
   const owner = userOf(local);
   if (owner === undefined)
     throw new Refusal(
-      `no unit or process shows which user ${name} runs as. If it runs, repeat this command as its user`,
+      `neither a unit nor a process that has its files open shows which user ${name} runs as. If it runs, repeat this command as its user`,
       doctorOn(name),
     );
   requireSafeSettings(local, "repair-directory", here);
@@ -50,9 +50,10 @@ export async function repairDirectory(procedure: Procedure): Promise<void> {
   await runPlan({ steps, next: () => [here(next)] }, procedure);
 }
 
-function userOf({ settings: { pid, user, source } }: LocalMember): User | undefined {
+function userOf({ settings, dataDirectory, walDirectory }: LocalMember): User | undefined {
+  const { user, source } = settings;
   if (user) return ownerNamed(user, `create it, or correct ${source}`);
-  const uid = pid === undefined ? undefined : evidenceOf(pid)?.uids[1];
+  const uid = provenUserOf({ ...settings, dataDirectory, walDirectory });
   return uid === undefined ? undefined : accountOf({ uid, gid: NOBODY });
 }
 

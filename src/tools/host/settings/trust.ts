@@ -1,12 +1,18 @@
 // Decides which processes and files may describe a member of this node (decision 385). Of any other process, only the
 // command line is read, and only to tell the operator about it.
 import { statSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { entriesBelow } from "../../../node/guarded/files.ts";
 import { NOBODY } from "../../../node/guarded/user.ts";
 import { isShared, operators, otherWriters, writerText } from "../../../node/host/file-trust.ts";
-import { type Expected, evidenceOf, whyForeign } from "../../../node/host/process-trust.ts";
-import { filesOpenForWriting, unverifiedProcesses } from "../../../node/host/processes.ts";
+import {
+  type Expected,
+  evidenceOf,
+  isInStaticPod,
+  systemUnitsOf,
+  whyForeign,
+} from "../../../node/host/process-trust.ts";
+import { filesOpenForWriting, isOnOurMount, unverifiedProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
@@ -79,12 +85,30 @@ export function whyUntrustedSource(
   return stranger ? writerText(stranger) : names ? undefined : `${path} cannot be read`;
 }
 
+/**
+ * The user of the member's process, if that process may decide who owns the data: it has the member's files open for
+ * writing, or its unit or the kubelet has started it. Running as an expected user proves nothing about that same user.
+ */
+export function provenUserOf(member: Known & Pick<MemberSettings, "pid" | "pod">): number | undefined {
+  const { pid, pod, unit } = member;
+  const evidence = pid === undefined ? undefined : evidenceOf(pid);
+  if (pid === undefined || evidence === undefined) return undefined;
+  const isSupervised =
+    pod === undefined ? systemUnitsOf(evidence).some((name) => name === unit) : isInStaticPod(evidence);
+  const holdsDeleted = filesOpenForWriting(pid).some(
+    ({ link, path }) =>
+      locksOf(member).some((lock) => path === `${resolve(lock)} (deleted)`) && isOnOurMount(link),
+  );
+  return isSupervised || holdsDeleted || holdsAny(pid, [member]) ? evidence.uids[1] : undefined;
+}
+
+function locksOf({ dataDirectory, walDirectory }: Known): string[] {
+  return [`${dataDirectory}/member/snap/db`, join(logDirectory(dataDirectory, walDirectory), LOCK_NAME)];
+}
+
 /** Compares inodes, because a process with a mount namespace can give its files any path. */
 function holdsAny(pid: number, known: readonly Known[]): boolean {
-  const locks = known.flatMap(({ dataDirectory, walDirectory }) => [
-    `${dataDirectory}/member/snap/db`,
-    join(logDirectory(dataDirectory, walDirectory), LOCK_NAME),
-  ]);
+  const locks = known.flatMap(locksOf);
   return (
     locks.length > 0 &&
     filesOpenForWriting(pid).some(({ link, path }) =>
