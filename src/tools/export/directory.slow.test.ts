@@ -41,7 +41,10 @@ test("export and etcdutl read the log of a killed member, also in its --wal-dir"
   }
   await member.close();
 
-  assert.match(run("cairn export --data-dir data out.db"), new RegExp(`revision ${revision},`));
+  assert.match(
+    run("cairn export --data-dir data out.db"),
+    new RegExp(`revision ${revision},.*--quota-backend-bytes should be at least 1048576`, "s"),
+  );
   assert.match(run("cairn export --data-dir data out.db", 1), /out.db exists/);
   assert.equal(JSON.parse(run("etcdutl snapshot status data/member/snap/db -w json")).revision, revision);
   run("etcdutl snapshot restore data/member/snap/db --data-dir new");

@@ -5,7 +5,11 @@ import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { bool, duration, string, uint } from "../../cli/specs.ts";
+import { etcdFileBytes } from "../../storage/etcdfile/file-size.ts";
+import { copyBuckets } from "../datafile/copy-buckets.ts";
+import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
+import { quotaAdvice } from "../host/procedure/etcd-quota.ts";
 import { JOURNAL_FLAGS, runWithDatabaseUrl, withJournal, withTask } from "../journal/flags.ts";
 import { exportFile } from "../journal/snapshot-files.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags } from "../restore/point-flags.ts";
@@ -76,7 +80,8 @@ const EXPORT: CommandSpec = {
   short: "Saves a stopped member, a backup, a journal or kine's table as a snapshot file",
   long: `
 Saves data as an etcd snapshot file, which cairn restore, cairn journal import and etcdutl can load.
-The source is never modified. For a running cluster, use "etcdctl snapshot save".
+The source is never modified. For a running cluster, use "etcdctl snapshot save". The last line says
+which quota etcd needs for the data, which can be twice the size that Cairn reports.
 
 --data-dir reads a stopped Cairn or etcd member. It may be behind the other members: compare them
 with cairn inspect. From a damaged or set-aside directory, the command recovers the newest state
@@ -107,6 +112,9 @@ resourceVersion. Older revisions count as compacted, versions start at 1, and TT
     if (path === "" || path === "-") refuse("name a FILE; the snapshot cannot be written to standard output");
     if (existsSync(path)) fail(Exit.Error, `${path} exists: choose another name, or move it away`);
     await source.save(invocation, path);
+    const database = await openDatabase(path, "shared", 0);
+    const fileBytes = await withDatabase(database, ({ file }) => etcdFileBytes(copyBuckets(file)));
+    invocation.output.out(`${quotaAdvice(fileBytes)}\n`);
   },
 };
 

@@ -6,18 +6,13 @@ import { errorText } from "../../base/error-text.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
-import { checkedSnapshot } from "../../client/snapshot.ts";
 import { advisedLimitMib, memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
 import { indexBytesOf } from "../../member/snapshot/import-etcd.ts";
 import { smallTables } from "../../member/snapshot/small-tables.ts";
 import { Cgroup } from "../../node/host/cgroup.ts";
-import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { BackupError } from "../backup/errors.ts";
-import { progressLines } from "../backup/progress.ts";
-import { ScratchFile } from "../backup/scratch-file.ts";
-import { withClient } from "../host/cluster/ask.ts";
 import { storeOf } from "../host/data-directory/etcd-contents.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { tableOptions } from "../host/data-directory/replay.ts";
@@ -26,6 +21,7 @@ import type { Procedure } from "../host/procedure/procedure.ts";
 import { etcdDatabaseBytes, LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import type { Surroundings } from "../host/procedure/surroundings.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
+import { withSnapshotOf } from "./served-data.ts";
 
 /** The data grows between the plan and the import, which refuses at the whole memory quota. */
 const QUOTA_SHARE_MAX = 0.9;
@@ -97,25 +93,15 @@ function limitOf(
 
 /** A busy etcd rewrites its database while it is read, so its snapshot is read instead. Returns the size of the index. */
 async function readSnapshot(asker: Asker, found: Surroundings): Promise<number | undefined> {
-  const { access, local, print } = asker;
+  const { local, print } = asker;
   const unchecked = (reason: string): undefined =>
     void print(
       `The data of ${local.name} and the memory that it needs could not be checked: ${reason}. If the import refuses, etcd's files stay unchanged.`,
     );
-  const endpoint = found.own?.endpoint;
-  if (endpoint === undefined) return unchecked("its files keep changing, and it does not respond");
-  const progress = progressLines(print);
+  const { own } = found;
+  if (own?.endpoint === undefined) return unchecked("its files keep changing, and it does not respond");
   try {
-    return await ScratchFile.with(async (copy) => {
-      let size = 0;
-      await withClient(access, endpoint, async ({ maintenance }) => {
-        for await (const bytes of checkedSnapshot(maintenance.snapshot())) {
-          copy.append(bytes);
-          size += bytes.length;
-          progress("reading a snapshot", size, etcdDatabaseBytes(local));
-        }
-      });
-      const file = new BoltFile(copy.content());
+    return await withSnapshotOf(asker, own, async (file) => {
       const tables = readTables(file);
       return indexBytesOf(
         storeOf(new KeyCursor(file), tables),

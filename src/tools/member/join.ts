@@ -26,7 +26,7 @@ import {
   type Peer,
   publicUrl,
 } from "../host/cluster/peer.ts";
-import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { belongsTo, countingVoters, servingVoters, votersOf } from "../host/cluster/rules.ts";
 import { membersBehind, probe, survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
@@ -38,6 +38,7 @@ import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
 import { checkNoOtherCluster, checkReplacement } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
+import { requireEtcdQuota } from "../host/procedure/etcd-quota.ts";
 import { lostKeyLines, printWayBack } from "../host/procedure/given-up.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import {
@@ -88,6 +89,7 @@ import {
   servingCluster,
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";
+import { dataOf } from "./served-data.ts";
 import { joiningVersion } from "./versions.ts";
 
 /** Everything that is known before the plan is made. */
@@ -262,6 +264,11 @@ export async function replacement(
   for (const entry of wasRunning ? [] : entries.filter((one) => !isLocal(one, local)))
     await requireRemovable(procedure, entry, joining.others, cluster);
   requireRoom(local, roomForMember(cluster.via.status!.dbSize, server));
+  await requireEtcdQuota(
+    procedure,
+    { format: facts.format, server: server === facts.format ? undefined : server },
+    dataOf(procedure, countingVoters(joining.others, cluster)),
+  );
   const stop = await stopSteps(procedure);
   const comparison = (await isHalfMoved(joining)) ? MOVED : await compare(procedure, cluster, facts);
   if (comparison.isContained) print(comparison.text);

@@ -136,6 +136,9 @@ are shown the restore command that converts the data. For etcd 3.5 or 3.6, it fi
 cluster's version. Switch one node at a time. With kubeadm, the switch is complete when the
 ConfigMap kubeadm-config names the new image, which the command checks on the last node.
 
+etcd can need twice as much of --quota-backend-bytes for the same data. The command refuses a quota
+that is too small, and prints the one that is needed.
+
 A unit gets a drop-in, which survives upgrades of etcd's package and runs of kubespray. If the member
 runs Cairn already, --program only changes what its next start runs.
 

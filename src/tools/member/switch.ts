@@ -3,6 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { type Shell, sh } from "../../base/shell.ts";
+import { progressLines } from "../backup/progress.ts";
 import { isCairnDirectory } from "../datafile/export.ts";
 import { nodeOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
@@ -25,6 +26,7 @@ import {
 import { serverArgs } from "../host/settings/flags.ts";
 import { CAIRN_PROGRAM, isEtcdPath, managedUnitOf } from "../host/settings/installation.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
+import { requireQuotaForOwnData } from "../restore/quota.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
@@ -232,6 +234,8 @@ async function toEtcd(
       "etcd",
     );
   enforce(checkNoOutage(procedure, found));
+  const work = { signal: new AbortController().signal, progress: progressLines(print) };
+  await requireQuotaForOwnData(procedure, facts, work, "etcd");
   print(
     `The other members cannot give ${local.name} the data, so a restore will convert it to etcd's format. The cluster does not serve until then.`,
   );

@@ -2,7 +2,7 @@
 // revision that is marked as compacted. Clients that watch then get a compaction error, and list again.
 import { EMPTY } from "../../base/bytes.ts";
 import type { BoltFile, ByteSource } from "../../storage/bbolt/reader.ts";
-import { cursorOfRows, type Row } from "../../storage/bbolt/rows.ts";
+import { type BucketSource, cursorOfRows, type Row } from "../../storage/bbolt/rows.ts";
 import { readTables } from "../../storage/etcdfile/backend.ts";
 import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { decodeRevision, encodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
@@ -41,6 +41,20 @@ export async function measure(
   return { revision, keys: current.size, bytes };
 }
 
+/** The buckets can be read while the file is open. */
+export async function raisedBuckets(file: BoltFile, revision: number, work: Work): Promise<BucketSource[]> {
+  const current = await currentRows(file, work);
+  function* rows(): Generator<Row> {
+    let position = 0;
+    for (const row of clientRows(file)) if (current.has(position++)) yield row;
+    // Write the same row as etcdutl's --bump-revision.
+    yield { key: encodeRevision(revision, 0), value: EMPTY };
+  }
+  // Drop the alarms: they refer to members of the old cluster, and would block writes in the new cluster.
+  const changes = { alarms: [], scheduledCompactRevision: revision, finishedCompactRevision: revision };
+  return backendBuckets({ ...readTables(file), ...changes }, () => cursorOfRows(rows()));
+}
+
 /** The snapshot is valid while `use` runs. */
 export function withRaisedRevision<T>(
   file: BoltFile,
@@ -49,16 +63,7 @@ export function withRaisedRevision<T>(
   use: (snapshot: ByteSource) => Promise<T>,
 ): Promise<T> {
   return ScratchFile.with(async (out) => {
-    const current = await currentRows(file, work);
-    function* rows(): Generator<Row> {
-      let position = 0;
-      for (const row of clientRows(file)) if (current.has(position++)) yield row;
-      // Write the same row as etcdutl's --bump-revision.
-      yield { key: encodeRevision(revision, 0), value: EMPTY };
-    }
-    // Drop the alarms: they refer to members of the old cluster, and would block writes in the new cluster.
-    const changes = { alarms: [], scheduledCompactRevision: revision, finishedCompactRevision: revision };
-    const buckets = backendBuckets({ ...readTables(file), ...changes }, () => cursorOfRows(rows()));
+    const buckets = await raisedBuckets(file, revision, work);
     await paced(work, (pace) => writeSnapshot(buckets, out, work, pace));
     return await use(out.content());
   });

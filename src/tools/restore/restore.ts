@@ -44,6 +44,7 @@ import { stage } from "./data-directory.ts";
 import { inspectDestination, requireAccess, withPeerUrls } from "./destination.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
+import { requireQuotaForFile, requireQuotaForOwnData } from "./quota.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
 import { readReceipt } from "./receipt.ts";
 import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from "./source.ts";
@@ -236,6 +237,7 @@ class Restore {
     const salvaged = isUsable(this.#facts) ? undefined : await this.#salvage();
     // The exact size of the new database is known only once it is built, and is checked again then.
     requireRoom(this.#procedure.local, roomForMember(this.#facts.liveBytes ?? 0, this.#facts.format));
+    await requireQuotaForOwnData(this.#procedure, this.#facts, this.#work);
     if (salvaged !== undefined) {
       for (const line of salvageLines(salvaged)) this.#procedure.print(line);
       return;
@@ -307,6 +309,7 @@ class Restore {
     print(`Data      ${keys} keys at revision ${revision}, ${humanBytes(bytes)}`);
     for (const line of userChanges(readTables(file), this.#facts.users ?? [])) print(line);
     requireRoom(local, roomForMember(bytes, this.#facts.format));
+    await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);
     return revision;
   }
 
@@ -363,6 +366,8 @@ class Restore {
   async #stage(file: BoltFile, others: Others, report: Print): Promise<void> {
     const { local, acceptsLoss } = this.#procedure;
     const [facts, from] = [this.#facts, this.#snapshot];
+    // The plan could not measure data that was damaged or in use.
+    if (file !== from?.file) await requireQuotaForFile(this.#procedure, facts, file, this.#work);
     const measured = await measure(file, this.#work);
     const time = Date.now();
     const { clusterId, revision } = this.#identity(measured.revision, time);
