@@ -39,7 +39,7 @@ import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/pro
 import { checkNoOtherCluster, checkReplacement } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { requireEtcdQuota } from "../host/procedure/etcd-quota.ts";
-import { lostKeyLines, printWayBack } from "../host/procedure/given-up.ts";
+import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import {
   inspectLocal,
@@ -340,30 +340,13 @@ export async function replacement(
       ...rest.steps,
       ...(rest.steps.length === 0 ? [] : await joinedSteps(joining, entries)),
     ],
-    loss: comparison.isContained ? undefined : comparison.text,
-    lossLines: lostKeyLines(procedure, comparison.lostKeys),
-    unknownLoss: uncompared(comparison, facts),
-    isLossless: comparison.isContained,
+    ...lossOfPlan(procedure, { directory: facts, comparison }),
     async next() {
       if (comparison.lostKeys?.length && isUsable(facts))
         printWayBack(procedure, setAside, cluster.via.endpoint);
       return afterJoin(joining, await rest.next());
     },
   };
-}
-
-/** What the directory holds beyond the keys that were compared. */
-function uncompared(
-  { isContained, isProven }: Pick<Comparison, "isContained" | "isProven">,
-  { uncarried }: DirectoryFacts,
-): string | undefined {
-  const parts = [
-    isContained &&
-      !isProven &&
-      "Changes to keys that the cluster has overwritten or deleted since. It has compacted them, so they were not compared.",
-    uncarried !== undefined && `This node has ${uncarried}, which were not compared.`,
-  ];
-  return parts.filter(Boolean).join(" ") || undefined;
 }
 
 /** Either copy may be the right one. The numbers of keys reveal a cluster that was bootstrapped on a wiped disk. */

@@ -27,15 +27,15 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { DirectoryRefusal } from "../host/data-directory/guards.ts";
 import {
   laterWritesAdvice,
-  lossText,
   type Salvaged,
   SalvageError,
   salvageLines,
   withSalvaged,
 } from "../host/data-directory/salvage.ts";
-import { lostKeyLines, printWayBack } from "../host/procedure/given-up.ts";
+import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
+import { hasNewerWrites } from "../host/procedure/loss.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
 import { asDryRun, type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
@@ -113,7 +113,7 @@ class Restore {
       others.stopped.includes(name),
     );
     const stopped = others.stopped.join(", ");
-    if (stopped !== "" && !this.#givesUpNewerWrites)
+    if (stopped !== "" && !hasNewerWrites(this.#comparison))
       print(
         `Stopped members may have newer data. cairn member join compares it on ${stopped} before giving it up.`,
       );
@@ -121,16 +121,6 @@ class Restore {
       print(
         `Run cairn inspect on the data directory of ${stopped} first, and restore the member that keeps the most.`,
       );
-    const losses = [
-      this.#loss && lossText(this.#loss),
-      this.#comparison?.isContained === false && this.#comparison.text,
-      stopped !== "" &&
-        this.#givesUpNewerWrites &&
-        `These writes are also given up on ${stopped}, with any later ones that only they have.`,
-      snapshot?.loss,
-      inOtherCopies,
-      this.#facts.uncarried && `This node has ${this.#facts.uncarried}, which a restore does not carry over.`,
-    ].filter(Boolean);
     const build: Step = {
       text: `Write and verify the data of a new cluster with the one member ${local.name} at ${local.peerUrls.join(",")}, at a higher revision.`,
       run: (report) => this.#build(others, report),
@@ -160,18 +150,17 @@ class Restore {
       ...(await lastSteps(procedure)),
       ...rivalSteps(procedure, stored.map(listed)),
     ];
-    const loss = losses.length === 0 ? undefined : losses.join(" ");
-    const unknownLoss = this.#unknownLoss(others);
-    const isLossless = stopped === "";
+    const loss = lossOfPlan(procedure, {
+      directory: this.#facts,
+      comparison: this.#comparison,
+      restore: { ...others, salvage: this.#loss, inBackup: snapshot?.loss, inOtherCopies },
+    });
     const dryRun = asDryRun(procedure.again(sh`--keep-later-writes`)).command;
     const alternative = this.#loss && laterWritesAdvice(this.#loss, dryRun);
     await runPlan(
       {
         steps,
-        loss,
-        lossLines: lostKeyLines(procedure, this.#comparison?.lostKeys),
-        unknownLoss,
-        isLossless,
+        ...loss,
         confirmations,
         beforeApply,
         alternative,
@@ -207,22 +196,6 @@ class Restore {
       paths[0] &&
       `Any writes that are only in ${paths[0]}${more}. The restored data is not known to contain them.`
     );
-  }
-
-  /** A comparison shows only what the copies that are left contain. */
-  #unknownLoss({ gone }: Others): string | undefined {
-    if (gone.length > 0) return `Any writes that only ${gone.join(", ")} had received.`;
-    const leases = this.#comparison?.otherLeases;
-    if (leases !== undefined)
-      return `This node has ${countOf(leases, "lease")} that the restored data lacks.`;
-    return this.#snapshot === undefined || isUsable(this.#facts)
-      ? undefined
-      : "Any writes after the restored revision. The data directory has no intact data that would show them.";
-  }
-
-  /** True if the old cluster's history goes beyond the snapshot, so that the other members have such writes too. */
-  get #givesUpNewerWrites(): boolean {
-    return this.#comparison?.relation === "ahead" || this.#comparison?.relation === "forked";
   }
 
   async #compare(): Promise<void> {
@@ -379,7 +352,7 @@ class Restore {
       source: this.#source.id,
       time,
       hadAcceptLoss: acceptsLoss,
-      givesUpNewerWrites: this.#givesUpNewerWrites,
+      givesUpNewerWrites: hasNewerWrites(this.#comparison),
       isSalvaged: this.#loss !== undefined,
       isBehindBackup: from?.loss !== undefined,
       isFinished: false,

@@ -4,15 +4,22 @@ import { sh } from "../../../base/shell.ts";
 import { bool } from "../../../cli/specs.ts";
 import { fullLines, summaryLines } from "../copies/lost-keys.ts";
 import { clientFilesOf } from "../settings/client-access.ts";
-import { asDryRun } from "./plan.ts";
+import { type LossFacts, plannedLoss } from "./loss.ts";
+import { asDryRun, type Plan } from "./plan.ts";
 import type { Procedure } from "./procedure.ts";
 
 export const LIST_KEYS = bool("list-keys", "list every key that would be lost, instead of a summary");
 
-export function lostKeyLines(
-  { invocation, again }: Procedure,
-  keys: readonly string[] = [],
-): Iterable<string> {
+/** The part of a plan that says what it gives up. */
+export function lossOfPlan(
+  procedure: Procedure,
+  facts: LossFacts,
+): Pick<Plan, "loss" | "lossLines" | "unknownLoss" | "isLossless"> {
+  const { lostKeys, ...loss } = plannedLoss(facts);
+  return { ...loss, lossLines: lostKeyLines(procedure, lostKeys) };
+}
+
+function lostKeyLines({ invocation, again }: Procedure, keys: readonly string[]): Iterable<string> {
   // A command without the flag has no other way to show them all.
   if (invocation.flags.lookup(LIST_KEYS.name)?.value !== false) return fullLines(keys);
   return summaryLines(keys, asDryRun(again(sh`--list-keys`)).command);

@@ -106,7 +106,7 @@ export async function runPlan(
     if (loss !== undefined) print(`Lost: ${loss}`);
     for (const line of lossLines) print(line);
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
-    if ((loss ?? unknownLoss) === undefined && isLossless) print("Nothing will be lost.");
+    if (isLossless) print("Nothing will be lost.");
     if (!(applies && acceptsLoss)) for (const line of alternative) print(line);
     const confirmed = again(
       ...confirmations,
