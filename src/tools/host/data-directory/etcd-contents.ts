@@ -25,6 +25,7 @@ import { corruptRow, type EtcdData, readEtcdDataDir } from "../../../storage/etc
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import type { RowCheck } from "../../../storage/etcdfile/logged-writes.ts";
 import { decodeSnapFile } from "../../../storage/etcdfile/snap-file.ts";
+import { importedData } from "../../../storage/etcdfile/v2-request.ts";
 import { describeV2Keys, needsV2Store } from "../../../storage/etcdfile/v2-state.ts";
 import { decodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
 import {
@@ -34,7 +35,7 @@ import {
   WalError,
   type WalSegment,
 } from "../../../storage/etcdfile/wal-reader.ts";
-import type { Entry as LogEntry } from "../../../storage/log/contract.ts";
+import { EntryType, type Entry as LogEntry } from "../../../storage/log/contract.ts";
 import type { Entry } from "../../../wire/generated/raftpb.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 import { membershipContents, type Reading, revisionsOf, stateContents, tableOptions } from "./replay.ts";
@@ -147,7 +148,14 @@ export function valuesOf(database: ByteSource | undefined, entries: Uint8Array =
 /** A WAL may have entries of etcd 3.4, also after an upgrade. Their passwords are hashed at etcd's default cost. */
 export const etcdReplayer: typeof replayer = (tables, store, values) => {
   tables.access.store.hashPassword = (password) => utf8ToBytes(hashSync(password, 10));
-  return replayer(tables, store, values);
+  const apply = replayer(tables, store, values);
+  // A v2 request, such as the quorum read of /health, would be decoded as a put without a key, and make a revision.
+  return (entry, file, offset) =>
+    apply(
+      entry.type === EntryType.Normal ? { ...entry, data: importedData(entry.data) } : entry,
+      file,
+      offset,
+    );
 };
 
 function replay(
