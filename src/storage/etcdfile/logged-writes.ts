@@ -32,6 +32,9 @@ export type Write = {
   readonly rangeEnd: Uint8Array;
   readonly isPut: boolean;
   readonly sum?: number;
+  /** Undefined unless a put has its own. */
+  readonly value?: Uint8Array | undefined;
+  readonly lease?: bigint;
 };
 type Row = {
   readonly main: number;
@@ -58,9 +61,11 @@ export function requestOf({ type, data }: Entry): Request {
 
 /** The writes that a request may make, in both branches of a transaction. */
 export function writesOf({ put, deleteRange, txn }: Request): Write[] {
-  if (deleteRange !== undefined) return [{ ...deleteRange, isPut: false }];
+  if (deleteRange !== undefined)
+    return [{ key: deleteRange.key, rangeEnd: deleteRange.rangeEnd, isPut: false }];
   if (put === undefined) return txn === undefined ? [] : [...txn.success, ...txn.failure].flatMap(writesOfOp);
-  const write = { key: put.key, rangeEnd: EMPTY, isPut: true };
+  const value = put.ignoreValue ? undefined : put.value;
+  const write = { key: put.key, rangeEnd: EMPTY, isPut: true, value, lease: put.lease };
   return [put.ignoreValue || put.ignoreLease ? write : { ...write, sum: sumOf(put) }];
 }
 

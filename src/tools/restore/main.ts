@@ -12,6 +12,7 @@ import { Refusal } from "../host/procedure/plan.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
 import { backupSource } from "./backup-source.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags, SKIP_HASH_CHECK, wishOf } from "./point-flags.ts";
+import { NO_REPLAY, SAVE_LATER_KEYS } from "./replay.ts";
 import { restoreCluster } from "./restore.ts";
 import { fileSource, OWN_DATA } from "./source.ts";
 
@@ -19,6 +20,8 @@ const CLUSTER_FLAGS: readonly FlagSpec[] = [
   APPLY,
   bool("from-member", "restore from this member's own data, after damage or a permanent loss of quorum"),
   KEEP_LATER_WRITES,
+  NO_REPLAY,
+  SAVE_LATER_KEYS,
   SKIP_HASH_CHECK,
   uint(
     "bump-revision",
@@ -52,6 +55,10 @@ interrupted, run it again. Restoring a cluster needs Linux.
 The revision is raised and marked as compacted, so that running clients such as kube-apiserver list
 again. The new revision is derived from the current time, and stays below 10^14 unless it was above
 that already. The old data is renamed, but only after the new data is verified.
+
+If etcd's database is damaged, the later writes in its WAL are replayed onto FILE, provided that
+the WAL reaches back to FILE and their data shows the same history. Otherwise the plan names the
+keys of those writes, and --save-later-keys saves them. --no-replay restores FILE as it is.
 
 If the member's data is damaged or set aside, --from-member recovers the newest state that it can
 verify, lists the revisions and keys that are lost, and needs --accept-loss. A key whose value is
@@ -87,6 +94,7 @@ async function run(invocation: Invocation): Promise<void> {
     refuse("specify one source: a snapshot FILE, --store STORE, or --from-member");
   if (!flags.changed("store")) refuseFlags(flags, BACKUP_FLAGS, "needs --store");
   if (!flags.bool("from-member")) refuseFlags(flags, [KEEP_LATER_WRITES], "needs --from-member");
+  else refuseFlags(flags, [NO_REPLAY, SAVE_LATER_KEYS], "needs a snapshot FILE or --store");
   if ((flags.changed("bump-revision") && flags.number("bump-revision") <= 0) || !flags.bool("mark-compacted"))
     refuse(
       "a restore always raises the revision and marks it as compacted. To keep the revision, use etcdutl snapshot restore",
@@ -96,7 +104,9 @@ async function run(invocation: Invocation): Promise<void> {
     const other = flags.changed("store") ? backupSource(invocation, wish) : OWN_DATA;
     const source =
       file === undefined ? other : fileSource(file, flags.bool("skip-hash-check"), procedure.local);
-    await restoreCluster(procedure, source).catch((error: unknown) => {
+    // The file's own state is another source than the file with the WAL, and so no repetition of that restore.
+    const chosen = flags.bool(NO_REPLAY.name) ? { ...source, id: `${source.id} unreplayed` } : source;
+    await restoreCluster(procedure, chosen).catch((error: unknown) => {
       throw error instanceof BackupError ? new Refusal(error.message) : error;
     });
   })(invocation);

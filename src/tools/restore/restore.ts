@@ -15,7 +15,7 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
-import { rivalsOf, rivalsOfMember } from "../host/copies/choice.ts";
+import { type Candidate, precedes, rivalsOf, rivalsOfMember } from "../host/copies/choice.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
 import { historyOf, historyOfFile } from "../host/copies/history.ts";
@@ -35,7 +35,7 @@ import {
 import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
-import { hasNewerWrites } from "../host/procedure/loss.ts";
+import { hasNewerWrites, isLoss } from "../host/procedure/loss.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
 import { asDryRun, type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
@@ -47,6 +47,7 @@ import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { requireQuotaForFile, requireQuotaForOwnData } from "./quota.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
 import { readReceipt } from "./receipt.ts";
+import { withReplay } from "./replay.ts";
 import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from "./source.ts";
 
 export async function restoreCluster(procedure: Procedure, source: Source): Promise<void> {
@@ -59,7 +60,11 @@ export async function restoreCluster(procedure: Procedure, source: Source): Prom
   if (await finishEarlierRestore(procedure, source, facts)) return;
   // The search runs while the source is verified.
   const inventory = inventoryOf(procedure.local);
-  await source.open((snapshot) => new Restore(procedure, source, snapshot, facts).run(inventory));
+  await source.open((opened) =>
+    withReplay(procedure, facts, opened, (snapshot) =>
+      new Restore(procedure, source, snapshot, facts).run(inventory),
+    ),
+  );
 }
 
 class Restore {
@@ -113,7 +118,7 @@ class Restore {
       others.stopped.includes(name),
     );
     const stopped = others.stopped.join(", ");
-    if (stopped !== "" && !hasNewerWrites(this.#comparison))
+    if (stopped !== "" && !hasNewerWrites(this.#comparison, snapshot?.wal))
       print(
         `Stopped members may have newer data. cairn member join compares it on ${stopped} before giving it up.`,
       );
@@ -153,10 +158,16 @@ class Restore {
     const loss = lossOfPlan(procedure, {
       directory: this.#facts,
       comparison: this.#comparison,
-      restore: { ...others, salvage: this.#loss, inBackup: snapshot?.loss, inOtherCopies },
+      restore: {
+        ...others,
+        salvage: this.#loss,
+        wal: snapshot?.wal,
+        inBackup: snapshot?.loss,
+        inOtherCopies,
+      },
     });
     const dryRun = asDryRun(procedure.again(sh`--keep-later-writes`)).command;
-    const alternative = this.#loss && laterWritesAdvice(this.#loss, dryRun);
+    const alternative = this.#loss ? laterWritesAdvice(this.#loss, dryRun) : snapshot?.wal?.alternative;
     await runPlan(
       {
         steps,
@@ -190,7 +201,9 @@ class Restore {
     const hasData = this.#snapshot === undefined || (isUsable(this.#facts) && this.#facts.revision !== 1);
     const trusted = copies.filter((one) => one !== file && one.distrust === undefined);
     const rivals = hasData ? rivalsOfMember(trusted, chosen) : rivalsOf(trusted, chosen);
-    const paths = rivals.map((one) => one.path);
+    // A replay extends the file, so that the last write of an older copy may no longer be among its newest rows.
+    const isOlder = (one: Candidate): boolean => Boolean(this.#snapshot?.wal && file && precedes(one, file));
+    const paths = rivals.filter((one) => !isOlder(one)).map((one) => one.path);
     const more = paths.length > 1 ? `, or in ${countOf(paths.length - 1, "older file")}` : "";
     return (
       paths[0] &&
@@ -322,9 +335,16 @@ class Restore {
     const { local, acceptsLoss, again } = this.#procedure;
     if (this.#facts.use.state !== "free") {
       // The member may have accepted writes since its data was read.
+      const { lastIndex, lastTerm } = this.#facts;
       this.#facts = await inspectDestination(this.#procedure);
+      const wal = this.#snapshot?.wal;
+      if (wal !== undefined && (this.#facts.lastIndex !== lastIndex || this.#facts.lastTerm !== lastTerm))
+        throw new Refusal(
+          `the WAL of ${local.name} grew before it stopped. Its data is unchanged`,
+          asDryRun(again()),
+        );
       await this.#compare();
-      if (this.#comparison?.isContained === false && !acceptsLoss)
+      if (this.#comparison !== undefined && isLoss(this.#comparison, wal) && !acceptsLoss)
         throw new Refusal(
           `${local.name} received writes before it stopped. ${this.#comparison.text} Its data is unchanged: to cancel the restore, run cairn member start --apply`,
           asDryRun(again()),
@@ -352,7 +372,7 @@ class Restore {
       source: this.#source.id,
       time,
       hadAcceptLoss: acceptsLoss,
-      givesUpNewerWrites: hasNewerWrites(this.#comparison),
+      givesUpNewerWrites: hasNewerWrites(this.#comparison, from?.wal),
       isSalvaged: this.#loss !== undefined,
       isBehindBackup: from?.loss !== undefined,
       isFinished: false,

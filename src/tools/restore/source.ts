@@ -18,6 +18,7 @@ import { readEtcd } from "../host/data-directory/etcd-contents.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
+import type { WalFacts } from "../host/procedure/loss.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 
 /** A snapshot file, or a point in a backup. */
@@ -29,6 +30,8 @@ export type Snapshot = {
   readonly highest?: number;
   /** What the backup has beyond this point, in whole sentences. */
   readonly loss?: string | undefined;
+  /** Set if the WAL of a damaged directory of etcd was read. `alternative` has the lines about other ways to use it. */
+  readonly wal?: WalFacts & { readonly alternative: readonly string[] };
   /** Called once the restored data is in place. */
   readonly onRestored?: (restored: { clusterId: string; revision: number }) => Promise<void>;
 };
@@ -102,10 +105,11 @@ export function withOwnData(
 export function withStateFile(
   state: StoppedState,
   work: Work,
-  use: (file: BoltFile) => Promise<void>,
+  use: (file: BoltFile, bytes: ByteSource) => Promise<void>,
 ): Promise<void> {
   return ScratchFile.with(async (out) => {
     await paced(work, (pace) => writeSnapshot(stoppedBuckets(state), out, work, pace));
-    await use(new BoltFile(out.content()));
+    const bytes = out.content();
+    await use(new BoltFile(bytes), bytes);
   });
 }

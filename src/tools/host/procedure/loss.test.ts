@@ -37,6 +37,7 @@ const SALVAGE: Loss = {
   notes: [],
 };
 const ALONE = { stopped: [], gone: [] };
+const REPLAYED = { isContained: true, laterKeys: [] };
 const DAMAGED = { condition: "damaged" } as const;
 const WITH_V2 = { condition: "whole", uncarried: "3 keys of the v2 API" } as const;
 
@@ -89,6 +90,34 @@ const ROWS: readonly [string, Partial<LossFacts>, Expected][] = [
     "a restore does not deny what a damaged directory has",
     { restore: ALONE, comparison: UNKNOWN, directory: DAMAGED },
     { loss: /^It cannot be read\.$/, unknownLoss: /is damaged, so not all/ },
+  ],
+  [
+    "a replayed WAL makes up for the database",
+    { restore: { ...ALONE, wal: REPLAYED }, comparison: UNKNOWN, directory: DAMAGED },
+    { isLossless: true },
+  ],
+  [
+    "a replayed WAL does not make up for a database that is ahead of it",
+    { restore: { ...ALONE, wal: REPLAYED }, comparison: AHEAD, directory: DAMAGED },
+    { loss: /^It is ahead\.$/, lostKeys: ["a"] },
+  ],
+  [
+    "a replayed WAL says nothing about the other members",
+    { restore: { stopped: ["b"], gone: ["c"], wal: REPLAYED }, comparison: UNKNOWN, directory: DAMAGED },
+    { unknownLoss: /^Any writes that only c had received\.$/ },
+  ],
+  [
+    "the keys of a WAL that is not replayed are named",
+    {
+      restore: { ...ALONE, stopped: ["b"], wal: { isContained: false, laterKeys: ["x"] } },
+      comparison: UNKNOWN,
+      directory: DAMAGED,
+    },
+    {
+      loss: /last writes to 1 key: "x"\. These writes are also given up on b/,
+      unknownLoss: /is damaged/,
+      lostKeys: ["x"],
+    },
   ],
   [
     "a salvage names its own loss",

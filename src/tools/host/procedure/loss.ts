@@ -3,9 +3,18 @@
 import { countOf } from "../../../base/count-of.ts";
 import type { Loss } from "../../../member/damage/salvage/loss.ts";
 import type { Comparison } from "../copies/compare.ts";
+import { examples } from "../copies/lost-keys.ts";
 import type { DirectoryFacts } from "../data-directory/facts.ts";
 import { lossText } from "../data-directory/salvage.ts";
 import type { Plan } from "./plan.ts";
+
+/** The WAL of a damaged directory of etcd, relative to the restored data. */
+export type WalFacts = {
+  /** True if it is intact and of the same history, and the restored data has all of its entries. */
+  readonly isContained: boolean;
+  /** The keys whose last readable write the restored data lacks. */
+  readonly laterKeys: readonly string[];
+};
 
 type RestoreFacts = {
   /** The names of the other members: those that will join, and those of --gone. */
@@ -13,6 +22,7 @@ type RestoreFacts = {
   readonly gone: readonly string[];
   /** Set if the member's own data is restored although it is damaged. */
   readonly salvage?: Loss | undefined;
+  readonly wal?: WalFacts | undefined;
   /** Sentences about later writes in the backup, and in the node's other copies. */
   readonly inBackup?: string | undefined;
   readonly inOtherCopies?: string | undefined;
@@ -32,18 +42,21 @@ export type PlannedLoss = Pick<Plan, "loss" | "unknownLoss" | "isLossless"> & {
 
 export function plannedLoss({ directory, comparison, restore }: LossFacts): PlannedLoss {
   const { uncarried, condition } = directory;
-  const { stopped = [], gone = [], salvage } = restore ?? {};
+  const { stopped = [], gone = [], salvage, wal } = restore ?? {};
+  const laterKeys = wal?.laterKeys ?? [];
   const loss = sentences(
     salvage && lossText(salvage),
-    comparison?.isContained === false && comparison.text,
+    comparison !== undefined && isLoss(comparison, wal) && comparison.text,
+    laterKeys.length > 0 && `The restored data lacks the WAL's last writes to ${examples(laterKeys)}.`,
     stopped.length > 0 &&
-      hasNewerWrites(comparison) &&
+      hasNewerWrites(comparison, wal) &&
       `These writes are also given up on ${stopped.join(", ")}, with any later ones that only they have.`,
     restore?.inBackup,
     restore?.inOtherCopies,
     restore && uncarried && `This node has ${uncarried}, which a restore does not carry over.`,
   );
-  const isEndUnknown = comparison !== undefined && condition !== "whole" && condition !== "busy";
+  const isEndUnknown =
+    comparison !== undefined && !wal?.isContained && condition !== "whole" && condition !== "busy";
   const unknownLoss = sentences(
     gone.length > 0 && `Any writes that only ${gone.join(", ")} had received.`,
     comparison?.isContained &&
@@ -65,13 +78,25 @@ export function plannedLoss({ directory, comparison, restore }: LossFacts): Plan
     unknownLoss,
     // A stopped member is compared only when it joins.
     isLossless: loss === undefined && unknownLoss === undefined && stopped.length === 0,
-    lostKeys: comparison?.lostKeys ?? [],
+    lostKeys: [
+      ...new Set([
+        ...(comparison !== undefined && isLoss(comparison, wal) ? (comparison.lostKeys ?? []) : []),
+        ...laterKeys,
+      ]),
+    ],
   };
 }
 
+/** A WAL that is contained settles what a damaged database leaves open, but not what that database contradicts. */
+export function isLoss({ isContained, relation }: Comparison, wal: WalFacts | undefined): boolean {
+  return !isContained && !(relation === "unknown" && wal?.isContained);
+}
+
 /** True if the old history goes beyond the data that replaces it, so that the other members have such writes too. */
-export function hasNewerWrites(comparison: Comparison | undefined): boolean {
-  return comparison?.relation === "ahead" || comparison?.relation === "forked";
+export function hasNewerWrites(comparison: Comparison | undefined, wal: WalFacts | undefined): boolean {
+  return (
+    Boolean(wal?.laterKeys.length) || comparison?.relation === "ahead" || comparison?.relation === "forked"
+  );
 }
 
 function sentences(...parts: readonly (string | false | undefined)[]): string | undefined {

@@ -4,13 +4,16 @@
 import { crc32c } from "../../../../base/crc32c.ts";
 import { malformed } from "../../../../base/format-error.ts";
 import { readU32 } from "../../../../storage/bbolt/page.ts";
+import { bytesSource } from "../../../../storage/bbolt/reader.ts";
 import type { BackendTables } from "../../../../storage/etcdfile/backend.ts";
 import { FIRST_TERM } from "../../../../storage/etcdfile/first-log.ts";
 import { RowCheck } from "../../../../storage/etcdfile/logged-writes.ts";
 import {
   FRAME_BYTES,
   readHardState,
+  readWal,
   TERM_MAX,
+  WalError,
   type WalStart,
 } from "../../../../storage/etcdfile/wal-reader.ts";
 import { RecordType } from "../../../../storage/etcdfile/wal-record.ts";
@@ -33,18 +36,27 @@ export class ReadableLog {
   commit = 0;
   last = 0;
   readonly snapshots: WalStart[] = [];
+  /** False if the last segment ends in damage. A torn write is none, because it was never acknowledged. */
+  isEndIntact = true;
   #isAfterHole = false;
+  /** The log as it was before each place where records are missing. */
+  readonly #holes: { readonly last: number; readonly term: number | undefined; readonly commit: number }[] =
+    [];
+  /** The rolling checksum at the end of the previous segment. */
+  #crc: number | undefined;
 
   constructor(files: readonly DamagedFile[]) {
-    for (const file of files) this.#scan(file);
+    for (const file of files) this.#scan(file, file === files.at(-1));
   }
 
-  #scan({ path, source }: DamagedFile): void {
+  #scan({ path, source }: DamagedFile, isLast: boolean): void {
     const bytes = source.read(0, source.size);
     this.segments.push(bytes);
-    let [crc, verified] = [0, 0];
+    let [crc, verified, used] = [0, 0, 0];
     for (let at = 0; at + FRAME_BYTES < bytes.length; ) {
-      const frame = bytes[at + FRAME_BYTES] === 0 ? undefined : frameAt(bytes, at);
+      const isBlank = bytes[at + FRAME_BYTES] === 0;
+      const frame = isBlank ? undefined : frameAt(bytes, at);
+      if (!isBlank) used = at;
       if (frame === undefined) {
         at += FRAME_BYTES;
         continue;
@@ -52,14 +64,25 @@ export class ReadableLog {
       const { record, end } = frame;
       const isSound = record.type === RecordType.Crc ? at === 0 : crc32c(record.data, crc) === record.crc;
       this.#isAfterHole ||= at > verified;
+      // A missing segment, or the zeroed end of one, shows only in the checksum that the next one begins with.
+      if (isSound && (at > verified || (at === 0 && record.crc !== (this.#crc ?? record.crc))))
+        this.#noteHole();
       if (isSound && unlessMalformed(() => this.#add(record))) {
         if (at > verified) this.damage.push(`${path} is unreadable from offset ${verified} to ${at}`);
         verified = end;
       }
       [crc, at] = [record.crc, end];
     }
-    if (verified === 0 || bytes.subarray(verified, verified + FRAME_BYTES).some(Boolean))
-      this.damage.push(`${path} is unreadable from offset ${verified}`);
+    this.#crc = crc;
+    const isCut = verified === 0 || bytes.subarray(verified, verified + FRAME_BYTES).some(Boolean);
+    if (isCut) this.damage.push(`${path} is unreadable from offset ${verified}`);
+    if (!(isCut || used > verified) || (isLast && verified > 0 && endsInTornWrite(bytes))) return;
+    this.#noteHole();
+    if (isLast) this.isEndIntact = false;
+  }
+
+  #noteHole(): void {
+    this.#holes.push({ last: this.last, term: this.entries.get(this.last)?.term, commit: this.commit });
   }
 
   #add({ type, data }: WalRecord): true {
@@ -100,6 +123,29 @@ export class ReadableLog {
     for (let at = index; this.entries.has(at); at++) yield this.entries.get(at)!;
   }
 
+  /** The entries up to `index`, back to the next one that is missing. */
+  upTo(index: number): LoggedEntry[] {
+    const entries: LoggedEntry[] = [];
+    for (let at = index; this.entries.has(at); at--) entries.push(this.entries.get(at)!);
+    return entries.reverse();
+  }
+
+  /**
+   * The last entry that follows `index` without a gap, and that no later term can have replaced. A hole may hide such a
+   * replacement of the uncommitted entries before it, unless the log goes on in their term.
+   */
+  safeEnd(index: number): number {
+    let end = index;
+    while (this.entries.has(end + 1)) end++;
+    const indexes = [...this.entries.keys()];
+    for (const { last, term, commit } of this.#holes) {
+      if (last <= index || commit >= end) continue;
+      const next = indexes.find((each) => each > last);
+      if (next === undefined || this.entries.get(next)!.term !== term) end = commit;
+    }
+    return end;
+  }
+
   /** True if entry 1 was not applied to an empty store. The first leader has term 2, so only a restore has such a snapshot. */
   get isRestored(): boolean {
     return this.snapshots.some(({ term }) => term === FIRST_TERM);
@@ -116,6 +162,17 @@ export class ReadableLog {
   reaches(index: number, last: number): boolean {
     for (let at = index + 1; at <= last; at++) if (!this.entries.has(at)) return false;
     return true;
+  }
+}
+
+/** Whether etcd would start with this last segment, and discard a partial record at its end. */
+function endsInTornWrite(bytes: Uint8Array): boolean {
+  try {
+    const segment = { name: "", source: bytesSource(bytes) };
+    return readWal([segment], { index: Number.MAX_SAFE_INTEGER, term: 0 }).torn !== undefined;
+  } catch (error) {
+    if (error instanceof WalError) return false;
+    throw error;
   }
 }
 

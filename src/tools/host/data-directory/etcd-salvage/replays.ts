@@ -16,6 +16,7 @@ import {
   smallTables,
 } from "../../../../member/snapshot/small-tables.ts";
 import { nodeRandom } from "../../../../node/random.ts";
+import type { ByteSource } from "../../../../storage/bbolt/reader.ts";
 import {
   changesRules,
   type RowCheck,
@@ -28,7 +29,7 @@ import { EntryType } from "../../../../wire/generated/raftpb.ts";
 import { etcdReplayer, valuesOf } from "../etcd-contents.ts";
 import { byRevision, type ReadableDatabase, type Row, readDatabase, type Version } from "./database.ts";
 import type { DamagedFile } from "./files.ts";
-import type { ReadableLog } from "./log.ts";
+import type { LoggedEntry, ReadableLog } from "./log.ts";
 
 /** The segments have the file numbers from this one on, above those of the database. */
 const SEGMENT_FILE = 10_000;
@@ -79,14 +80,7 @@ export class History {
     this.#isSound = isSound;
     this.rows = this.database.rows;
     this.#options = options;
-    const stored = valuesOf(file.source);
-    const readValue: ValueReader["readValue"] = (number, offset, length) =>
-      log.segments[number - SEGMENT_FILE]?.subarray(offset, offset + length) ??
-      stored.readValue(number, offset, length);
-    this.values = {
-      readValue,
-      copyValue: (number, offset, length, into, at) => into.set(readValue(number, offset, length), at),
-    };
+    this.values = valuesWithLog(file.source, log);
     this.#matchWithLog();
     if (!isSound && this.database.holes.length + this.gaps().length === 0) this.#checkVersions();
     const tables = this.database.versions[0]?.tables;
@@ -320,16 +314,15 @@ export class History {
     if (start.index > 0 && version?.lostBuckets.length !== 0)
       for (const { lease } of this.rows) ensureLease(tables, lease);
     await attachLeases(tables.lessor, store, this.#options.clock);
-    const apply = etcdReplayer(tables, store, this.values);
+    const apply = loggedReplayer(tables, store, this.values);
     let appliedRevision = this.#appliedRevision;
     for (const entry of entries) {
-      if (entry.index > applied || entry.type === EntryType.EntryNormal)
-        apply(entry as unknown as Entry, (SEGMENT_FILE + entry.segment) as FileNumber, entry.offset);
+      if (entry.index > applied || entry.type === EntryType.EntryNormal) apply(entry);
       if (entry.index === this.database.versions[0]?.tables.consistentIndex)
         appliedRevision = Math.max(appliedRevision, store.currentRevision);
     }
     const index = start.index + entries.length;
-    const written = this.#rowsAfter(store, revision);
+    const written = rowsAfter(store, this.values, revision);
     const later = this.rows.filter(({ main }) => main > store.currentRevision);
     // A database that was put under a new WAL has more revisions than that WAL makes.
     const isFromEmpty = start.index === 0 && (later.length === 0 || !this.log.reaches(0, this.end.index));
@@ -377,30 +370,53 @@ export class History {
     }
     return balance >= 0;
   }
+}
 
-  #rowsAfter(store: Store, revision: number): Row[] {
-    const slots = newSlotList();
-    store.revisionsSince((revision + 1) as Revision, Number.MAX_SAFE_INTEGER, slots);
-    return Array.from({ length: slots.length }, (_, at) => {
-      const slot = slots.slots[at] as Slot;
-      const [key, lease] = [store.keyOf(slot), store.leaseOf(slot)];
-      const [file, offset, length] = [store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)];
-      return {
-        main: store.mainOf(slot),
-        sub: store.subOf(slot),
-        tombstone: store.isTombstone(slot),
-        create: store.createRevisionOf(slot),
-        version: store.versionOf(slot),
-        trust: "replayed",
-        sum: sumOf({ key, lease, value: length === 0 ? EMPTY : this.values.readValue(file, offset, length) }),
-        key: latin1FromBytes(key),
-        lease,
-        length,
-        file,
-        offset,
-      };
-    });
-  }
+/** The rows of `store` after a revision that is not compacted. */
+export function rowsAfter(store: Store, values: ValueReader, revision: number): Row[] {
+  const slots = newSlotList();
+  store.revisionsSince((revision + 1) as Revision, Number.MAX_SAFE_INTEGER, slots);
+  return Array.from({ length: slots.length }, (_, at) => {
+    const slot = slots.slots[at] as Slot;
+    const [key, lease] = [store.keyOf(slot), store.leaseOf(slot)];
+    const [file, offset, length] = [store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)];
+    return {
+      main: store.mainOf(slot),
+      sub: store.subOf(slot),
+      tombstone: store.isTombstone(slot),
+      create: store.createRevisionOf(slot),
+      version: store.versionOf(slot),
+      trust: "replayed",
+      sum: sumOf({ key, lease, value: length === 0 ? EMPTY : values.readValue(file, offset, length) }),
+      key: latin1FromBytes(key),
+      lease,
+      length,
+      file,
+      offset,
+    };
+  });
+}
+
+/** Reads the values of a database, and those that `loggedReplayer` has written. */
+export function valuesWithLog(database: ByteSource, log: ReadableLog): ValueReader {
+  const stored = valuesOf(database);
+  const readValue: ValueReader["readValue"] = (number, offset, length) =>
+    log.segments[number - SEGMENT_FILE]?.subarray(offset, offset + length) ??
+    stored.readValue(number, offset, length);
+  return {
+    readValue,
+    copyValue: (number, offset, length, into, at) => into.set(readValue(number, offset, length), at),
+  };
+}
+
+export function loggedReplayer(
+  tables: Tables,
+  store: Store,
+  values: ValueReader,
+): (entry: LoggedEntry) => void {
+  const apply = etcdReplayer(tables, store, values);
+  return (entry) =>
+    apply(entry as unknown as Entry, (SEGMENT_FILE + entry.segment) as FileNumber, entry.offset);
 }
 
 export function hasLostAuth({ lostBuckets }: Version): boolean {

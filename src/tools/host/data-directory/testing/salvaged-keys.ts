@@ -24,7 +24,7 @@ export async function salvagedKeys(dataDirectory: string): Promise<Found> {
   }));
 }
 
-function keysOf(store: Store, values: ValueReader): Map<string, string> {
+export function keysOf(store: Store, values: ValueReader): Map<string, string> {
   const [list, all] = [newSlotList(), Uint8Array.of(0)];
   store.range(all, all, store.currentRevision, Number.MAX_SAFE_INTEGER, list);
   const slots = Array.from({ length: list.length }, (_, at) => list.slots[at] as Slot);
