@@ -15,7 +15,7 @@ import {
   stopStep,
 } from "../advice/member-commands.ts";
 import type { Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import type { DirectoryView, Observation } from "../observation.ts";
 import { type Action, type Copy, type Loss, type Situation, wasRestored } from "./plan.ts";
 import type { Machine } from "./situation.ts";
 
@@ -134,10 +134,14 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       }
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
+      // Only the restore reads the WAL together with the snapshot.
+      const fate = mayReplay(machine(on).node?.directory)
+        ? "are replayed from etcd's WAL, if that continues this snapshot"
+        : "are lost";
       const lost =
         known.state === "serving" && backup === undefined
           ? ""
-          : ` ${later} ${backup ? "are" : "may be"} lost.`;
+          : ` ${later} ${backup ? fate : "may be lost"}.`;
       // The plan restores one node, and the others join it.
       const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
       const text = `start a new cluster from ${source}.${lost}`;
@@ -151,6 +155,10 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       return { ...step(text, sh`${[words, ...only]}`, loss), items };
     }
   }
+}
+
+function mayReplay(directory: DirectoryView | undefined): boolean {
+  return directory?.format === "etcd" && directory.isSalvageable === true && !directory.isLogMissing;
 }
 
 /** The advertised URL, because the doctor's own endpoint may be a loopback address. */

@@ -83,6 +83,21 @@ test("a stopped member with a damaged value is started, also after too many repa
   }
 });
 
+test("the writes since a snapshot are called lost only if no WAL of etcd may have them", () => {
+  const alone = withDown({ ...WELL, members: WELL.members.slice(0, 1) }, "a");
+  const snapshots = [
+    { path: "/backup/a.db", modified: TAKEN_AT, bytes: 4128, sameDevice: false, revision: 9 },
+  ];
+  const advice = (format: "etcd" | "cairn"): string => {
+    const damage = { condition: "damaged", problem: "it is zeroed", isSalvageable: true } as const;
+    const directory = { dataDirectory: "/var/lib/etcd", walDirectory: "", format, ...damage };
+    const seen = withNode(alone, { directory, snapshots, isRunning: false });
+    return JSON.stringify(occurrencesOf("member.cannot-start", seen)[0]!.fix);
+  };
+  assert.match(advice("etcd"), /after revision 9 are replayed from etcd's WAL, if/);
+  assert.match(advice("cairn"), /after revision 9 are lost/);
+});
+
 test("a restore of lost values is not advised while a member that is down may have them", () => {
   const advice = (seen: Observation) => JSON.stringify(findingOf("data.values-lost").check(seen));
   const everywhere = withMetrics(WELL, "all", LOST);
