@@ -2,6 +2,7 @@
 // by applying an entry. docs/design/invariants.md lists them. The checks only observe, so they never change a history.
 import type { Message } from "../../core/raft/message.ts";
 import type { Digest } from "../../ports/digest.ts";
+import { isLikeEtcd } from "../etcd-member.ts";
 import type { History } from "../history.ts";
 import type { Machine, MachineObserver } from "../machine.ts";
 import { EtcdLeaders } from "./etcd-leaders.ts";
@@ -42,6 +43,8 @@ export class PromiseChecks implements MachineObserver {
 
   received(machine: Machine, message: Message): void {
     this.etcdLeaders.received(machine, message);
+    // While it flushes, a member like etcd can commit without sending or applying anything, and then change its term.
+    if (isLikeEtcd(machine) && this.#holds()) this.#raft?.checkCommitted(machine);
   }
 
   calling(machine: Machine, path: string, request: Uint8Array | undefined): (response: Uint8Array) => void {
