@@ -242,3 +242,48 @@ test("--endpoints chooses between two clusters that serve", async (t) => {
   assert.equal(refusal, undefined);
   assert.match(text, /Remove member a1/);
 });
+
+const BACKUP = { path: "/backup/a.db", modified: "2027-01-01T00:00:00Z", peerUrls: [peerUrlOf("10.0.0.1")] };
+
+test("a cluster that has started without its data is joined only with --accept-empty", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up"], data: "none" });
+  local.backups = [{ ...BACKUP, revision: 90, keys: 80 }];
+  for (const options of [{ isDryRun: true }, { acceptsLoss: true }]) {
+    const { refusal = "", actions } = await local.run(join, options);
+    assert.match(refusal, /serves a new store, and \/backup\/a.db has its earlier data.* --accept-empty$/);
+    assert.equal(actions, "");
+  }
+  const { text } = await local.run(join, { flags: { "accept-empty": true } });
+  assertJoined(local);
+  assert.match(text, /The cluster has 3 keys. The newest copy on this node, \/backup\/a.db, has 80 keys./);
+  assert.match(text, /^Done, but the cluster serves a new store/m);
+});
+
+test("--accept-loss does not give up the only data for a store without any write", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+  Object.assign(local.cluster.history, { events: [], revision: 1 });
+  const { refusal = "", actions } = await local.run(join, { acceptsLoss: true });
+  assert.match(refusal, /serves a new store, and \S+ has data/);
+  assert.equal(actions, "");
+});
+
+test("a join ends with the number of keys, and with a doubt if most are missing", async (t) => {
+  useVirtualTime(t);
+  const endBeside = async (backups: LocalNode["backups"], isEmpty = false): Promise<string> => {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"], data: "none" });
+    local.backups = backups;
+    if (isEmpty) Object.assign(local.cluster.history, { events: [], revision: 1 });
+    return (await local.run(join)).text.split("newest copy.").at(-1)!.trim().replace(/\s+/g, " ");
+  };
+  assert.equal(
+    await endBeside([{ ...BACKUP, revision: 3, keys: 2 }]),
+    "The cluster has 3 keys. The newest copy on this node, /backup/a.db, has 2 keys. Done. Nothing is left to do.",
+  );
+  assert.match(
+    await endBeside([{ ...BACKUP, revision: 2, keys: 7 }]),
+    /Done, but the cluster has less than half/,
+  );
+  assert.match(await endBeside([], true), /^The cluster has 0 keys.* Done, but the cluster is empty/);
+});

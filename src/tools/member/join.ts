@@ -37,6 +37,7 @@ import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { type Caller, doctorOn, isLocal, listedOf, otherNode } from "../host/procedure/caller.ts";
 import { checkNoOtherCluster, checkReplacement } from "../host/procedure/checks.ts";
+import { ACCEPT_EMPTY, countStep, refuseEmptied } from "../host/procedure/contents.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { requireEtcdQuota } from "../host/procedure/etcd-quota.ts";
 import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
@@ -127,7 +128,12 @@ export async function joinPlan(given: Procedure): Promise<Plan> {
   }
   const joining = { procedure, facts, stored: storedIn(facts), cluster, own, others };
   const id = await admittedId(joining);
-  return id === undefined ? await replacement(joining) : await completion(joining, id);
+  if (id !== undefined) return await completion(joining, id);
+  // `cairn member switch` also completes a join, and does not have this flag.
+  const { flags } = procedure.invocation;
+  if (flags.lookup(ACCEPT_EMPTY.name) === undefined || !flags.bool(ACCEPT_EMPTY.name))
+    await refuseEmptied(procedure, cluster.via, facts);
+  return await replacement(joining);
 }
 
 export async function readDirectory({ local, access }: Reach): Promise<DirectoryFacts> {
@@ -212,13 +218,16 @@ async function completion(joining: Joining, id: string): Promise<Plan> {
 }
 
 /** `entries` are this node's old entries in the member list. Nodes that serve another cluster are left to `afterJoin`. */
-function joinedSteps({ procedure, cluster, others }: Joining, entries: readonly Listed[]): Promise<Step[]> {
+async function joinedSteps(
+  { procedure, cluster, others }: Joining,
+  entries: readonly Listed[],
+): Promise<Step[]> {
   const end = sameCluster(procedure.local, [
     cluster.via,
     ...servingVoters(others, cluster).filter((peer) => peer !== cluster.via),
   ]);
   const voters = end.voters.filter(({ id }) => !entries.some((entry) => entry.id === id));
-  return endSteps(procedure, () => ({ ...end, voters }));
+  return [...(await endSteps(procedure, () => ({ ...end, voters }))), countStep(procedure)];
 }
 
 /** A new id is a hash of the peer URLs and the current second, so it can be the one that was just removed. */

@@ -3,6 +3,7 @@ import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
+import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
 import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
@@ -45,12 +46,15 @@ data, starts it, and promotes it once it has caught up. The member's settings st
 its --initial-cluster flags are not used. The other members must have a quorum without it.
 
 If the cluster does not contain everything that this node has, the plan lists what would be lost,
-and --apply needs --accept-loss. For a member that is healthy, the command does nothing.`,
+and --apply needs --accept-loss. For a member that is healthy, the command does nothing.
+
+It refuses to join a cluster that has started without its earlier data, which needs a restore. If
+that cluster was created again on purpose, add --accept-empty.`,
     example: `  cairn member join
   cairn member join --endpoints https://10.0.0.1:2379 --apply`,
     args: noName,
     commonFlags: ["apply", "endpoints", "user", "gone", "accept-loss"],
-    flags: [APPLY, ACCEPT_LOSS, LIST_KEYS, GONE],
+    flags: [APPLY, ACCEPT_LOSS, ACCEPT_EMPTY, LIST_KEYS, GONE],
     run: withLocalMember("join", join),
   },
   {

@@ -74,7 +74,7 @@ test("an image is pulled while the member serves, and is set while it is stopped
   assert.equal(await plan(HEALTHY, "cairn"), "Pull Transfer Stop Set Start Check");
   assert.equal(
     await plan(HEALTHY, "etcd"),
-    "Pull Transfer Stop Compare Set Remove Add Rename Start Promote Check",
+    "Pull Transfer Stop Compare Set Remove Add Rename Start Promote Check Count",
   );
   assert.equal(
     await plan({ own: "stopped", others: ["stopped", "stopped"] }, "cairn"),

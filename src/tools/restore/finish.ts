@@ -13,6 +13,7 @@ import { isUp } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import { ownerOf } from "../host/data-directory/inspect.ts";
+import { countStep } from "../host/procedure/contents.ts";
 import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
@@ -110,7 +111,7 @@ export function replaceStep(local: MemberDirectories, setAside: string[] = []): 
   };
 }
 
-/** Starts the member and checks Kubernetes. There are no such steps for a member that the operator starts. */
+/** Starts the member, and checks Kubernetes and the data. There are no such steps for a member that the operator starts. */
 export async function lastSteps(procedure: Procedure): Promise<Step[]> {
   const { local, access } = procedure;
   if (local.service === undefined) return [];
@@ -132,6 +133,7 @@ export async function lastSteps(procedure: Procedure): Promise<Step[]> {
       const receipt = readReceipt(local.dataDirectory);
       return { clusterId: receipt?.clusterId, revision: receipt?.revision, voters: [] };
     })),
+    countStep(procedure),
   ];
 }
 

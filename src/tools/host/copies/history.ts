@@ -92,11 +92,15 @@ export function readableValue(store: Store, values: ValueReader, slot: Slot): Ui
   }
 }
 
+export function rowChecksum(key: Uint8Array, value: Uint8Array): number {
+  return crc32c(value, crc32c(key));
+}
+
 function summarize(all: Iterable<Row>): History {
   const rows: [id: string, checksum: number][] = [];
   const kubernetes = new KubernetesRows();
   for (const { main, sub, tombstone, key, value } of all) {
-    rows.push([`${main}.${sub}`, crc32c(value, crc32c(key))]);
+    rows.push([`${main}.${sub}`, rowChecksum(key, value)]);
     if (rows.length === END_ROWS + 2 * NEWEST_ROWS_MAX) rows.splice(END_ROWS, NEWEST_ROWS_MAX);
     kubernetes.add(key, tombstone ? undefined : value);
   }

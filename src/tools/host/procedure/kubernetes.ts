@@ -36,7 +36,7 @@ export async function apiServerSteps(
   const flags = await apiServerFlags(new MachineFiles(""));
   if (flags === undefined || !isAt(local.settings.flags, flags["etcd-servers"]?.split(",") ?? [])) return [];
   const check: Step = {
-    text: "Check that kubectl get nodes works, and that this node's API server lists current objects.",
+    text: "Check that this node's API server responds, and lists what etcd has now.",
     run: (report) => withClient(access, local.clientUrls[0]!, (client) => checkApiServer(client, report)),
   };
   if (!restarts) return [check];

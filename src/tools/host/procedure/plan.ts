@@ -23,6 +23,8 @@ export type Step = {
   readonly text: string;
   /** Must be safe to repeat after an interruption. `report` prints a line of progress. */
   readonly run: (report: Print) => Promise<void>;
+  /** After the run: why the result may not be what the operator wanted. It completes the sentence "Done, but ". */
+  readonly caveat?: () => string | undefined;
 };
 
 export type Plan = {
@@ -129,7 +131,9 @@ export async function runPlan(
   }
   const left = await next();
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
-  print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
+  const [caveat] = steps.flatMap((step) => step.caveat?.() ?? []);
+  if (caveat !== undefined) print(`\n${left.length === 0 ? "Done, but" : "Warning:"} ${caveat}`);
+  else print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
   printNext((await checked?.(left)) ?? left, print);
 }
 

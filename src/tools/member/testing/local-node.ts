@@ -13,6 +13,7 @@ import { readJoinMarker } from "../../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../../node/disk.ts";
 import { temporaryDirectory, writeFiles } from "../../../node/testing/temporary-directory.ts";
 import type { SeededRandom } from "../../../sim/random.ts";
+import type { Candidate } from "../../host/copies/choice.ts";
 import { describeDirectory } from "../../host/copies/copy.ts";
 import type { CopySource, OpenCopy } from "../../host/copies/sources.ts";
 import type { DirectoryFacts } from "../../host/data-directory/facts.ts";
@@ -84,6 +85,8 @@ export class LocalNode {
   facts: Partial<DirectoryFacts> = {};
   /** Changes the node at its next start, as a changed program does. */
   nextStart: Partial<Node> = {};
+  /** What a search of the node finds. */
+  backups: readonly Candidate[] = [];
   hasService = true;
   walDirectory = "";
   /** True once the member has been started on data that the serving cluster lacks, and no copy of it was kept. */
@@ -172,7 +175,7 @@ export class LocalNode {
     return /own=http:\/\/([\d.]+)/.exec(readFileSync(this.settingsFile, "utf8"))![1]!;
   }
 
-  #local(): LocalMember & { readonly modelCopy: CopySource } {
+  #local(): LocalMember & { readonly modelCopy: CopySource; readonly modelCopies: readonly Candidate[] } {
     const directories = { dataDirectory: this.dataDirectory, walDirectory: this.walDirectory };
     const host = this.#configuredHost;
     const initial = this.#storedMembers.map(({ name, peerUrls }) => `${name}=${peerUrls}`).join();
@@ -188,6 +191,7 @@ export class LocalNode {
       },
       service: this.hasService ? service : undefined,
       modelFacts: () => this.#facts(),
+      modelCopies: this.backups,
       modelCopy: async () => this.#copy(),
     };
   }
