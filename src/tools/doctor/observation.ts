@@ -9,6 +9,7 @@ import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { Candidate } from "../host/copies/choice.ts";
 import type { History } from "../host/copies/history.ts";
 import type { Skipped, SnapshotFile } from "../host/copies/search.ts";
+import type { ServedStore } from "../host/copies/served-store.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Installation } from "../host/settings/installation.ts";
@@ -171,6 +172,8 @@ export type MemberView = {
     compactRevision: number;
     lastRevision?: number;
   }>;
+  /** Only read by a node of kubeadm, or if the store is new and there are copies to compare it with. */
+  readonly store?: ServedStore;
   readonly http?: HealthPages;
   readonly metrics?: MetricsView;
   /** The certificate that the client port serves. */
@@ -396,8 +399,6 @@ export type NodeView = Usage & {
   readonly isLogOnly?: boolean;
   /** False if the data directory is missing or empty. Absent if it may not be read. */
   readonly hasData?: boolean;
-  /** Whether the objects of `kubeadm init` exist. Only asked of the single member of a kubeadm cluster. */
-  readonly hasKubeadmObjects?: boolean;
   /** The image of a static pod. */
   readonly image?: string;
   /** The image that kubeadm-config names for joins and upgrades. Only asked of Cairn. */
@@ -417,8 +418,6 @@ export type NodeView = Usage & {
   readonly apiServerLog?: LogView;
   /** Not searched for while the member serves a store that is not new. */
   readonly spareCopies?: readonly Candidate[];
-  /** Those of the running member, if there are spare copies to compare them with. */
-  readonly data?: History;
   readonly deletedFile?: string;
   readonly snapshots?: readonly SnapshotFile[];
   /** The places that may have further copies. */

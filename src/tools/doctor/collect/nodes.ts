@@ -11,8 +11,8 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
+import { isNewStore } from "../../host/copies/emptied.ts";
 import { SEARCH_MILLIS, searchCopies } from "../../host/copies/inventory.ts";
-import { readHistory } from "../../host/copies/read-copy.ts";
 import type { SnapshotFile } from "../../host/copies/search.ts";
 import { deletedFileOf } from "../../host/data-directory/use.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
@@ -25,7 +25,7 @@ import type { LogSource, MemberFlagName, MemberFlags } from "../../host/settings
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../../host/settings/trust.ts";
 import { sum } from "../facts/api-view.ts";
-import { isNewlyRestored, isNewStore } from "../facts/node-facts.ts";
+import { isNewlyRestored } from "../facts/node-facts.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
@@ -248,7 +248,7 @@ export class Nodes {
     const isFilled = hasData(directory, member.directory?.condition === "empty");
     const view = viewOf(flags, members);
     const serves = member.directory === undefined && (view?.status?.leader ?? "0") !== "0";
-    const isBrief = serves && !isNewStore(view) && !isNewlyRestored(view);
+    const isBrief = serves && !isNewStore(view?.status) && !isNewlyRestored(view);
     const search = { member: { ...member, ...directories }, directories: backupDirectories, root, isBrief };
     const node = known<NodeView>({
       hostname: hostname(),
@@ -295,11 +295,9 @@ export class Nodes {
     const { copies, skipped } = await searchCopies(search, Math.max(SEARCH_MILLIS, deadline.left()));
     for (const { path, reason } of skipped)
       gaps.push({ what: `the backups in ${path}`, why: reason, advice: "check that place and its mount" });
-    const isCompared = isNewStore(view) && copies.some((one) => one.intact && !one.isSetAside);
     return known<NodeView>({
       ...node,
       spareCopies: copies.filter(({ isDirectory }) => isDirectory),
-      data: isCompared ? (await readHistory(directories)).history : undefined,
       snapshots: copies.filter((one): one is SnapshotFile => !one.isDirectory),
       unsearched: skipped.length === 0 ? undefined : skipped,
     });

@@ -1,22 +1,26 @@
 // The one place from which findings get advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
 
+import { countOf } from "../../../base/count-of.ts";
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
-import { type Candidate, chooseCopy } from "../../host/copies/choice.ts";
+import { chooseCopy } from "../../host/copies/choice.ts";
 import { copyTable } from "../../host/copies/copy-table.ts";
+import { isNewStore } from "../../host/copies/emptied.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, disarmSteps, stopStep } from "../advice/member-commands.ts";
 import { compareHashes } from "../corrupt-member.ts";
 import { clientCommand, nameOf } from "../facts/cluster-facts.ts";
+import { type EmptiedCluster, emptiedCluster } from "../facts/emptied-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
+import { nodeOf, nodesOf } from "../facts/node-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
-import type { NodeView, Observation } from "../observation.ts";
+import type { Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
 import { FIND_BACKUP, fileOf, NOT_PROPOSED, render, tableOf } from "./render.ts";
-import { candidatesOf, machinesOf, situationOf } from "./situation.ts";
+import { machinesOf, situationOf } from "./situation.ts";
 
 /** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
 export type Concern =
@@ -55,36 +59,75 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
 ];
 
 /**
- * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
- * backup is older than the loss, so these steps change nothing. `earlier` is a copy from before the loss.
+ * For a cluster that serves a new store. Nothing here proves that the other nodes have lost their data too, or that a
+ * backup is older than the loss, so the restore is a dry run.
  */
-export function emptiedSteps(observation: Observation, node: NodeView, earlier?: Candidate): Step[] {
-  const { memberName: on, dataDirectory } = node;
-  const backup = earlier ?? chooseCopy(candidatesOf(node));
-  const items = copyTable(candidatesOf(node), backup, node.unsearched);
-  const { file = "", steps = [] } = backup ? fileOf(observation, on, backup) : {};
-  const restore =
-    "only if this was the only member, and its data is gone, restore a backup from before the loss.";
-  return [
+export function emptiedSteps(observation: Observation, emptied: EmptiedCluster): Step[] {
+  const { member, names, earlier, copies } = emptied;
+  const backup = chooseCopy(earlier);
+  const items = copyTable(
+    copies,
+    backup,
+    nodesOf(observation).flatMap(({ unsearched = [] }) => unsearched),
+  );
+  const directory = nodeOf(observation, nameOf(member))?.dataDirectory ?? "the data directory";
+  const first: Step[] = [
     {
-      text: `check whether the volume of ${dataDirectory} is mounted. If it is not, stop the member, mount the volume, and start the member.`,
-      on,
+      text: `check whether the volume of ${directory} is mounted. If it is not, stop the member, mount the volume, and start the member.`,
+      on: nameOf(member),
     },
     {
-      text: "if the cluster has other control-plane nodes, restore nothing: run the doctor with `--endpoints` of their members.",
+      text: "if the cluster had other nodes, run the doctor on each of them first. If one still has the data, or a newer copy, follow the steps there instead.",
     },
-    ...steps,
-    backup === undefined
-      ? { text: `${restore} ${FIND_BACKUP}${items.length > 0 ? ` ${NOT_PROPOSED}` : ""}`, items, on }
-      : {
-          ...dryRun(
-            on,
-            `${restore} This dry run is for the one of ${backup.modified}.`,
-            sh`cairn restore ${file}`,
-          ),
-          items,
-        },
   ];
+  const restore = "only if no node has the data any more, restore a backup from before the loss.";
+  if (backup === undefined)
+    return [
+      ...first,
+      { text: `${restore} ${FIND_BACKUP}${items.length > 0 ? ` ${NOT_PROPOSED}` : ""}`, items },
+    ];
+  const { on } = backup;
+  const { file, steps } = fileOf(observation, on, backup);
+  const stops = (isJournal(observation) ? [] : names.filter((name) => name !== on)).map((name) =>
+    stopStep(observation, name, `if you restore, stop ${name} first: the restore runs on ${on} alone.`),
+  );
+  const text = `${restore} This dry run is for ${backup.path}. The restore ends with the commands for the other nodes.`;
+  const command = cairnCommand(observation, on, sh`restore ${file}`);
+  return [...first, ...steps, ...stops, { ...dryRun(on, text, command), items }];
+}
+
+/** The emptied cluster whose store the actions would give to further members, unless the operator has chosen it. */
+function spreadBy(observation: Observation, actions: readonly Action[]): EmptiedCluster | undefined {
+  const emptied = emptiedCluster(observation);
+  if (emptied === undefined || emptied.names.includes(observation.decided?.keep ?? "")) return undefined;
+  const isReplaced = actions.some((action) => action.do === "restore" && action.backup !== undefined);
+  const joins = actions.some((action) => action.do === "join" && emptied.names.includes(action.via));
+  return joins && !isReplaced ? emptied : undefined;
+}
+
+function noJoinSteps(observation: Observation, emptied: EmptiedCluster): Step[] {
+  const text = `join no member yet: ${emptied.summary}. Only if the cluster was created again on purpose, use \`cairn member join --accept-empty\`.`;
+  return [{ text }, ...emptiedSteps(observation, emptied)];
+}
+
+/**
+ * For a member that exits because the cluster does not list it. It may be a new one, or the cluster may have been
+ * created again after all members were wiped. `join` are the steps for the first case.
+ */
+export function unlistedSteps(observation: Observation, name: string, join: readonly Step[]): Step[] {
+  const emptied = emptiedCluster(observation);
+  if (emptied?.hasRival) return recoverySteps(observation, { kind: "unusable", member: name });
+  if (emptied !== undefined) return noJoinSteps(observation, emptied);
+  const leader = observation.members.find(({ id, status }) => status?.leader === id);
+  if (
+    !leader ||
+    !isNewStore(leader.status) ||
+    leader.store?.hasKubeadmObjects ||
+    nodeOf(observation, nameOf(leader))
+  )
+    return [...join];
+  const text = `run the doctor on ${nameOf(leader)} and the other nodes first: the cluster began empty only ${countOf(leader.status!.revision - 1, "write")} ago, and a join would not bring earlier data back. Go on if none of them reports data.emptied.`;
+  return [{ text }, ...join];
 }
 
 export function recoverySteps(observation: Observation, concern: Concern): Step[] {
@@ -99,7 +142,10 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
   // The log proves that there are other members with more data, although the member's own list names none.
   if (machines.length === 1 && subject?.node?.log?.counts["member-wiped"]) return [LOOK_THERE];
   const situation = situationOf(observation, machines, concern.kind === "unusable" ? [subject!.name] : []);
-  const actions = actionsFor(concern, subject?.name ?? "", situation);
+  const planned = actionsFor(concern, subject?.name ?? "", situation);
+  const emptied = spreadBy(observation, planned);
+  if (emptied?.hasRival === false) return noJoinSteps(observation, emptied);
+  const actions = emptied === undefined ? planned : [choose(situation.copies)];
   const has = (...verbs: Action["do"][]): boolean => actions.some((action) => verbs.includes(action.do));
   const { waiting, canRebuild } = observation.node?.directory ?? {};
   const isDown = !situation.copies.some(({ state }) => state === "serving");

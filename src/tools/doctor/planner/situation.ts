@@ -2,12 +2,12 @@
 // was replaced has another id, and sometimes another name.
 
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
-import { type Candidate, chooseCopy } from "../../host/copies/choice.ts";
+import { chooseCopy } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { areAtOneIndex } from "../corrupt-member.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
-import { nodesOf } from "../facts/node-facts.ts";
+import { candidatesOf, nodesOf } from "../facts/node-facts.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 import { bestFirst, type Copy, isRunning, type Situation } from "./plan.ts";
 
@@ -195,8 +195,4 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
 /** A saved observation may contain anything. */
 function idOf(hex: string | undefined): bigint | undefined {
   return /^[0-9a-f]{1,16}$/.test(hex ?? "") ? BigInt(`0x${hex}`) : undefined;
-}
-
-export function candidatesOf(node: NodeView | undefined): Candidate[] {
-  return [...(node?.snapshots ?? []), ...(node?.spareCopies ?? [])];
 }

@@ -1,7 +1,10 @@
 // Goal: findings about data integrity report their faults, and nothing else. Method: a table of small
 // observations.
-import type { Observation } from "../../observation.ts";
-import { testFinding } from "../../testing/finding-cases.ts";
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { NodeView, Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
+import { repairOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -18,7 +21,7 @@ import {
 
 const WELL = healthy();
 const CAIRN = healthy("cairn");
-const ALONE = { ...WELL, members: WELL.members.slice(0, 1) };
+const ALONE = withStatus({ ...WELL, members: WELL.members.slice(0, 1) }, "a", { leader: IDS.a });
 const BACKUP = { modified: TAKEN_AT, bytes: 4128, sameDevice: false };
 const MOVED = { path: "/var/lib/etcd.bak", modified: TAKEN_AT, revision: 90, isDirectory: true };
 const HASH = WELL.members[0]!.hash!;
@@ -29,6 +32,10 @@ const olderOnC = (lastRevision: number) =>
 const ALARM = [{ memberId: IDS.c, alarm: "CORRUPT" as const }];
 const restoredToday = (from: Observation) =>
   withUptime(withStatus(from, "all", { raftIndex: 900 }), "all", 600);
+const withoutObjects = (from: Observation) =>
+  withMember(from, "all", {
+    store: { revision: from.members[0]!.status!.revision, hasKubeadmObjects: false },
+  });
 const FLAGS = withNode(WELL).node!.flags;
 const cacheAt = (revision: number) =>
   withApiMetrics(WELL, {
@@ -116,11 +123,7 @@ testFinding("data.revision-fell", [
   ["when the log began with a snapshot today", restoredToday(WELL), "warning"],
   ["when the API server has followed today's restore", restoredToday(cacheAt(500_000)), "info"],
   ["without an earlier revision", WELL, "missing"],
-  [
-    "when the cache is ahead of a store that was emptied",
-    withNode(cacheAt(700_000), { hasKubeadmObjects: false }),
-    "fine",
-  ],
+  ["when the cache is ahead of a store that was emptied", withoutObjects(cacheAt(700_000)), "fine"],
 ]);
 
 const JUST_STARTED = withMetrics(ALONE, "a", { process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 });
@@ -136,25 +139,43 @@ testFinding("data.revision-fell", [
   ],
 ]);
 
+/** Three members that have begun empty, and have had some elections since. */
+function newStore(revision: number, keys = revision - 1): Observation {
+  const store = { revision, keys, rows: revision === 1 ? {} : { "2.0": 2 } };
+  return withMember(withStatus(WELL, "all", { revision, raftIndex: revision + 9 }), "all", { store });
+}
+const URLS = WELL.members[0]!.memberList!.flatMap(({ peerUrls }) => peerUrls);
+const EARLIER = {
+  ...{ ...BACKUP, path: "/backup/old.db", memberIds: [IDS.a], peerUrls: URLS },
+  ...{ revision: 90, keys: 80, rows: { "2.0": 1 } },
+};
+const CURRENT = { ...EARLIER, path: "/backup/new.db", revision: 20, keys: 19, rows: { "2.0": 2 } };
+const FOREIGN = { ...EARLIER, memberIds: ["1"], peerUrls: ["https://10.9.9.9:2380"] };
+const LAST_YEAR = { ...EARLIER, modified: new Date(Date.parse(TAKEN_AT) - 365 * 86_400_000).toISOString() };
+const beside = (from: Observation, ...snapshots: NonNullable<NodeView["snapshots"]>) =>
+  withNode(from, { snapshots });
+
+// biome-ignore format: a table
 testFinding("data.emptied", [
-  ["with kubeadm's objects", withNode(ALONE, { hasKubeadmObjects: true }), "fine"],
+  ["with kubeadm's objects", withMember(ALONE, "a", { store: { revision: 9, hasKubeadmObjects: true } }), "fine"],
   ["when they were not counted", ALONE, "missing"],
+  ["without them, and without a backup", beside(withoutObjects(ALONE)), "critical", { subject: "a" }],
+  ["without them on three members", beside(withoutObjects(WELL), EARLIER), "critical", "cairn restore /backup/old.db"],
+  ["without them on a follower that catches up", withMember(WELL, "c", { store: { revision: 9, hasKubeadmObjects: false } }), "fine"],
   [
-    "without them, and without a backup",
-    withNode(ALONE, { hasKubeadmObjects: false, snapshots: [] }),
-    "critical",
-    { subject: "a" },
+    "without them, while another member has them",
+    withMember(withoutObjects(WELL), "c", { store: { revision: 9, hasKubeadmObjects: true } }),
+    "fine",
   ],
   [
     "without them, and the newest backups are damaged or empty",
-    withNode(ALONE, {
-      hasKubeadmObjects: false,
-      snapshots: [
-        { ...BACKUP, path: "/backup/new.db", intact: false },
-        { ...BACKUP, path: "/backup/empty.db", revision: 1 },
-        { ...BACKUP, path: "/backup/old.db" },
-      ],
-    }),
+    beside(withoutObjects(ALONE), { ...BACKUP, path: "/backup/new.db", intact: false }, { ...BACKUP, path: "/backup/empty.db", revision: 1 }, EARLIER),
+    "critical",
+    "cairn restore /backup/old.db",
+  ],
+  [
+    "without them, and the newest backup is of the new store",
+    beside(withMember(newStore(30), "all", { store: { revision: 30, rows: { "2.0": 2 }, hasKubeadmObjects: false } }), CURRENT, LAST_YEAR),
     "critical",
     "cairn restore /backup/old.db",
   ],
@@ -166,22 +187,70 @@ testFinding("data.emptied", [
   ],
   [
     "when the new store has overtaken that directory, and was saved since",
-    withNode(withStatus(ALONE, "a", { revision: 95, raftIndex: 99, raftTerm: 2 }), {
-      spareCopies: [{ ...MOVED, memberIds: [IDS.a], rows: { "2.0": 1 } }],
-      snapshots: [{ ...BACKUP, path: "/backup/new.db", memberIds: [IDS.a], rows: { "2.0": 2 } }],
-      data: { rows: { "2.0": 2 } },
-    }),
+    withNode(beside(newStore(95), CURRENT), { spareCopies: [{ ...EARLIER, ...MOVED }] }),
     "warning",
     "cairn export --data-dir /var/lib/etcd.bak",
   ],
   [
     "when a member was restored beside it",
-    withNode(withStatus(ALONE, "a", { revision: 50, raftIndex: 9, raftTerm: 2 }), {
-      spareCopies: [MOVED],
-    }),
+    withNode(withStatus(ALONE, "a", { revision: 50, raftIndex: 9, raftTerm: 2 }), { spareCopies: [MOVED] }),
     "missing",
   ],
+  ["when three members are empty beside their snapshot", beside(newStore(1), LAST_YEAR), "critical", "cairn restore /backup/old.db"],
+  ["beside a snapshot with etcdutl's default URL", beside(newStore(1), { ...FOREIGN, peerUrls: ["http://localhost:2380"] }), "critical"],
+  ["when clients have begun to fill them", beside(newStore(30), CURRENT, EARLIER), "warning", "cairn restore /backup/old.db"],
+  ["when they have more writes than the snapshot, and fewer keys", beside(newStore(500, 10), EARLIER), "warning"],
+  ["when a new cluster has outgrown the backups of the last one", beside(newStore(500), EARLIER), "fine"],
+  ["when it has most of what an old backup had", beside(newStore(60), LAST_YEAR), "fine"],
+  ["when kubeadm has created it again", beside(withMember(newStore(30), "all", { store: { revision: 30, keys: 29, hasKubeadmObjects: true } }), EARLIER), "fine"],
+  ["on a new cluster", beside(newStore(1)), "fine"],
+  ["beside the snapshot of another cluster", beside(newStore(1), FOREIGN), "fine"],
+  ["beside a file of another user", beside(newStore(1), { ...EARLIER, distrust: "user 1000 can change it" }), "fine"],
+  ["beside its own backup, from before it deleted keys", beside(newStore(30, 2), CURRENT), "fine"],
+  ["beside its own backup, taken after its status was read", beside(withStatus(newStore(30, 2), "all", { revision: 10 }), CURRENT), "fine"],
 ]);
+
+test("the restore of an emptied cluster stops its other members first", () => {
+  const steps = repairOf("data.emptied", beside(withoutObjects(WELL), EARLIER)).split("\n");
+  assert.deepEqual(steps.slice(2), [
+    "b: cairn member stop --apply",
+    "c: cairn member stop --apply",
+    "a: cairn restore /backup/old.db",
+  ]);
+});
+
+test("no plan joins a member to an emptied store, unless the operator has chosen it", () => {
+  const commandsFor = (observation: Observation, kind: "unusable" | "promote" = "unusable"): string =>
+    recoverySteps(observation, { kind, member: "a" })
+      .flatMap(({ command = [] }) => command)
+      .join("\n");
+  const wiped = (from: Observation) => withNode(withDown(from, "a"), { hasData: false, isRunning: false });
+  assert.match(commandsFor(wiped(beside(newStore(30), CURRENT))), /member join/);
+  for (const emptied of [withoutObjects(WELL), newStore(30)]) {
+    const observation = wiped(beside(emptied, EARLIER));
+    for (const kind of ["unusable", "promote"] as const) {
+      assert.doesNotMatch(commandsFor(observation, kind), /member join/);
+      assert.match(commandsFor(observation, kind), /cairn restore \/backup\/old.db$/);
+    }
+    assert.match(commandsFor({ ...observation, decided: { gone: [], keep: "b" } }), /member join/);
+  }
+  assert.equal(commandsFor(wiped(beside(withoutObjects(WELL)))), "");
+});
+
+test("a wiped member that the cluster does not list is not simply told to join a new store", () => {
+  const firstStep = (from: Observation): string => {
+    const down = withDown(from, "a");
+    const endings = [{ reason: "membership", text: "member count is unequal" }] as const;
+    const log = { ...down.node!.log!, endings };
+    return repairOf("member.cannot-start", withNode(down, { hasData: false, isRunning: false, log })).split(
+      "\n",
+    )[0]!;
+  };
+  assert.match(firstStep(beside(WELL)), /^a: join it/);
+  assert.match(firstStep(beside(newStore(30))), /run the doctor on b and the other nodes first/);
+  assert.match(firstStep(beside(newStore(30), EARLIER)), /join no member yet/);
+  assert.match(firstStep(beside(withoutObjects(WELL))), /join no member yet/);
+});
 
 testFinding("data.wal-broken", [
   ["when it runs again", withLog(WELL, { "wal-broken": 1 }), "fine"],

@@ -2,15 +2,16 @@
 // and risky settings.
 
 import { sh } from "../../../../base/shell.ts";
-import { chooseCopy, mayBeAhead, relationOf, rivalsOfMember } from "../../../host/copies/choice.ts";
+import { rivalsOfMember } from "../../../host/copies/choice.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
 import { apiMetrics, highestBy } from "../../facts/api-view.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { gauge, historySeries, rate } from "../../facts/metrics-view.ts";
-import { BUMPED_REVISION, isNewlyRestored, isNewStore } from "../../facts/node-facts.ts";
+import { BUMPED_REVISION, isNewlyRestored } from "../../facts/node-facts.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -27,8 +28,6 @@ const SLACK_REVISIONS = 100;
 const RACE_REVISIONS = 20;
 /** After this time, the old cluster's clients have been restarted or have exited. */
 const RECENT_SECONDS = 86_400;
-/** A cluster that has outgrown its earlier data for this long was created again on purpose. */
-const ADOPTED_MILLIS = 7 * 86_400_000;
 const RESTART_CLIENTS =
   "restart every program that uses etcd, such as the API servers. That is the whole repair: take the other steps only if you cannot restart them all.";
 
@@ -185,51 +184,38 @@ function differentHashes(observation: Observation): Judgement[] {
 }
 
 function emptiedStore(observation: Observation): Judgement {
-  const { node, members } = observation;
-  const member = members.find((one) => nameOf(one) === node?.memberName);
-  const revision = member?.status?.revision ?? 0;
-  const isEmptied = revision === 1 || node?.hasKubeadmObjects === false;
-  // A member that starts empty gets its first id again. Other ids suggest that the cluster was created on purpose.
-  const own = { memberIds: member?.memberList?.map(({ id }) => id), revision };
-  const copies = (node?.spareCopies ?? []).filter((one) => {
-    const isApart = relationOf(one, { ...node?.data, ...own }) === "other";
-    const isRecent = Date.parse(observation.takenAt) - Date.parse(one.modified) < ADOPTED_MILLIS;
-    return (
-      !one.isSetAside &&
-      (isEmptied ||
-        mayBeAhead(one, own) ||
-        (relationOf({ memberIds: one.memberIds }, own) !== "other" && isApart && isRecent))
-    );
-  });
-  const copy = isNewStore(member) && !node?.hasKubeadmObjects ? chooseCopy(copies) : undefined;
-  if (node !== undefined && copy !== undefined)
+  const { members } = observation;
+  const emptied = emptiedCluster(observation);
+  if (emptied === undefined)
+    return members.length > 1 || members[0]?.store?.hasKubeadmObjects
+      ? undefined
+      : "no single member of kubeadm: run the doctor on its machine";
+  // The findings about the member that has the data say how the others get it back.
+  if (emptied.hasRival) return undefined;
+  const { member, summary, isCertain, earlier } = emptied;
+  const common = { subject: nameOf(member), summary, fix: emptiedSteps(observation, emptied) };
+  if (member.store?.hasKubeadmObjects === false)
     return {
-      severity: isEmptied ? "critical" : "warning",
-      subject: node.memberName,
-      summary: `${node.memberName} serves a new store, and ${copy.path} has its earlier data`,
-      evidence: [evidence("writes in the new store", `${revision - 1}`)],
-      against: [`if the cluster was created again on purpose, only move ${copy.path} elsewhere`],
-      fix: emptiedSteps(observation, node, copy),
-      verify: sh`cairn doctor   # without data.emptied`,
+      ...common,
+      severity: "critical",
+      evidence: [evidence("kubeadm's ConfigMap and ClusterRoleBindings", "none", "present")],
+      against: ["`kubeadm init` may still be running, or may have failed before it created them"],
+      verify: sh`kubectl -n kube-system get configmap kubeadm-config`,
     };
-  if (node?.hasKubeadmObjects === undefined)
-    return members.length > 1 ? undefined : "no single member of kubeadm: run the doctor on its machine";
-  if (node.hasKubeadmObjects) return undefined;
+  const copies = `${earlier[0]!.path}${earlier.length > 1 ? " and the older copies" : ""}`;
   return {
-    severity: "critical",
-    subject: node.memberName,
-    summary: `${node.memberName} serves a new store, without the objects that kubeadm created`,
-    evidence: [evidence("kubeadm's ConfigMap and ClusterRoleBindings", "none", "present")],
-    against: ["`kubeadm init` may still be running, or may have failed before it created them"],
-    fix: emptiedSteps(observation, node),
-    verify: sh`kubectl -n kube-system get configmap kubeadm-config`,
+    ...common,
+    severity: isCertain ? "critical" : "warning",
+    evidence: [evidence("writes in the new store", `${member.status!.revision - 1}`)],
+    against: [`if the cluster was created again on purpose, only move ${copies} elsewhere`],
+    verify: sh`cairn doctor   # without data.emptied`,
   };
 }
 
 function loweredRevision(observation: Observation): Judgement {
   const { members, history, node } = observation;
   // If the store was emptied, a revision bump would only make it look like the right one.
-  if (node?.hasKubeadmObjects === false) return undefined;
+  if (emptiedCluster(observation)?.isCertain) return undefined;
   const revision = highest(members.flatMap(({ status }) => status?.revision ?? []));
   if (revision === 0) return "no member reported its revision";
   const found = (severity: Severity, summary: string, proof: Evidence, against: string): Occurrence => ({

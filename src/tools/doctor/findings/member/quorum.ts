@@ -18,6 +18,7 @@ import {
   runsAtPeerPort,
   standInOf,
 } from "../../facts/cluster-facts.ts";
+import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
@@ -121,7 +122,8 @@ export const quorumFindings: readonly Finding[] = [
     symptom: "Nothing.",
     cause: "A member was removed and not replaced, or one too many was added.",
     check: withList((observation, { voters: { length } }) => {
-      if (length % 2 === 1) return undefined;
+      // A cluster that has started without its data must get no further member.
+      if (length % 2 === 1 || emptiedCluster(observation) !== undefined) return undefined;
       return {
         severity: length === 2 ? "warning" : "info",
         summary: `the cluster has ${length} voting members and tolerates ${failures(length)}`,

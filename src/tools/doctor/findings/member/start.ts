@@ -8,15 +8,14 @@ import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-comm
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { isJournal } from "../../facts/journal-facts.ts";
-import { nodesOf } from "../../facts/node-facts.ts";
+import { candidatesOf, nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, logHit, memberHere, NO_LOG } from "../../judge.ts";
 import { reasonOf } from "../../logs/exit-reasons.ts";
 import { reportsOf } from "../../logs/log-verdict.ts";
 import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
-import { recoverySteps } from "../../planner/recovery-steps.ts";
-import { candidatesOf } from "../../planner/situation.ts";
+import { recoverySteps, unlistedSteps } from "../../planner/recovery-steps.ts";
 
 /** With these faults a member runs, but may serve the wrong data, or will not start again. */
 const WHILE_RUNNING: readonly ReasonId[] = ["mount", "manifest-twice", "cairn-directory"];
@@ -262,6 +261,8 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: (fault.remedy ?? remedy) + where, on, ...(command === undefined ? {} : { command }) };
+  if (reason === "membership")
+    return unlistedSteps(observation, on, [first, { text: "run the doctor again.", on }]);
   // A start alone does not help a member without data, nor one whose peers may have none.
   const needsPlan = node.hasData === false || nodesOf(observation).length > 1;
   if (reason === "waiting" || (kind === "symptom" && needsPlan))

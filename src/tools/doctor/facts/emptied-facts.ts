@@ -1,0 +1,59 @@
+// The cluster that serves a new store in place of its earlier data, for the finding and for the planner.
+import type { Candidate } from "../../host/copies/choice.ts";
+import { type Emptied, emptiedOf, emptiedText, isNewStore } from "../../host/copies/emptied.ts";
+import type { MemberView, Observation } from "../observation.ts";
+import { nameOf } from "./cluster-facts.ts";
+import { candidatesOf, nodesOf } from "./node-facts.ts";
+
+export type Placed = Candidate & { readonly on: string };
+
+export type EmptiedCluster = Emptied<Placed> & {
+  /** The member whose store was judged. */
+  readonly member: MemberView;
+  /** The names of the cluster's members that respond. */
+  readonly names: readonly string[];
+  /** "a serves a new store, and /backup/a.db has its earlier data" */
+  readonly summary: string;
+  /** The copies on all machines that were seen. */
+  readonly copies: readonly Placed[];
+  /** True if some member has other data, which then comes before any copy. */
+  readonly hasRival: boolean;
+};
+
+export function emptiedCluster(observation: Observation): EmptiedCluster | undefined {
+  const nodes = nodesOf(observation).toSorted((a, b) => a.memberName.localeCompare(b.memberName));
+  const copies = nodes.flatMap((node) => candidatesOf(node).map((one) => ({ ...one, on: node.memberName })));
+  for (const member of observation.members.filter(speaksForCluster)) {
+    const { status, store = { revision: status!.revision }, memberList: members = [] } = member;
+    const cluster = { store, isNew: isNewStore(status), members };
+    const emptied = emptiedOf(cluster, copies, Date.parse(observation.takenAt));
+    if (emptied === undefined) continue;
+    const isListed = (clusterId?: string, id?: string): boolean =>
+      clusterId === status!.clusterId && members.some((one) => one.id === id);
+    // After a wipe, a member may have the ids of its earlier cluster again, but it follows another leader.
+    const own = observation.members.filter(
+      (one) =>
+        one === member || (isListed(one.status?.clusterId, one.id) && one.status!.leader === status!.leader),
+    );
+    const hasRival =
+      observation.members.some(
+        (one) => one.store?.hasKubeadmObjects ?? (!own.includes(one) && (one.status?.revision ?? 0) > 1),
+      ) ||
+      nodes.some(
+        ({ directory: { clusterId, memberId, revision = 0 } = {} }) =>
+          revision > (isListed(clusterId, memberId) ? store.revision : 1),
+      );
+    const names = own.map(nameOf).sort();
+    const who = names.length === 1 ? names[0] : `the cluster of ${names.join(", ")}`;
+    const summary = `${who} serves a new store, ${emptiedText(emptied, store)}`;
+    return { ...emptied, member, names, summary, copies, hasRival };
+  }
+  return undefined;
+}
+
+/** A follower may still be catching up, and a member that waits for its first leader has no data yet. */
+function speaksForCluster({ id, status, store, memberList }: MemberView): boolean {
+  if (status === undefined) return false;
+  if (status.leader !== "0") return status.leader === id;
+  return memberList?.length === 1 || (status.revision > 1 && store?.hasKubeadmObjects === false);
+}
