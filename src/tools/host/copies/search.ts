@@ -111,7 +111,9 @@ class Walk {
       this.#list(dirname(own)).filter((path) => basename(path).includes(basename(own))),
     );
     for (const place of new Set([...directories, ...usual, ...beside])) this.#walk(join(place, "."));
-    for (const path of [...this.#list(dataDirectory), ...this.#list(root + DATA_PLACE)])
+    // From inside kubeadm's pod, a snapshot can be saved only into the data directory.
+    for (const path of this.#list(dataDirectory)) this.#walk(path, DEPTH_MAX);
+    for (const path of this.#list(root + DATA_PLACE))
       if (this.#enter(path) && isMemberDirectory(path)) this.#addDirectory(path);
     return [...this.#found.values()];
   }
@@ -140,8 +142,8 @@ class Walk {
   }
 
   /** It enters no member, no store of `cairn backup`, and no link below the place. */
-  #walk(place: string): void {
-    const entries = [{ path: place, depth: 0 }];
+  #walk(place: string, firstDepth = 0): void {
+    const entries = [{ path: place, depth: firstDepth }];
     for (const [count, { path, depth }] of entries.entries()) {
       if (count === ENTRIES_MAX) {
         this.#report({
@@ -152,13 +154,13 @@ class Walk {
       const stat = this.#enter(path) ? unlessRefused(() => statSync(path)) : undefined;
       if (stat === undefined || this.#own.includes(realOf(path))) continue;
       if (stat.isFile()) this.#addFile(path, stat.size, stat.dev, depth <= 1);
-      else if (isMemberDirectory(path)) this.#addDirectory(path);
-      else if (depth === 0 || (depth < DEPTH_MAX && unlessRefused(() => lstatSync(path))?.isDirectory())) {
-        const below = this.#list(path);
-        const isStore = existsSync(join(path, "timelines"));
-        for (const each of below.slice(0, ENTRIES_MAX))
-          entries.push({ path: each, depth: isStore ? DEPTH_MAX : depth + 1 });
-      }
+      if (!stat.isDirectory()) continue;
+      if (isMemberDirectory(path)) this.#addDirectory(path);
+      const isLink = depth > 0 && unlessRefused(() => lstatSync(path))?.isSymbolicLink();
+      if (depth === DEPTH_MAX || isLink || hasMemberParts(path)) continue;
+      const isStore = existsSync(join(path, "timelines"));
+      for (const each of this.#list(path).slice(0, ENTRIES_MAX))
+        entries.push({ path: each, depth: isStore ? DEPTH_MAX : depth + 1 });
     }
   }
 

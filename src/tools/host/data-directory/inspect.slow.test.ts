@@ -252,6 +252,8 @@ test(
     fs.writeFileSync(nested[1]!, Buffer.alloc(4096 + 32));
     const paths = (await find(backups)).map(({ path }) => path).filter((path) => path.startsWith(backups));
     assert.deepEqual(paths.sort(), [join(backups, "2027/01"), ...nested.slice(1)]);
+    fs.renameSync(nested[1]!, join(own, "snapshot.db"));
+    assert.ok((await find()).some(({ path }) => path === join(own, "snapshot.db")));
     fs.rmSync(`${own}.open`, { recursive: true });
     const left = await find();
     assert.equal(chooseCopy(left, { peerUrls: [url!] })?.isProposed, true);
