@@ -2,7 +2,7 @@
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
-import { type Candidate, type Data, rivalsOfMember } from "../../host/copies/choice.ts";
+import { type Candidate, type Data, precedes, rivalsOfMember } from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { copyTable } from "../../host/copies/copy-table.ts";
 import {
@@ -61,6 +61,17 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
 
 export function tableOf({ candidates = [], unsearched }: Situation, chosen?: Data): string[] {
   return copyTable(candidates, chosen, unsearched);
+}
+
+/** The table has only the copies that no member uses, but the answer may be what is left of a member's own data. */
+function damagedLines({ copies }: Situation, machines: readonly Machine[], chosen: Data): string[] {
+  return copies.flatMap((copy) => {
+    const { name, state, hasDatabase, active } = copy;
+    const path = machines.find((one) => one.name === name)?.node?.dataDirectory;
+    if (state !== "damaged" || !hasDatabase || path === undefined || precedes(copy, chosen)) return [];
+    const time = active === undefined ? "" : `, was last active at ${active},`;
+    return `${path} of ${described(copy)} is damaged${time} and may have later writes: to salvage it, run the doctor with \`${sh`--keep ${name}`}\``;
+  });
 }
 
 /** A restore needs a snapshot file, so a directory is exported first. */
@@ -128,8 +139,12 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         isDryRun: true,
         command: cairnCommand(observation, on, sh`${[words, ...flags]}`),
       });
+      const [ahead] = backup ? [] : rivalsOfMember(candidates, known);
+      const rival = ahead
+        ? ` ${ahead.path} may have later writes: if it is of this cluster, restore it instead.`
+        : "";
       if (backup === undefined && salvage !== undefined) {
-        const text = `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}. ${DRY_RUN}, which keeps the damaged files.`;
+        const text = `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}.${rival} ${DRY_RUN}, which keeps the damaged files.`;
         return dryRun(text, salvage.needsLaterWrites ? [sh`--keep-later-writes`] : []);
       }
       const { revision } = backup ?? known;
@@ -145,13 +160,11 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       // The plan restores one node, and the others join it.
       const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
       const text = `start a new cluster from ${source}.${lost}`;
-      if (backup?.isProposed === false) return dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only);
-      const [ahead] = backup ? [] : rivalsOfMember(candidates, known);
-      if (ahead !== undefined)
-        return dryRun(
-          `${text} ${ahead.path} may have later writes: if it is of this cluster, restore it instead. ${DRY_RUN}.`,
-          only,
-        );
+      if (backup?.isProposed === false) {
+        const damaged = damagedLines(situation, machines, backup);
+        return { ...dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only), items: [...items, ...damaged] };
+      }
+      if (ahead !== undefined) return dryRun(`${text}${rival} ${DRY_RUN}.`, only);
       return { ...step(text, sh`${[words, ...only]}`, loss), items };
     }
   }
