@@ -60,6 +60,11 @@ const CASES: readonly [name: string, copies: Candidate[], expected: string][] = 
   ["an earlier cluster with the same ids", [copy("old", 5, "vwxyz"), NEW], "new?"],
   ["a fork with a lower revision", [copy("old", 5, "ax"), NEW], "new?"],
   ["a last write that was compacted", [copy("old", 5, "ab"), copy("new", 9, "a.cd")], "new?"],
+  [
+    "a compacted write that a state in between has",
+    [copy("old", 3, "ab"), copy("between", 5, "abc"), copy("new", 9, "a.cd")],
+    "new",
+  ],
   ["last deletions that were compacted", [copy("old", 5, "ab."), NEW], "new?"],
   ["an older file that was not read", [unread("old", 5), NEW], "new?"],
   ["a later state that is damaged", [copy("bad", 5, "abcde", { intact: false }), NEW], "new?"],

@@ -71,9 +71,15 @@ export function isRestorable(one: Candidate): boolean {
 
 /** The copies that may have later writes than `chosen`, newest first. */
 export function rivalsOf<T extends Candidate>(candidates: readonly T[], chosen: Data): T[] {
-  return candidates
-    .filter((one) => one !== chosen && mayHaveData(one) && !precedes(one, chosen))
-    .sort(newestFirst);
+  let rivals = candidates.filter((one) => one !== chosen && mayHaveData(one));
+  // A write that `chosen` has compacted may still be in one of its earlier states.
+  const states = [chosen];
+  for (const state of states) {
+    const earlier = rivals.filter((one) => precedes(one, state));
+    rivals = rivals.filter((one) => !earlier.includes(one));
+    states.push(...earlier.filter(isRestorable));
+  }
+  return rivals.sort(newestFirst);
 }
 
 /** Those of them that cast doubt on a member's own data, which is otherwise the cluster's. */

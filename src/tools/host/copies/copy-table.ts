@@ -8,6 +8,7 @@ import {
   newestFirst,
   precedes,
   relationOf,
+  rivalsOf,
 } from "./choice.ts";
 import type { Skipped } from "./search.ts";
 
@@ -51,8 +52,9 @@ export function copyTable(
   const columns = Object.entries(COLUMNS)
     .filter(([, cellOf]) => shown.some((one) => cellOf(one) !== undefined))
     .map(([title, cellOf]) => aligned([title, ...shown.map((one) => `${cellOf(one) ?? "?"}`)]));
+  const rivals = chosen === undefined ? [] : rivalsOf(all, chosen);
   const copies = shown.map((one) => {
-    const notes = [isChosen(one) ? "used here" : historyText(one, chosen), ...reasonsOf(one)].flat();
+    const notes = [isChosen(one) ? "used here" : historyText(one, chosen, rivals), ...reasonsOf(one)].flat();
     return `${one.path}${hasPlaces ? ` on ${one.on}` : ""}${notes.length > 0 ? `: ${notes.join(", ")}` : ""}`;
   });
   const lines =
@@ -80,9 +82,9 @@ function nodesText(names: readonly string[], count: number): string {
   return `${names.slice(0, NODES_SHOWN).join(",") || "none"}${more}`;
 }
 
-function historyText(one: Listed, chosen: Data | undefined): string[] {
+function historyText(one: Listed, chosen: Data | undefined, rivals: readonly Listed[]): string[] {
   if (chosen === undefined || one.revision === undefined || !mayHaveData(one)) return [];
-  if (precedes(one, chosen)) return ["an earlier state"];
+  if (!rivals.includes(one)) return ["an earlier state"];
   const texts = {
     same: "same history, may have later writes",
     other: "another history",

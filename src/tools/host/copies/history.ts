@@ -107,9 +107,17 @@ function summarize(all: Iterable<Row>): History {
   return { rows: ends(rows, NEWEST_ROWS_MAX), lastRow: rows.at(-1)?.[0], ...kubernetes.result() };
 }
 
-/** For a copy that is known not to be the newest, so that an archive of the doctor stays small. */
-export function withFewRows<T extends History>(history: T): T {
-  return history.rows ? { ...history, rows: ends(Object.entries(history.rows), END_ROWS) } : history;
+/**
+ * For a copy that is known not to be the newest, so that an archive of the doctor stays small. It keeps the last rows of
+ * the `others`, which show that those are earlier.
+ */
+export function withFewRows<T extends History>(history: T, others: readonly History[]): T {
+  const { rows } = history;
+  if (rows === undefined) return history;
+  const last = others.flatMap(({ lastRow = "" }) =>
+    lastRow in rows ? [[lastRow, rows[lastRow]!] as const] : [],
+  );
+  return { ...history, rows: { ...ends(Object.entries(rows), END_ROWS), ...Object.fromEntries(last) } };
 }
 
 function ends(rows: readonly [string, number][], newest: number): Record<string, number> {

@@ -61,7 +61,7 @@ export function inventoryFrom(found: readonly Candidate[], skipped: readonly Ski
   const detailed: Candidate[] = [];
   for (const one of copies.filter(isRestorable))
     if (detailed.length < DETAILED_MAX && !detailed.some((other) => precedes(one, other))) detailed.push(one);
-  return { copies: copies.map((one) => (detailed.includes(one) ? one : withFewRows(one))), skipped };
+  return { copies: copies.map((one) => (detailed.includes(one) ? one : withFewRows(one, copies))), skipped };
 }
 
 /** `at` is the path that the search has touched last. */
