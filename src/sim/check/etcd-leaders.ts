@@ -32,7 +32,7 @@ export class EtcdLeaders {
 
   /**
    * Whether a renewal that began at this time may have come from an etcd leader that was replaced more than an election
-   * timeout before. A transfer, a pause or a slow link lets that happen among etcd members too, so it is no promise.
+   * timeout before. A transfer, a restart, a pause or a slow link lets that happen among etcd members too, so it is no promise.
    */
   mayBeUncovered(began: number): boolean {
     return this.#uncoveredAt >= began;

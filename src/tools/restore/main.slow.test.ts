@@ -9,6 +9,7 @@ import { createServer } from "node:net";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { gzipSync } from "node:zlib";
 import { brokenCommands, HOSTILE, UNESCAPED } from "../../cli/testing/hostile-text.ts";
 import { Client } from "../../client/index.ts";
 import { shown } from "../../client/testing/behaviours.ts";
@@ -87,6 +88,21 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   assert.match(withoutData, /^May be lost: Any writes after the restored revision.*Restored to/ms);
   assert.doesNotMatch(withoutData, /Nothing will be lost/);
   assert.ok((await member.facts()).revision! > second.revision, "also without any trace of the last restore");
+});
+
+test("a snapshot in gzip is restored, and one that is cut off or in an archive is named as such", async (context) => {
+  const { directory } = new Rig(context);
+  const member = memberIn(context, directory);
+  await member.running((client) => client.put("key", "value"));
+  const [packed, path] = [gzipSync(fs.readFileSync(await member.save())), join(directory, "nightly")];
+  for (const [bytes, expected] of [
+    [packed.subarray(0, -20), /nightly is damaged: unexpected end of file/],
+    [gzipSync(packed), /nightly is compressed or an archive. Unpack it/],
+    [packed, /Data +1 keys at revision 2.*Restored to/s],
+  ] as const) {
+    fs.writeFileSync(path, bytes);
+    assert.match((await member.restore(path, "--apply")).text, expected);
+  }
 });
 
 test("a restore lists the other copies, and passes over another cluster's only with its loss accepted", async (context) => {

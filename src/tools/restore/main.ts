@@ -46,6 +46,7 @@ const RESTORE: CommandSpec = {
   long: `
 Restores Cairn or etcd from a snapshot FILE, from a backup made by cairn backup (its newest point,
 or the one selected by --revision or --time), or with --from-member from this node's own data.
+FILE may be compressed with gzip.
 
 Run it on one node only. The other members must be stopped with cairn member stop, or named in
 --gone. This member becomes a single-member cluster with a new id, and the command prints how to

@@ -68,7 +68,7 @@ const CASES: readonly [name: string, copies: Candidate[], expected: string][] = 
   ["last deletions that were compacted", [copy("old", 5, "ab."), NEW], "new?"],
   ["an older file that was not read", [unread("old", 5), NEW], "new?"],
   ["a later state that is damaged", [copy("bad", 5, "abcde", { intact: false }), NEW], "new?"],
-  ["a later state that is compressed", [copy("gz", 5, "abcde", { isPacked: true }), NEW], "new?"],
+  ["a later state in an archive", [copy("tar", 5, "abcde", { isPacked: true }), NEW], "new?"],
   ["a stranger's later state", [copy("theirs", 10, "abcde", { distrust: "user 2" }), NEW], "new?"],
   ["only a stranger's copy", [copy("theirs", 10, "abcde", { distrust: "user 2" })], "none"],
   ["only a neighbour's copy", [copy("theirs", 9, "ab", { peerUrls: ["http://cp9:2380"] })], "theirs?"],

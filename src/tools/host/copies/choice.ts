@@ -17,7 +17,7 @@ export type Candidate = History & {
   readonly walDirectory?: string;
   /** A directory that a repair has put out of use. Its writes may have been given up on purpose. */
   readonly isSetAside?: boolean;
-  /** A compressed file or an archive. */
+  /** An archive, or a file that is compressed other than by gzip. Only its time is known. */
   readonly isPacked?: boolean;
   /** A directory on which another member runs. */
   readonly isInUse?: boolean;

@@ -84,7 +84,8 @@ function nodesText(names: readonly string[], count: number): string {
 
 function historyText(one: Listed, chosen: Data | undefined, rivals: readonly Listed[]): string[] {
   if (chosen === undefined || one.revision === undefined || !mayHaveData(one)) return [];
-  if (!rivals.includes(one)) return ["an earlier state"];
+  if (!rivals.includes(one))
+    return [one.revision === chosen.revision ? "the same state" : "an earlier state"];
   const texts = {
     same: "same history, may have later writes",
     other: "another history",

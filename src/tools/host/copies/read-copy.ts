@@ -1,12 +1,13 @@
 // Recognizes and reads one copy of the data: a snapshot file, or a data directory. It never changes either.
+import { createHash } from "node:crypto";
 import { closeSync, readSync } from "node:fs";
 import { basename } from "node:path";
 import { constants, gunzipSync } from "node:zlib";
 import { FormatError } from "../../../base/format-error.ts";
 import * as guarded from "../../../node/guarded/files.ts";
-import { checksumsOf, hasChecksum, readOnlyFile } from "../../../node/snapshot-file.ts";
+import { checksumsOf, hasChecksum, readOnlyFile, SHA256_BYTES } from "../../../node/snapshot-file.ts";
 import { decodeMeta } from "../../../storage/bbolt/meta.ts";
-import { BoltFile, bucketName, bytesSource } from "../../../storage/bbolt/reader.ts";
+import { BoltFile, type ByteSource, bucketName, bytesSource } from "../../../storage/bbolt/reader.ts";
 import { BucketName } from "../../../storage/etcdfile/backend.ts";
 import { FileSource } from "../../../storage/etcdfile/file-source.ts";
 import type { DirectoryFacts, MemberDirectories } from "../data-directory/facts.ts";
@@ -18,6 +19,7 @@ import type { Candidate } from "./choice.ts";
 import { type History, historyOf, historyOfFile, historyOfStore } from "./history.ts";
 
 const HEAD_BYTES = 8192;
+const READ_BYTES = 1 << 20;
 /** A compressed snapshot is read in memory, so a larger one is known only by its time. */
 const UNPACKED_BYTES_MAX = 256 << 20;
 /** gzip, bzip2, xz, Zstandard and zip. */
@@ -40,20 +42,55 @@ export function snapshotKind(
   const isExpected = hasUsualName && (isOfEtcd || isAtTop || hasChecksum(bytes));
   try {
     return withFile(path, (file) => {
-      const buffer = Buffer.alloc(HEAD_BYTES);
-      const head = buffer.subarray(0, readSync(file, buffer, 0, HEAD_BYTES, 0));
+      const head = headOf(file);
       if (isBolt(head))
         return hasKeys(path, file) ? { ...(!hasChecksum(bytes) && { intact: false }) } : undefined;
-      const inner = gunzipped(head, { finishFlush: constants.Z_SYNC_FLUSH }) ?? head;
-      const isTar = inner.toString("latin1", TAR_MAGIC.at).startsWith(TAR_MAGIC.text);
-      if (!isTar && !PACKED_HEADER.test(head.toString("hex", 0, 6)))
+      const packing = packingIn(head);
+      if (packing === "gzip") return {};
+      if (packing === undefined)
         return isExpected && !head.includes("SQLite format") ? { intact: false } : undefined;
-      const holdsData = isBolt(inner) || (isTar && /member\/|etcd|\.db\0/.test(inner.toString("latin1")));
+      const inner = innerOf(head);
+      const holdsData = isTar(inner) && /member\/|etcd|\.db\0/.test(inner.toString("latin1"));
       return holdsData || isExpected || isOfEtcd ? { isPacked: true } : undefined;
     });
   } catch {
     return isExpected ? {} : undefined;
   }
+}
+
+/** "gzip" is a database in gzip, which a restore reads. The operator must unpack any other compressed file or archive. */
+type Packing = "gzip" | "other" | undefined;
+
+export function packingOf(path: string): Packing {
+  return withFile(path, (file) => packingIn(headOf(file)));
+}
+
+function packingIn(head: Buffer): Packing {
+  if (isBolt(head)) return undefined;
+  if (isBolt(innerOf(head))) return "gzip";
+  return isTar(head) || PACKED_HEADER.test(head.toString("hex", 0, 6)) ? "other" : undefined;
+}
+
+function headOf(file: number): Buffer {
+  const buffer = Buffer.alloc(HEAD_BYTES);
+  return buffer.subarray(0, readSync(file, buffer, 0, HEAD_BYTES, 0));
+}
+
+/** The beginning of what a gzip file holds, and of any other file its own. */
+function innerOf(head: Buffer): Buffer {
+  return gunzipped(head, { finishFlush: constants.Z_SYNC_FLUSH }) ?? head;
+}
+
+function isTar(head: Buffer): boolean {
+  return head.toString("latin1", TAR_MAGIC.at).startsWith(TAR_MAGIC.text);
+}
+
+/** Whether the bytes end in the SHA-256 of all before them, as a snapshot does. */
+export function hasSoundChecksum(source: ByteSource): boolean {
+  const [hash, end] = [createHash("sha256"), source.size - SHA256_BYTES];
+  if (!hasChecksum(source.size)) return false;
+  for (let at = 0; at < end; at += READ_BYTES) hash.update(source.read(at, Math.min(READ_BYTES, end - at)));
+  return hash.digest().equals(source.read(end, SHA256_BYTES));
 }
 
 function isBolt(head: Uint8Array): boolean {
@@ -72,10 +109,15 @@ export function readSnapshotFile({
   intact,
   isPacked,
 }: Candidate & { bytes?: number }): Partial<Candidate> {
-  if (isPacked) {
+  if (isPacked) return {};
+  if (packingOf(path) === "gzip") {
     const packed = bytes > UNPACKED_BYTES_MAX ? undefined : guarded.readFileSync(path, UNPACKED_BYTES_MAX);
-    const plain = packed && gunzipped(packed, { maxOutputLength: UNPACKED_BYTES_MAX });
-    return (plain && unlessDamaged(() => historyOfFile(new BoltFile(bytesSource(plain))))) ?? {};
+    // A stream that is cut off yields its beginning, so only one that is too large or damaged stays unread.
+    const options = { maxOutputLength: UNPACKED_BYTES_MAX, finishFlush: constants.Z_SYNC_FLUSH };
+    const plain = packed && gunzipped(packed, options);
+    if (plain === undefined) return {};
+    const history = unlessDamaged(() => historyOfFile(new BoltFile(bytesSource(plain))));
+    return { ...history, intact: history !== undefined && hasSoundChecksum(bytesSource(plain)) };
   }
   return withFile(path, (file) => {
     const history = unlessDamaged(() => historyOfFile(boltFileOf(path, file)));
@@ -104,7 +146,7 @@ export function readDirectoryCopy(path: string, walDirectory: string): Promise<P
 
 export type DirectoryHistory = {
   readonly facts: DirectoryFacts;
-  /** That of a damaged directory has the highest revision of which its files have a trace. */
+  /** That of a damaged directory has the highest revision that a salvage could reach, also across a gap. */
   readonly history: History;
   readonly salvaged?: (Salvaged & { readonly needsLaterWrites: boolean }) | undefined;
 };
@@ -128,7 +170,8 @@ export async function readHistory(directories: MemberDirectories): Promise<Direc
   const contents = {
     ...facts,
     ...salvaged?.contents,
-    revision: salvaged?.loss.highestRevision ?? facts.revision,
+    revision:
+      (salvaged?.loss.gap ? salvaged.loss.highestRevision : salvaged?.loss.revision) ?? facts.revision,
   };
   return {
     facts,
