@@ -1,5 +1,6 @@
 // Finds the file system that contains a path, from Linux's list of mounts. Undefined on other systems.
 import { readFileSync, realpathSync } from "node:fs";
+import { readText } from "../read-text.ts";
 
 export type Mount = {
   readonly mountPoint: string;
@@ -17,6 +18,13 @@ export function mountOf(path: string): Mount | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Whether the path is on a file system that hangs when its server is gone. It does not touch the path, nor follow links. */
+export function isOnRemoteMount(path: string): boolean {
+  return /^(nfs|cifs|smb|ceph|fuse($|\.(?!overlayfs)))/.test(
+    mountIn(readText("/proc/self/mountinfo"), path)?.type ?? "",
+  );
 }
 
 /**

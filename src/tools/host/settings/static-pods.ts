@@ -2,6 +2,7 @@
 
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { sh } from "../../../base/shell.ts";
+import { isOnRemoteMount } from "../../../node/host/mounts.ts";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import { KUBEADM_PKI, keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
@@ -43,8 +44,11 @@ export async function podLaunches(files: MachineFiles): Promise<Launch[]> {
       .map((name) => join(folder, name)),
   ).sort((a, b) => a.length - b.length);
   const active = (await Promise.all(paths.map((path) => launchesIn(path, files)))).flat();
-  if (active.length === 0)
-    return (await Promise.all(ASIDE.map((path) => launchesIn(path, files)))).flat().slice(0, 1);
+  if (active.length === 0) {
+    // A place for backups may be a dead mount, which must not hold every command.
+    const places = ASIDE.filter((path) => path.startsWith("/etc/") || !isOnRemoteMount(files.root + path));
+    return (await Promise.all(places.map((path) => launchesIn(path, files)))).flat().slice(0, 1);
+  }
   return [...new Set(active.map(({ podName = "etcd" }) => podName))].map((name) => {
     const [first, ...copies] = active.filter(({ podName = "etcd" }) => podName === name);
     const { origin } = first!;
