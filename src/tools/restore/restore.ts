@@ -15,7 +15,13 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
-import { type Candidate, precedes, rivalsOf, rivalsOfMember } from "../host/copies/choice.ts";
+import {
+  type Candidate,
+  precedes,
+  rivalsOf,
+  rivalsOfMember,
+  withPossibleTime,
+} from "../host/copies/choice.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
 import { historyOf, historyOfFile } from "../host/copies/history.ts";
@@ -189,17 +195,16 @@ class Restore {
   #describeOtherCopies({ copies, skipped }: Inventory): string | undefined {
     const file = copies.find((one) => isSamePath(one.path, this.#source.name));
     const path = file?.path ?? this.#source.name;
-    const chosen = {
-      ...file,
-      path,
-      ...(this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts)),
-    };
+    const history = this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts);
+    const chosen = withPossibleTime({ ...file, path, ...history });
     const isAlone = copies.every((one) => one === file && one.distrust === undefined);
     for (const line of copyTable(isAlone ? [] : copies, chosen, skipped))
       this.#procedure.print(`Found     ${line}`);
     // If the member has data, that data shows which history is the cluster's.
     const hasData = this.#snapshot === undefined || (isUsable(this.#facts) && this.#facts.revision !== 1);
-    const trusted = copies.filter((one) => one !== file && one.distrust === undefined);
+    // A restore from a store names what that has beyond the restored point.
+    const isFromStore = this.#procedure.invocation.flags.changed("store");
+    const trusted = copies.filter((one) => one !== file && !one.distrust && !(one.isStore && isFromStore));
     const rivals = hasData ? rivalsOfMember(trusted, chosen) : rivalsOf(trusted, chosen);
     // A replay extends the file, so that the last write of an older copy may no longer be among its newest rows.
     const isOlder = (one: Candidate): boolean => Boolean(this.#snapshot?.wal && file && precedes(one, file));

@@ -2,7 +2,7 @@
 // small inventory on each side of each rule. The generated lives of whole machines test their combinations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Candidate, chooseCopy, relationOf, rivalsOfMember } from "./choice.ts";
+import { type Candidate, chooseCopy, relationOf, rivalsOfMember, withPossibleTime } from "./choice.ts";
 import { copyTable } from "./copy-table.ts";
 
 const PEER_URLS = ["http://cp1:2380"];
@@ -81,6 +81,16 @@ const CASES: readonly [name: string, copies: Candidate[], expected: string][] = 
   ["a file from before the time in the data", [unread("old", 5), NEW_CLUSTER], "new"],
   ["a file from after that time", [unread("later", 10, { isPacked: true }), NEW_CLUSTER], "new?"],
   ["an earlier Kubernetes cluster", [copy("old", 5, "ab", kubernetes(5, "other")), NEW_CLUSTER], "new?"],
+  [
+    "a restore since an earlier time",
+    [copy("old", 5, "ab", kubernetes(5)), { ...NEW_CLUSTER, bumpedTo: 5 }],
+    "new?",
+  ],
+  [
+    "a lease that a wrong clock has dated after its file",
+    [unread("later", 10, { isPacked: true }), withPossibleTime(copy("new", 9, "a", kubernetes(300)))],
+    "new?",
+  ],
   ["an earlier time with a higher revision", [copy("old", 5, "a...e", kubernetes(5)), NEW_CLUSTER], "new?"],
 ];
 

@@ -19,12 +19,23 @@ export type Candidate = History & {
   readonly isSetAside?: boolean;
   /** An archive, or a file that is compressed other than by gzip. Only its time is known. */
   readonly isPacked?: boolean;
+  /** A store of `cairn backup`. It is also packed. */
+  readonly isStore?: boolean;
   /** A directory on which another member runs. */
   readonly isInUse?: boolean;
 };
 
 /** A candidate, or the data of a member. */
 export type Data = History & Partial<Pick<Candidate, "path" | "modified">>;
+
+/** The clocks of a node and of the machine that stores its backups may differ by this much. */
+const SKEW_MILLIS_MAX = 300_000;
+
+/** Drops a time in the data that is later than the file, because one of the two comes from a wrong clock. */
+export function withPossibleTime<T extends Data>(data: T): T {
+  const isImpossible = Date.parse(data.active ?? "") > Date.parse(data.modified ?? "") + SKEW_MILLIS_MAX;
+  return isImpossible ? { ...data, active: undefined } : data;
+}
 
 /** "unknown" is neither of the others. Ids repeat when a cluster is created again, so they can only show a difference. */
 export function relationOf(a: History, b: History): "same" | "other" | "unknown" {
@@ -46,6 +57,8 @@ export function precedes(earlier: Data, later: Data): boolean {
   const { lastRow = "", revision } = earlier;
   const isLastWrite = Number.parseInt(lastRow, 10) === revision || lastRow === later.lastRow;
   if (isLastWrite && later.rows?.[lastRow] !== undefined) return true;
+  // A restore in between may have given up that write.
+  if ((later.bumpedTo ?? 0) > revision) return false;
   return Date.parse(earlier.active ?? "") < Date.parse(later.active ?? "");
 }
 

@@ -95,13 +95,14 @@ function historyText(one: Listed, chosen: Data | undefined, rivals: readonly Lis
 }
 
 function reasonsOf(one: Listed): string[] {
-  const { intact, revision, isDirectory, isPacked, isInUse, isSetAside, distrust, owner = 0 } = one;
+  const { intact, revision, isDirectory, isPacked, isStore, isInUse, isSetAside, distrust, owner = 0 } = one;
+  const howToUse = isStore ? "restore it with --store" : "unpack it to use it";
   const remedy = isDirectory ? "cairn export salvages it" : "it needs --skip-hash-check";
   return [
     isInUse && "another member runs on it",
     revision === 1 && "empty",
     intact === false && (mayHaveData(one) ? `not intact (${remedy})` : "not intact"),
-    isPacked ? "unpack it to use it" : revision === undefined && mayHaveData(one) && "not read",
+    isPacked ? howToUse : revision === undefined && mayHaveData(one) && "not read",
     isSetAside && "set aside by a repair",
     distrust === undefined ? owner !== 0 && `owned by user ${owner}` : `not trusted, ${distrust}`,
   ].filter((reason) => typeof reason === "string");

@@ -22,6 +22,8 @@ export type ServingCluster = {
 export const NEW_ENTRIES_MAX = 100_000;
 /** A cluster that has run beside its earlier data for this long was created again on purpose, unless it stays small. */
 const ADOPTED_MILLIS = 7 * 86_400_000;
+/** A new store with less than this share of a copy's keys is not taken for its continuation without proof. */
+const UNRELATED_SHARE = 0.1;
 /** `etcdutl snapshot restore` stores this URL unless it is given another, and a single member runs on with it. */
 const DEFAULT_PEER_URL = "http://localhost:2380";
 
@@ -60,7 +62,7 @@ export function emptiedText({ earlier: [copy] }: Emptied, { hasKubeadmObjects }:
 }
 
 export function hasTrustedData(one: Candidate): boolean {
-  return mayHaveData(one) && one.distrust === undefined;
+  return mayHaveData(one) && one.distrust === undefined && !one.isStore;
 }
 
 /** A scheduled backup goes on saving the store after it was emptied. */
@@ -79,8 +81,11 @@ function mayBeOf({ memberIds, peerUrls, isDirectory }: Candidate, members: reado
 
 /** True if the copy has writes that the store never had, and the store has not taken its place. */
 function hasMore(copy: Candidate, store: ServedStore, nowMillis: number): boolean {
-  if ((copy.revision ?? 0) <= store.revision && relationOf(copy, store) !== "other") return false;
+  const relation = relationOf(copy, store);
   const share = (store.keys ?? 0) / (copy.keys ?? 0);
+  // Once the store has overtaken the copy's revision and is compacted, only its size is left to go by.
+  const isApart = relation === "other" || (relation === "unknown" && share < UNRELATED_SHARE);
+  if ((copy.revision ?? 0) <= store.revision && !isApart) return false;
   if (nowMillis - Date.parse(copy.active ?? copy.modified) >= ADOPTED_MILLIS) return share < 0.5;
   // The backups of a cluster outlive it, whereas its directory is rarely kept without a reason.
   return copy.isDirectory === true || share < 1;

@@ -26,6 +26,8 @@ export type History = {
   /** The checksums of the oldest and the newest rows, by main and sub revision, such as "17.0". */
   readonly rows?: Readonly<Record<string, number>> | undefined;
   readonly lastRow?: string | undefined;
+  /** The revision to which the last restore has raised it. */
+  readonly bumpedTo?: number | undefined;
   /** When the cluster was last active, according to its data; ISO 8601, UTC. */
   readonly active?: string | undefined;
   readonly kubernetes?: KubernetesFacts | undefined;
@@ -99,12 +101,14 @@ export function rowChecksum(key: Uint8Array, value: Uint8Array): number {
 function summarize(all: Iterable<Row>): History {
   const rows: [id: string, checksum: number][] = [];
   const kubernetes = new KubernetesRows();
+  let bumpedTo: number | undefined;
   for (const { main, sub, tombstone, key, value } of all) {
     rows.push([`${main}.${sub}`, rowChecksum(key, value)]);
     if (rows.length === END_ROWS + 2 * NEWEST_ROWS_MAX) rows.splice(END_ROWS, NEWEST_ROWS_MAX);
+    if (key.length === 0) bumpedTo = main;
     kubernetes.add(key, tombstone ? undefined : value);
   }
-  return { rows: ends(rows, NEWEST_ROWS_MAX), lastRow: rows.at(-1)?.[0], ...kubernetes.result() };
+  return { rows: ends(rows, NEWEST_ROWS_MAX), lastRow: rows.at(-1)?.[0], bumpedTo, ...kubernetes.result() };
 }
 
 /**

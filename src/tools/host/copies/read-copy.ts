@@ -24,6 +24,10 @@ const READ_BYTES = 1 << 20;
 const UNPACKED_BYTES_MAX = 256 << 20;
 /** gzip, bzip2, xz, Zstandard and zip. */
 const PACKED_HEADER = /^(1f8b|425a68|fd377a585a00|28b52ffd|504b0304)/;
+const SCANNED_BYTES_MAX = 16 << 20;
+/** bbolt's magic number, and the names of a member's folder and of a compressed snapshot. */
+const DATA_MARKS = ["\xed\xda\x0c\xed", "member/", ".db."];
+const ENCRYPTED_SUFFIX = /\.(enc|gpg|pgp|age)$/;
 const TAR_MAGIC = { at: 257, text: "ustar" };
 /** Only for files whose header does not show what they hold. */
 const SNAPSHOT_NAME = /\.(db|snapshot|snap)(\.part)?$|^etcd-snapshot-/;
@@ -31,11 +35,16 @@ const PACKED_SUFFIX = /\.(gz|tgz|bz2|xz|zst|zip|tar)$/;
 
 /**
  * What the header of a file shows; undefined if it is another program's. `name` is its path on its machine, and `isAtTop`
- * means that it lies directly in a place for backups.
+ * means that it lies directly in a place for backups. Unless `isBrief`, a file that hides its contents counts too.
  */
 export function snapshotKind(
   path: string,
-  { name, bytes, isAtTop }: { readonly name: string; readonly bytes: number; readonly isAtTop: boolean },
+  {
+    name,
+    bytes,
+    isAtTop,
+    isBrief,
+  }: Readonly<{ name: string; bytes: number; isAtTop: boolean; isBrief: boolean }>,
 ): Pick<Candidate, "intact" | "isPacked"> | undefined {
   const hasUsualName = SNAPSHOT_NAME.test(basename(path).replace(PACKED_SUFFIX, ""));
   const isOfEtcd = /etcd/i.test(name);
@@ -47,11 +56,12 @@ export function snapshotKind(
         return hasKeys(path, file) ? { ...(!hasChecksum(bytes) && { intact: false }) } : undefined;
       const packing = packingIn(head);
       if (packing === "gzip") return {};
+      if (packing === undefined && ENCRYPTED_SUFFIX.test(name))
+        return !isBrief || isOfEtcd ? { isPacked: true } : undefined;
       if (packing === undefined)
         return isExpected && !head.includes("SQLite format") ? { intact: false } : undefined;
-      const inner = innerOf(head);
-      const holdsData = isTar(inner) && /member\/|etcd|\.db\0/.test(inner.toString("latin1"));
-      return holdsData || isExpected || isOfEtcd ? { isPacked: true } : undefined;
+      const isKept = isExpected || isOfEtcd || (!isBrief && mayHoldData(path, head, bytes));
+      return isKept ? { isPacked: true } : undefined;
     });
   } catch {
     return isExpected ? {} : undefined;
@@ -69,6 +79,16 @@ function packingIn(head: Buffer): Packing {
   if (isBolt(head)) return undefined;
   if (isBolt(innerOf(head))) return "gzip";
   return isTar(head) || PACKED_HEADER.test(head.toString("hex", 0, 6)) ? "other" : undefined;
+}
+
+/** False only for a small tar or gzip file that was seen to hold neither a database nor a member. */
+function mayHoldData(path: string, head: Buffer, bytes: number): boolean {
+  const inner = innerOf(head);
+  if (!isTar(inner)) return inner === head || PACKED_HEADER.test(inner.toString("hex", 0, 6));
+  if (bytes > SCANNED_BYTES_MAX) return true;
+  const stored = guarded.readFileSync(path, SCANNED_BYTES_MAX);
+  const archive = inner === head ? stored : gunzipped(stored, { maxOutputLength: UNPACKED_BYTES_MAX });
+  return archive === undefined || DATA_MARKS.some((mark) => archive.includes(mark, 0, "latin1"));
 }
 
 function headOf(file: number): Buffer {
@@ -107,9 +127,7 @@ export function readSnapshotFile({
   path,
   bytes = 0,
   intact,
-  isPacked,
 }: Candidate & { bytes?: number }): Partial<Candidate> {
-  if (isPacked) return {};
   if (packingOf(path) === "gzip") {
     const packed = bytes > UNPACKED_BYTES_MAX ? undefined : guarded.readFileSync(path, UNPACKED_BYTES_MAX);
     // A stream that is cut off yields its beginning, so only one that is too large or damaged stays unread.

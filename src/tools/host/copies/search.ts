@@ -4,11 +4,12 @@
 import { existsSync, lstatSync, readdirSync, realpathSync, statSync, writeSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { isRescueFile, RESCUE_DIRECTORY } from "../../../base/rescue-file.ts";
+import { filesBelow } from "../../../node/guarded/files.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { oldCopiesOf } from "../data-directory/old-copies.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
 import { type Known, whyUntrustedSource } from "../settings/trust.ts";
-import { type Candidate, newestFirst } from "./choice.ts";
+import { type Candidate, newestFirst, withPossibleTime } from "./choice.ts";
 import { readDirectoryCopy, readSnapshotFile, snapshotKind } from "./read-copy.ts";
 
 export type SnapshotFile = Candidate & { readonly bytes: number; readonly sameDevice: boolean };
@@ -46,7 +47,7 @@ const DATA_PLACE = "/var/lib";
 
 /** A place may be a shared volume of any size, so only this many of its entries are looked at, down to this depth. */
 const ENTRIES_MAX = 5000;
-const DEPTH_MAX = 3;
+const DEPTH_MAX = 8;
 const COPIES_MAX = 200;
 /** Reading a larger file would load the disk of a member that runs. */
 const BRIEF_BYTES_MAX = 256 << 20;
@@ -73,12 +74,12 @@ export async function runSearch(search: Search, report: (progress: Progress) => 
     const { path, bytes = 0 } = copy as SnapshotFile;
     if (search.isBrief && (bytes > BRIEF_BYTES_MAX || (rank > 0 && !isRescueFile(path)))) continue;
     // The readers of a directory follow what its files say.
-    if (copy.isDirectory && copy.distrust !== undefined) continue;
+    if (copy.isPacked || (copy.isDirectory && copy.distrust !== undefined)) continue;
     report({ at: path });
     const read = copy.isDirectory
       ? await readDirectoryCopy(path, search.member.walDirectory).catch(() => undefined)
       : unlessRefused(() => readSnapshotFile(copy));
-    report({ copy: { ...copy, ...read } });
+    report({ copy: withPossibleTime({ ...copy, ...read }) });
   }
 }
 
@@ -112,7 +113,7 @@ class Walk {
     );
     for (const place of new Set([...directories, ...usual, ...beside])) this.#walk(join(place, "."));
     // From inside kubeadm's pod, a snapshot can be saved only into the data directory.
-    for (const path of this.#list(dataDirectory)) this.#walk(path, DEPTH_MAX);
+    for (const path of this.#list(dataDirectory)) this.#visit(path, DEPTH_MAX);
     for (const path of this.#list(root + DATA_PLACE))
       if (this.#enter(path) && isMemberDirectory(path)) this.#addDirectory(path);
     return [...this.#found.values()];
@@ -135,38 +136,64 @@ class Walk {
         .map((name) => join(folder, name));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      if (code !== "ENOENT" && code !== "ENOTDIR")
-        this.#report({ skip: { path: folder, reason: `it cannot be read (${code})` } });
+      if (code !== "ENOENT" && code !== "ENOTDIR") this.#skip(folder, `it cannot be read (${code})`);
       return [];
     }
   }
 
-  /** It enters no member, no store of `cairn backup`, and no link below the place. */
-  #walk(place: string, firstDepth = 0): void {
-    const entries = [{ path: place, depth: firstDepth }];
+  /** It enters no member, and no link below the place. */
+  #walk(place: string): void {
+    const entries = [{ path: place, depth: 0 }];
     for (const [count, { path, depth }] of entries.entries()) {
       if (count === ENTRIES_MAX) {
-        this.#report({
-          skip: { path: place, reason: `only its first ${ENTRIES_MAX} entries were looked at` },
-        });
+        this.#skip(place, `only its first ${ENTRIES_MAX} entries were looked at`);
         return;
       }
-      const stat = this.#enter(path) ? unlessRefused(() => statSync(path)) : undefined;
-      if (stat === undefined || this.#own.includes(realOf(path))) continue;
-      if (stat.isFile()) this.#addFile(path, stat.size, stat.dev, depth <= 1);
-      if (!stat.isDirectory()) continue;
-      if (isMemberDirectory(path)) this.#addDirectory(path);
-      const isLink = depth > 0 && unlessRefused(() => lstatSync(path))?.isSymbolicLink();
-      if (depth === DEPTH_MAX || isLink || hasMemberParts(path)) continue;
-      const isStore = existsSync(join(path, "timelines"));
-      for (const each of this.#list(path).slice(0, ENTRIES_MAX))
-        entries.push({ path: each, depth: isStore ? DEPTH_MAX : depth + 1 });
+      if (!this.#visit(path, depth)) continue;
+      if (depth > 0 && unlessRefused(() => lstatSync(path))?.isSymbolicLink()) continue;
+      if (depth === DEPTH_MAX) this.#skip(path, `it is ${DEPTH_MAX} levels deep`);
+      else
+        for (const each of this.#list(path).slice(0, ENTRIES_MAX))
+          entries.push({ path: each, depth: depth + 1 });
     }
   }
 
+  /** Adds the path if it is a copy. Returns true if it is a folder that may hold further copies. */
+  #visit(path: string, depth: number): boolean {
+    if (!this.#enter(path)) return false;
+    const stat = unlessRefused(() => statSync(path));
+    if (stat === undefined && (depth > 0 || unlessRefused(() => lstatSync(path))))
+      this.#skip(path, "it is a link to nothing, or cannot be opened by this name");
+    if (stat === undefined || this.#own.includes(realOf(path))) return false;
+    if (stat.isFile()) this.#addFile(path, stat.size, stat.dev, depth <= 1);
+    if (!stat.isDirectory()) return false;
+    if (isMemberDirectory(path)) this.#addDirectory(path);
+    if (!existsSync(join(path, "timelines"))) return !hasMemberParts(path);
+    if (!this.#search.isBrief) {
+      const files = [...(unlessRefused(() => filesBelow(path))?.keys() ?? [])].map((name) =>
+        join(path, name),
+      );
+      this.#found.set(realOf(path), {
+        ...this.#candidateAt(path, files),
+        isDirectory: true,
+        isPacked: true,
+        isStore: true,
+      });
+    }
+    // Snapshot files may lie beside the store's own folders.
+    for (const each of this.#list(path).slice(0, ENTRIES_MAX))
+      if (unlessRefused(() => lstatSync(each))?.isFile()) this.#visit(each, depth + 1);
+    return false;
+  }
+
+  #skip(path: string, reason: string): void {
+    this.#report({ skip: { path, reason } });
+  }
+
   #addFile(path: string, bytes: number, device: number, isAtTop: boolean): void {
-    const name = path.slice(this.#search.root?.length);
-    const kind = this.#found.has(realOf(path)) ? undefined : snapshotKind(path, { name, bytes, isAtTop });
+    const { root, isBrief = false } = this.#search;
+    const about = { name: path.slice(root?.length), bytes, isAtTop, isBrief };
+    const kind = this.#found.has(realOf(path)) ? undefined : snapshotKind(path, about);
     if (kind === undefined) return;
     const file = { ...this.#candidateAt(path, [path]), bytes, sameDevice: device === this.#device };
     this.#found.set(realOf(path), { ...file, ...kind });

@@ -242,16 +242,27 @@ test(
     assert.deepEqual(suffixes, [".bak", ".broken", ".open", "/member.bak"]);
     const intact = found.filter((one) => one.intact).map(({ revision, lastRow }) => [revision, lastRow]);
     assert.deepEqual(intact, [[6, "6.0"], intact[0]], "a renamed member is read like a data directory");
-    const nested = ["2027/01/member", "2027/01/snapshot.db", "etcd.tar.gz"].map((name) =>
+    const nested = ["2027/01/member", "2027/01/snapshot.db", "etcd.tar.gz", "a/b/c/d/cp1.xz"].map((name) =>
       join(backups, name),
     );
-    fs.mkdirSync(join(backups, "2027/01"), { recursive: true });
+    for (const folder of ["2027/01", "a/b/c/d", "store/timelines"])
+      fs.mkdirSync(join(backups, folder), { recursive: true });
     fs.renameSync(`${own}/member.bak`, nested[0]!);
     for (const path of [...nested.slice(1), join(backups, "2027/01/mail.db.gz")])
       fs.writeFileSync(path, gzipSync(""));
+    fs.writeFileSync(nested[3]!, Buffer.from("fd377a585a00", "hex"));
     fs.writeFileSync(nested[1]!, Buffer.alloc(4096 + 32));
     const paths = (await find(backups)).map(({ path }) => path).filter((path) => path.startsWith(backups));
-    assert.deepEqual(paths.sort(), [join(backups, "2027/01"), ...nested.slice(1)]);
+    assert.deepEqual(
+      paths.sort(),
+      [join(backups, "2027/01"), ...nested.slice(1), join(backups, "store")].sort(),
+    );
+    fs.symlinkSync("unmounted", join(backups, "link"));
+    const { skipped } = await searchCopies({ member, directories: [backups], root: backups }, 600_000);
+    assert.deepEqual(
+      skipped.map(({ path }) => path),
+      [join(backups, "link")],
+    );
     fs.renameSync(nested[1]!, join(own, "snapshot.db"));
     assert.ok((await find()).some(({ path }) => path === join(own, "snapshot.db")));
     fs.rmSync(`${own}.open`, { recursive: true });
