@@ -12,7 +12,7 @@ import type { KeyValueHash } from "../core/mvcc/key-value-hash.ts";
 import { transferLeadership } from "../member/consensus/leadership.ts";
 import { EFFECTS } from "../member/health/conditions.ts";
 import type { Health } from "../member/health/health.ts";
-import { localProblems, shownAlarms, unhealthy } from "../member/health/problems.ts";
+import { listsAlarmsLocally, localProblems, shownAlarms, unhealthy } from "../member/health/problems.ts";
 import {
   cancelDowngrade,
   type DowngradeWaiter,
@@ -145,10 +145,7 @@ export class MaintenanceService {
       call.fail(refused);
       return;
     }
-    const { conditions, engine } = this.#replica;
-    if ((conditions.has("diskFull") || engine.problem?.isCorrupt) && action === AlarmAction.GET) {
-      // With a full disk or corrupt data, this member cannot append to the log, and its own alarm is not recorded
-      // there. It therefore responds from local state.
+    if (action === AlarmAction.GET && listsAlarmsLocally(this.#replica)) {
       const alarms = [...shownAlarms(this.#replica, alarm)];
       call.send(encodeAlarmResponse({ header: this.#headers.current(), alarms }));
       call.end();

@@ -112,9 +112,9 @@ export function methodTable(
   const report = (): void => health.setServing(conditions.refusal === undefined, "diversion");
   conditions.changed.add(report);
   report();
-  const settle = settling(replica);
   const gate = new Gate(replica);
   const explain = new TimeoutReasons(replica);
+  const settle = settling(replica, explain);
   add(table, handlers, {
     trace,
     audit,
@@ -129,11 +129,12 @@ export function methodTable(
   });
   // An internal request is traced and audited as a part of the call that has caused it.
   add(inner, handlers, { divert, queue: innerQueue, identify, gate, explain, count: load });
-  // A health check needs no credentials, and a member reports its load in any state.
+  // A health check needs no credentials, and a member reports its load even while it sends its clients away.
   add(table, health.methods(), { trace, audit, gate });
   add(table, [[LOAD_PATH, load.method(parts.callers, replica, parts.alarms.growth)]], {
     trace,
     audit,
+    settle,
     identify,
   });
   return table;

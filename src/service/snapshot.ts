@@ -73,6 +73,18 @@ export class Snapshots {
 
   /** The call may have waited since its permission was checked, so it is checked again for the state that is sent. */
   send(call: ServerCall): void {
+    const { replica } = this.#parts;
+    // A restarted member admits this call while it has no leader. If it has found one since, it has not caught up yet.
+    if (replica.conditions.has("starting") && replica.engine.leader !== 0n)
+      replica.engine.barrier(
+        () => this.#sendIfPermitted(call),
+        (error) => call.fail(error),
+      );
+    else this.#sendIfPermitted(call);
+  }
+
+  #sendIfPermitted(call: ServerCall): void {
+    if (call.done) return;
     const refused = this.#parts.callers.mayAdminister(call);
     if (refused !== undefined) {
       call.fail(refused);

@@ -54,6 +54,11 @@ export function timeoutReason({ engine, conditions }: ReplicaHealth): EtcdError 
   return engine.leader === 0n ? errors.noLeader : conditions.timeoutError;
 }
 
+/** With a full disk or corrupt data, a member cannot append to the log, and its own alarm is not recorded there. */
+export function listsAlarmsLocally({ engine, conditions }: Pick<Replica, "engine" | "conditions">): boolean {
+  return conditions.has("diskFull") || engine.problem?.isCorrupt === true;
+}
+
 /** The error of a health check through the API. With this code, clientv3 shows the reason instead of retrying. */
 export function unhealthy(reason: string): EtcdError {
   return etcdError(Code.Unknown, `etcdserver: unhealthy, ${reason}`);
