@@ -115,5 +115,6 @@ export function overriding<T extends object>(target: T, changes: Partial<T>): T 
       const value = target[name as keyof T];
       return typeof value === "function" ? value.bind(target) : value;
     },
+    set: (_, name, value) => Reflect.set(name in changes ? changes : target, name, value),
   });
 }
