@@ -144,6 +144,10 @@ function newStore(revision: number, keys = revision - 1): Observation {
   const store = { revision, keys, rows: revision === 1 ? {} : { "2.0": 2 } };
   return withMember(withStatus(WELL, "all", { revision, raftIndex: revision + 9 }), "all", { store });
 }
+/** A new store that has no row left to compare with those of a copy. */
+function compactedStore(keys: number): Observation {
+  return withMember(newStore(500), "all", { store: { revision: 500, keys, rows: {} } });
+}
 const URLS = WELL.members[0]!.memberList!.flatMap(({ peerUrls }) => peerUrls);
 const EARLIER = {
   ...{ ...BACKUP, path: "/backup/old.db", memberIds: [IDS.a], peerUrls: URLS },
@@ -200,6 +204,8 @@ testFinding("data.emptied", [
   ["beside a snapshot with etcdutl's default URL", beside(newStore(1), { ...FOREIGN, peerUrls: ["http://localhost:2380"] }), "critical"],
   ["when clients have begun to fill them", beside(newStore(30), CURRENT, EARLIER), "warning", "cairn restore /backup/old.db"],
   ["when they have more writes than the snapshot, and fewer keys", beside(newStore(500, 10), EARLIER), "warning"],
+  ["when they are compacted beyond the snapshot, with a fraction of its keys", beside(compactedStore(7), EARLIER), "warning"],
+  ["when they are compacted beyond the snapshot, with a tenth of its keys", beside(compactedStore(8), EARLIER), "fine"],
   ["when a new cluster has outgrown the backups of the last one", beside(newStore(500), EARLIER), "fine"],
   ["when it has most of what an old backup had", beside(newStore(60), LAST_YEAR), "fine"],
   ["when kubeadm has created it again", beside(withMember(newStore(30), "all", { store: { revision: 30, keys: 29, hasKubeadmObjects: true } }), EARLIER), "fine"],
