@@ -283,7 +283,11 @@ test("a join ends with the number of keys, and with a doubt if most are missing"
   );
   assert.match(
     await endBeside([{ ...BACKUP, revision: 2, keys: 7 }]),
-    /Done, but the cluster has less than half/,
+    /Done, but the cluster has less than half .* dry run: restore \/backup\/a.db(?!.*--apply)/,
+  );
+  assert.match(
+    await endBeside([{ ...BACKUP, path: "/old", isDirectory: true, revision: 2, keys: 7 }]),
+    /dry run: cairn export --data-dir=\/old (\S+) && restore \1/,
   );
   assert.match(await endBeside([], true), /^The cluster has 0 keys.* Done, but the cluster is empty/);
 });

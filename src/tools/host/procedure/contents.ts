@@ -1,6 +1,7 @@
 // What a cluster contains, beside the copies on this node: the refusal to join one that was emptied, and the count that
 // ends a repair. A member that serves is no proof of a repair, because an empty store serves too.
 import { countOf } from "../../../base/count-of.ts";
+import { sh } from "../../../base/shell.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import { bool } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
@@ -18,12 +19,16 @@ import { apiServerFlags } from "../settings/static-pods.ts";
 import { doctorOn, listedOf, otherNode } from "./caller.ts";
 import type { LocalMember } from "./local-member.ts";
 import { Refusal, type Step } from "./plan.ts";
-import type { Reach } from "./procedure.ts";
+import type { Procedure, Reach } from "./procedure.ts";
+
+type Caller = Pick<Procedure, "here">;
 
 export const ACCEPT_EMPTY: FlagSpec = bool(
   "accept-empty",
   "join the cluster although it has started without its earlier data",
 );
+
+const EXPORTED_FILE = "exported.db";
 
 /** `modelCopies` replaces the search in tests. */
 async function copiesOn(local: LocalMember & { readonly modelCopies?: readonly Candidate[] }) {
@@ -76,7 +81,7 @@ export async function refuseEmptied(reach: Reach, via: Peer, facts: DirectoryFac
 }
 
 /** The last step of a restore or a join. It never fails, because the repair is complete by then. */
-export function countStep(reach: Reach): Step {
+export function countStep(reach: Reach & Caller): Step {
   let caveat: string | undefined;
   const run: Step["run"] = async (report) => {
     const copies = await copiesOn(reach.local);
@@ -104,9 +109,20 @@ export function countStep(reach: Reach): Step {
       : keys === 0
         ? "the cluster is empty"
         : 2 * keys < (newest?.keys ?? 0) && `the cluster has less than half of what ${newest!.path} has`;
-    if (doubt) caveat = `${doubt}. Unless that is intended, run cairn doctor on each node.`;
+    // The doctor reports only a cluster that was emptied, and not one that was restored from older data.
+    const way = emptied || !newest?.keys ? "run cairn doctor on each node." : wayToRestore(reach, newest);
+    if (doubt) caveat = `${doubt}. Unless that is intended, ${way}`;
   };
   return { text: "Count what the cluster contains, beside the newest copy.", run, caveat: () => caveat };
+}
+
+/** Ends with a command, and so without a full stop. */
+function wayToRestore({ here }: Caller, { path, isDirectory, walDirectory }: Candidate): string {
+  const dryRun = (file: string): string => here(sh`restore ${file}`).command;
+  if (!isDirectory) return `begin with this dry run: ${dryRun(path)}`;
+  const wal = walDirectory === undefined ? [] : [sh` --wal-dir=${walDirectory}`];
+  const save = sh`cairn export --data-dir=${path}${wal} ${EXPORTED_FILE}`;
+  return `save that copy, and begin with a dry run: ${save} && ${dryRun(EXPORTED_FILE)}`;
 }
 
 function contentsText({ keys = 0, kubernetes }: History): string {
