@@ -2,9 +2,17 @@
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
-import { type Candidate, type Data, precedes, rivalsOfMember } from "../../host/copies/choice.ts";
+import {
+  type Candidate,
+  chooseCopy,
+  type Data,
+  precedes,
+  relationOf,
+  rivalsOfMember,
+} from "../../host/copies/choice.ts";
 import { compareKnownParts } from "../../host/copies/compare.ts";
 import { copyTable } from "../../host/copies/copy-table.ts";
+import { SALVAGED_FILE, salvageWords } from "../../host/data-directory/salvage.ts";
 import {
   cairnCommand,
   goneFlag,
@@ -124,13 +132,20 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
     }
     case "restore": {
       const { backup, loss } = action;
+      const directory = machine(on).node?.directory;
+      const hasWal = mayReplay(directory);
+      const unless = hasWal ? "" : ", unless the data is only on a volume that is not mounted";
       const source =
         backup === undefined
           ? `the data of ${described(known)}`
-          : `${backup.path} of ${backup.active ?? backup.modified}, unless the data is only on a volume that is not mounted`;
+          : `${backup.path} of ${backup.active ?? backup.modified}${unless}`;
       const file = backup && fileOf(observation, on, backup).file;
-      const words = sh`restore ${[file === undefined ? sh`--from-member` : sh`${file}`]}${[goneFlag(action.gone)]}`;
-      const { salvage, isLogMissing } = machine(on).node?.directory ?? {};
+      const wordsFor = (from: Shell): Shell => sh`restore ${[from]}${[goneFlag(action.gone)]}`;
+      const words = wordsFor(file === undefined ? sh`--from-member` : sh`${file}`);
+      // The plan restores one node, and the others join it.
+      const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
+      const dryRunOf = (path: string): Shell =>
+        cairnCommand(observation, on, sh`${[wordsFor(sh`${path}`), ...only]}`);
       const { candidates = [] } = situation;
       const items = tableOf(situation, backup ?? known);
       const dryRun = (text: string, flags: readonly Shell[]): Step => ({
@@ -143,31 +158,48 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const rival = ahead
         ? ` ${ahead.path} may have later writes: if it is of this cluster, restore it instead.`
         : "";
-      if (backup === undefined && salvage !== undefined) {
-        const text = `salvage ${source} as a new cluster${isLogMissing ? ", unless its WAL is only on a volume that is not mounted" : ""}.${rival} ${DRY_RUN}, which keeps the damaged files.`;
-        return dryRun(text, salvage.needsLaterWrites ? [sh`--keep-later-writes`] : []);
+      if (backup === undefined && directory?.salvage !== undefined) {
+        const flags = directory.salvage.needsLaterWrites ? [sh`--keep-later-writes`] : [];
+        if (directory.isLogMissing) {
+          const text = `salvage ${source} as a new cluster, unless its WAL is only on a volume that is not mounted.${rival} ${DRY_RUN}, which saves the rest. Move ${directory.dataDirectory}/member away while ${on} is stopped, and continue with \`${dryRunOf(SALVAGED_FILE)}\`.`;
+          return { ...dryRun(text, []), command: sh`cairn ${[salvageWords(directory), ...flags]}` };
+        }
+        const base = hasWal ? replayBase(situation, known) : undefined;
+        const replay = base
+          ? `first try the dry run \`${dryRunOf(base.path)}\`: it replays etcd's WAL onto that snapshot. If it says that nothing will be lost, follow it. Otherwise `
+          : "";
+        const text = `${replay}salvage ${source} as a new cluster.${rival} ${DRY_RUN}, which keeps the damaged files.`;
+        return dryRun(text, flags);
       }
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
       // Only the restore reads the WAL together with the snapshot.
-      const fate = mayReplay(machine(on).node?.directory)
-        ? "are replayed from etcd's WAL, if that continues this snapshot"
-        : "are lost";
+      const fate = hasWal ? "are replayed from etcd's WAL, if that continues this snapshot" : "are lost";
       const lost =
         known.state === "serving" && backup === undefined
           ? ""
           : ` ${later} ${backup ? fate : "may be lost"}.`;
-      // The plan restores one node, and the others join it.
-      const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
       const text = `start a new cluster from ${source}.${lost}`;
       if (backup?.isProposed === false) {
         const damaged = damagedLines(situation, machines, backup);
         return { ...dryRun(`${CHOOSE}. ${DRY_RUN}, to ${text}`, only), items: [...items, ...damaged] };
       }
       if (ahead !== undefined) return dryRun(`${text}${rival} ${DRY_RUN}.`, only);
-      return { ...step(text, sh`${[words, ...only]}`, loss), items };
+      // The doctor has judged the loss without the WAL, which the restore reads.
+      const isOpen = hasWal && known.revision === undefined && loss?.isChosen === false;
+      const told = isOpen ? `${text} ${MAY_REFUSE}.` : text;
+      return { ...step(told, sh`${[words, ...only]}`, isOpen ? undefined : loss), items };
     }
   }
+}
+
+/** The snapshot file that the WAL of a damaged member is likeliest to continue. */
+function replayBase({ candidates = [] }: Situation, own: Copy): Candidate | undefined {
+  const files = candidates.filter(
+    (one: Candidate & { readonly on?: string }) =>
+      one.on === own.name && !one.isDirectory && relationOf(one, own) !== "other",
+  );
+  return chooseCopy(files);
 }
 
 function mayReplay(directory: DirectoryView | undefined): boolean {

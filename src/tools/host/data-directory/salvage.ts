@@ -14,7 +14,7 @@ import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { salvageEtcd } from "./etcd-salvage/current-keys.ts";
-import type { Contents, DirectoryFacts } from "./facts.ts";
+import type { Contents, DirectoryFacts, MemberDirectories } from "./facts.ts";
 import { learnersMaxOf } from "./inspect.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 import { type Reading, stateContents } from "./replay.ts";
@@ -23,6 +23,7 @@ export const KEEP_LATER_WRITES = bool(
   "keep-later-writes",
   "with a damaged log: also apply the readable writes after a gap, even though that state may never have existed",
 );
+export const SALVAGED_FILE = "salvaged.db";
 const DAMAGE_LINES_MAX = 20;
 
 export type Salvaged = {
@@ -84,10 +85,14 @@ export async function withSalvaged(
 }
 
 /** The `cairn` command that salvages this directory. A restore would refuse one whose log may be on another disk. */
-export function salvageWords({ dataDirectory, walDirectory, isLogMissing }: DirectoryFacts): Shell {
+export function salvageWords({
+  dataDirectory,
+  walDirectory,
+  isLogMissing,
+}: MemberDirectories & { readonly isLogMissing?: boolean | undefined }): Shell {
   const wal = walDirectory ? sh` --wal-dir=${walDirectory}` : sh``;
   const flags = sh`--data-dir=${dataDirectory}${[wal]}`;
-  return isLogMissing ? sh`export ${[flags]} salvaged.db` : sh`restore --from-member ${[flags]}`;
+  return isLogMissing ? sh`export ${[flags]} ${SALVAGED_FILE}` : sh`restore --from-member ${[flags]}`;
 }
 
 /** What is lost, in whole sentences and without the names of keys. */

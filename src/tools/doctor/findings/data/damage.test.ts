@@ -95,6 +95,7 @@ test("the writes since a snapshot are called lost only if no WAL of etcd may hav
     return JSON.stringify(occurrencesOf("member.cannot-start", seen)[0]!.fix);
   };
   assert.match(advice("etcd"), /after revision 9 are replayed from etcd's WAL, if/);
+  assert.doesNotMatch(advice("etcd"), /not mounted/);
   assert.match(advice("cairn"), /after revision 9 are lost/);
 });
 

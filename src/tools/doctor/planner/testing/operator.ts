@@ -74,11 +74,12 @@ class Operator {
     const restore = steps.find(({ verb }) => verb === "restore");
     if (restore === undefined) return this.#withoutRestore();
     const words = wordsOf(restore.command!);
+    const isOwn = words.includes("--from-member") || words.includes("export");
     if (!words.includes("--apply") && ASKS.test(restore.text))
-      return this.#question(this.transcript, words.includes("--from-member") ? [restore.on!] : []);
-    const exported = steps.find(({ command = "" }) => command.includes("cairn export"));
+      return this.#question(this.transcript, isOwn ? [restore.on!] : []);
+    const exported = steps.find((step) => step !== restore && step.command?.includes("cairn export"));
     const named = [...wordsOf(exported?.command ?? ""), ...words];
-    const source = words.includes("--from-member")
+    const source = isOwn
       ? this.#ownCopy(restore.on)
       : this.#life.copies.find(
           (copy) => copy.path !== DATA && named.some((word) => this.#isPathOf(copy, word)),
@@ -117,6 +118,16 @@ class Operator {
     if (exported && (await run(exported.command!)).code !== 0)
       return this.#failure("the printed export fails");
     let command: string | undefined = restore.command!;
+    // A member without its log is exported and moved away first.
+    const [, own, then, file = ""] = /Move (\S+) away .*`(cairn restore (\S+).*)`/.exec(restore.text) ?? [];
+    if (own !== undefined) {
+      const inRoot = (line: string): string => line.replace(file, join(root, file));
+      const save = /run: (cairn export .*)$/m.exec((await run(inRoot(command))).text)?.[1];
+      if (save === undefined || (await run(save)).code !== 0)
+        return this.#failure("the printed export fails");
+      renameSync(own, join(root, "moved-away"));
+      command = inRoot(then!);
+    }
     for (let count = 0; count < COMMANDS_MAX && command !== undefined; count++) {
       const { code, text } = await run(command);
       if (wordsOf(command).includes("--apply")) {
@@ -133,11 +144,8 @@ class Operator {
         command = /^Next, .*?: (cairn restore .*)$/m.exec(text)?.[1];
         continue;
       }
-      // A member without its log is refused, with these steps instead.
-      const [, save, name = ""] = /^Next, .*?: (cairn export .*) (\S+)$/m.exec(text) ?? [];
-      if (save !== undefined) await run(`${save} ${join(root, name)} --accept-loss`);
+      // A snapshot is not restored over a member without its log.
       renameSync(member, join(root, "moved-away"));
-      command = command.replace("--from-member", join(root, name));
     }
     return this.#failure("the printed restore fails");
   }
