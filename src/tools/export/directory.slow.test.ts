@@ -43,7 +43,7 @@ test("export and etcdutl read the log of a killed member, also in its --wal-dir"
 
   assert.match(
     run("cairn export --data-dir data out.db"),
-    new RegExp(`revision ${revision},.*--quota-backend-bytes should be at least 1048576`, "s"),
+    new RegExp(`revision ${revision},(?!.*quota)`, "s"),
   );
   assert.match(run("cairn export --data-dir data out.db", 1), /out.db exists/);
   assert.equal(JSON.parse(run("etcdutl snapshot status data/member/snap/db -w json")).revision, revision);

@@ -9,7 +9,7 @@ import { etcdFileBytes } from "../../storage/etcdfile/file-size.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
-import { quotaAdvice } from "../host/procedure/etcd-quota.ts";
+import { needsMoreThanDefault, quotaAdvice } from "../host/procedure/etcd-quota.ts";
 import { JOURNAL_FLAGS, runWithDatabaseUrl, withJournal, withTask } from "../journal/flags.ts";
 import { exportFile } from "../journal/snapshot-files.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags } from "../restore/point-flags.ts";
@@ -80,8 +80,8 @@ const EXPORT: CommandSpec = {
   short: "Saves a stopped member, a backup, a journal or kine's table as a snapshot file",
   long: `
 Saves data as an etcd snapshot file, which cairn restore, cairn journal import and etcdutl can load.
-The source is never modified. For a running cluster, use "etcdctl snapshot save". The last line says
-which quota etcd needs for the data, which can be twice the size that Cairn reports.
+The source is never modified. For a running cluster, use "etcdctl snapshot save". If the data is near
+etcd's default quota, the last line says which quota it needs: etcd can count twice as much as Cairn.
 
 --data-dir reads a stopped Cairn or etcd member. It may be behind the other members: compare them
 with cairn inspect. From a damaged or set-aside directory, the command recovers the newest state
@@ -114,7 +114,7 @@ resourceVersion. Older revisions count as compacted, versions start at 1, and TT
     await source.save(invocation, path);
     const database = await openDatabase(path, "shared", 0);
     const fileBytes = await withDatabase(database, ({ file }) => etcdFileBytes(copyBuckets(file)));
-    invocation.output.out(`${quotaAdvice(fileBytes)}\n`);
+    if (needsMoreThanDefault(fileBytes)) invocation.output.out(`${quotaAdvice(fileBytes)}\n`);
   },
 };
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberSettings } from "../settings/member-settings.ts";
-import { requireEtcdQuota } from "./etcd-quota.ts";
+import { needsMoreThanDefault, requireEtcdQuota } from "./etcd-quota.ts";
 import { Refusal } from "./plan.ts";
 
 const MIB = 2 ** 20;
@@ -43,7 +43,11 @@ test("a refusal names a quota that suffices, in the terms of the member's settin
   ];
   for (const [place, advice] of places)
     for (const fileBytes of [1900 * MIB, 5000 * MIB]) {
-      const [, advised] = advice.exec(await outcome(place, SWITCH, fileBytes))!;
+      const refusal = await outcome(place, SWITCH, fileBytes);
+      const [, advised] = advice.exec(refusal)!;
+      assert.ok(fileBytes / Number(advised) < 0.65, "the doctor would report db.quota");
+      assert.match(refusal, /all other members the same quota/);
+      assert.equal(refusal.includes("needs no restart"), place.file !== undefined);
       assert.match(
         await outcome({ ...place, nextFlags: quota(advised!) }, SWITCH, 1.1 * fileBytes),
         /^On etcd/,
@@ -70,4 +74,8 @@ test("only a member that will run etcd is refused, and only near its quota", asy
   ];
   for (const [at, [expected, settings, target, mib]] of rows.entries())
     assert.match(await outcome(settings, target, mib * MIB), expected, `row ${at}`);
+});
+
+test("only data near the default quota needs another", () => {
+  assert.deepEqual([16_384, 1000 * MIB, 1400 * MIB].map(needsMoreThanDefault), [false, false, true]);
 });

@@ -14,8 +14,8 @@ import { tryProgram } from "./programs.ts";
 
 /** The rest is for the first writes, and for the pages that a compaction copies before it frees any. */
 const QUOTA_SHARE_MAX = 0.9;
-/** The advised quota leaves more, so that it is still accepted after the data has grown for a while. */
-const QUOTA_SHARE_ADVISED = 0.8;
+/** The advised quota leaves more, because the doctor reports a database from 65 % on. */
+const QUOTA_SHARE_ADVISED = 0.6;
 /** In the worst case, a row is twice as long as Cairn counts it, and its page is less than half full. */
 const EXPANSION_MAX = 5;
 const MIB = 2 ** 20;
@@ -73,17 +73,23 @@ function quotaProblem(
       : kind === "process"
         ? `Restart ${name} (${source}) with ${flag}, and give etcd the same flag`
         : `Give etcd ${flag}, and confirm that with ${variable} in the environment of this command`;
+  const restart = file === undefined ? "" : `. ${name} needs no restart before this command`;
   const limit = quota ?? QUOTA_BYTES_DEFAULT;
   return (
     `etcd would need ${humanBytes(fileBytes)} for this data, because it counts whole pages. That is ` +
     `${Math.round((100 * fileBytes) / limit)} % of ${quota === undefined ? "the default quota" : `the quota of ${name}`} (${humanBytes(limit)}), ` +
-    `and at 100 % the whole cluster refuses writes. ${how}`
+    `and at 100 % the whole cluster refuses writes. ${how}${restart}. ` +
+    "Give all other members the same quota, which takes effect at their next start"
   );
 }
 
 /** A sentence for data that goes to an etcd whose quota may be unknown. */
 export function quotaAdvice(fileBytes: number): string {
   return `On etcd, this data takes ${humanBytes(fileBytes)}: --quota-backend-bytes should be at least ${advisedQuotaBytes(fileBytes)}.`;
+}
+
+export function needsMoreThanDefault(fileBytes: number): boolean {
+  return advisedQuotaBytes(fileBytes) > QUOTA_BYTES_DEFAULT;
 }
 
 function advisedQuotaBytes(fileBytes: number): number {
