@@ -214,6 +214,22 @@ test("a loss is spelled out with its revisions and some of its keys", async () =
   );
 });
 
+test("a fork counts every key that only the staying copy has", async () => {
+  const old = new Model().put("a", "b", "c").restore().put("d", "e");
+  assert.match((await compare(new Model().put("new"), old)).text, /keeps 5 keys that m1 has deleted/);
+});
+
+test("a restore of older data is not called ahead, and its writes are still a loss", async () => {
+  const early = new Model().put("a");
+  const later = Object.assign(early.clone().put("b", "c"), { clusterId: undefined });
+  const { text, isContained } = await compare(early.clone().restore("file").put("own"), later);
+  assert.match(
+    text,
+    /restored from revision 2, .* since that restore, with changes to 1 key: "own".* keeps 2/,
+  );
+  assert.equal(isContained, false);
+});
+
 test("a rolled-back cluster that overwrote and compacted its traces does not outvote most of a copy's keys", async () => {
   const old = new Model().put("old");
   const cluster = old.clone().put("x", "x", "x", "x").write({ x: undefined }).compact();

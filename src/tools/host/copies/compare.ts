@@ -154,7 +154,11 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
       return contained("equal", `${givenUp.name} and ${stays.name} have the same keys and values.`);
     const { keys, kept } = ownChanges(pair, newer);
     const changes = keys.length === 0 ? "" : `, with changes to ${examples(keys)}`;
-    const text = `${mineText} is ahead of ${stayingText(pair)}. Giving it up loses ${revisionsText(shared + 1, mine.revision)}${changes}.${kept}`;
+    const from = origin === undefined ? restoredAt(stays, givenUp) : undefined;
+    const text =
+      from !== undefined && from < stays.revision
+        ? `${mineText} was restored from revision ${from}, which raised its revision above that of ${stayingText(pair)}. Giving it up loses any writes since that restore${changes}.${kept}`
+        : `${mineText} is ahead of ${stayingText(pair)}. Giving it up loses ${revisionsText(shared + 1, mine.revision)}${changes}.${kept}`;
     return { ...lost("ahead", text), lostKeys: keys };
   }
   if (isIdentical) return containedUpTo(pair, mine.revision);
@@ -183,11 +187,11 @@ function ownChanges(
   { givenUp, stays }: Pair,
   differing: readonly string[],
 ): { keys: string[]; kept: string } {
-  const all = new Set(differing);
-  const keys = [...all].filter((key) => givenUp.states!.some((state) => state.keys.has(key)));
-  const others = countOf(all.size - keys.length, "key");
-  const kept = ` ${capitalized(stays.name)} keeps ${others} that ${givenUp.name} has deleted or never had.`;
-  return { keys, kept: all.size > keys.length ? kept : "" };
+  const isOwn = (key: string): boolean => givenUp.states!.some((state) => state.keys.has(key));
+  let others = 0;
+  for (const key of stays.states!.at(-1)!.keys.keys()) if (!isOwn(key)) others++;
+  const kept = ` ${capitalized(stays.name)} keeps ${countOf(others, "key")} that ${givenUp.name} has deleted or never had.`;
+  return { keys: [...new Set(differing)].filter(isOwn), kept: others > 0 ? kept : "" };
 }
 
 function compareWithoutKeys(pair: Pair): Comparison {

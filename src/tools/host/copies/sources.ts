@@ -42,14 +42,19 @@ export async function readAndCompare(givenUp: CopySource, stays: CopySource): Pr
   const shared = Math.min(revision, restoredAt(mine.copy, theirs.copy) ?? end);
   const revisions = [committedRevision!, revision];
   const theirRevisions = revisions.map((each) => Math.min(each, end));
-  return compareCopies(
-    await withStates(
-      mine,
-      [shared, ...revisions].sort((a, b) => a - b),
-      shared,
-    ),
-    await withStates(theirs, theirRevisions, shared),
+  const own = await withStates(
+    mine,
+    [shared, ...revisions].sort((a, b) => a - b),
+    shared,
   );
+  const other = await withStates(theirs, theirRevisions, shared);
+  const result = compareCopies(own, other);
+  if (result.relation !== "forked" || (other.states?.at(-1)?.revision ?? end) >= end) return result;
+  // The text of a fork counts the keys that stay. Only that needs the newest state.
+  const { states } = await withStates(theirs, [end], shared);
+  return states === undefined
+    ? result
+    : compareCopies(own, { ...other, states: [...other.states!, ...states] });
 }
 
 async function withStates({ copy, stateFrom }: OpenCopy, revisions: number[], shared: number): Promise<Copy> {
