@@ -28,6 +28,8 @@ test("the survivor of three becomes a single-member cluster with its whole log",
   const cluster = await started();
   const leader = await cluster.leader();
   for (let n = 0; n < 30; n++) await cluster.put(leader, `k${n}`, `${n}`);
+  // A member that is still starting would hold the grant, and not propose it.
+  await cluster.until("a ready leader", () => !leader.member.replica.conditions.has("starting"));
   for (const machine of others(cluster, leader)) machine.kill();
   leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("never committed", "x")), () => {});
   leader.call("/etcdserverpb.Lease/LeaseGrant", encodeLeaseGrantRequest({ id: 7n, ttl: 600 }), () => {});
