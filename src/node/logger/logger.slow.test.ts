@@ -143,7 +143,10 @@ for (const [output, redirection] of [
   const skip = process.platform !== "linux";
   test(`the fatal line is the last in ${output}, also if the thread pool is busy`, { skip }, () => {
     const logger = moduleUrl("./logger.ts", import.meta.url).href;
+    const streams = moduleUrl("../host/standard-streams.ts", import.meta.url).href;
+    // Our programs begin in the same way. Otherwise an import of node:util makes the socket non-blocking on Node 24.
     const script = `
+      (await import(${JSON.stringify(streams)})).keepDescriptorFlags();
       const { pbkdf2 } = await import("node:crypto");
       const { createLogger, DEFAULT_LOGGING } = await import(${JSON.stringify(logger)});
       const logger = createLogger(DEFAULT_LOGGING, "a.ts");
