@@ -146,6 +146,11 @@ test("the table has what a person can recognize, and says why a copy cannot be u
   ]);
 });
 
+test("a row that differs in a damaged file is not called another history", () => {
+  const [chosen, flipped] = [copy("good", 5, "abc"), copy("flipped", 6, "axcd", { intact: false })];
+  assert.match(copyTable([chosen, flipped], chosen)[1]!, /flipped: history unknown, not intact/);
+});
+
 test("the table counts earlier states, but lists every copy that may be the newest", () => {
   const letters = [..."abcdefghij"];
   const earlier = letters.map((_, at) => copy(`nightly-${at}`, at + 1, letters.slice(0, at + 1).join("")));

@@ -91,7 +91,9 @@ function historyText(one: Listed, chosen: Data | undefined, rivals: readonly Lis
     other: "another history",
     unknown: "history unknown",
   };
-  return [texts[relationOf(one, chosen)]];
+  const relation = relationOf(one, chosen);
+  // The row that differs may be the damaged one.
+  return [texts[relation === "other" && one.intact === false ? "unknown" : relation]];
 }
 
 function reasonsOf(one: Listed): string[] {
