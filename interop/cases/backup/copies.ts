@@ -119,7 +119,7 @@ const deadMount: Case["run"] = ({ subject }) =>
     const restore = await cairn("restore", file, `--data-dir=${dataDir}`, ...own);
     equal(restore.code, 0, restore.stdout + restore.stderr);
     match(restore.stdout, /etcd-backup was not searched: it does not respond/, "the restore's plan");
-    match(restore.stdout, /-saved\/second: an earlier state/, "a place that is searched after the dead one");
+    match(restore.stdout, /-saved\/second: the same state/, "a place that is searched after the dead one");
     const doctor = await cairn("doctor", `--data-dir=${dataDir}`, `--backup-dir=${dead}`, "--all");
     match(doctor.stdout, /the backups in \S+etcd-backup/, "the doctor's report");
   });
