@@ -37,6 +37,7 @@ class History {
   #primary: Lessor;
   #follower: Lessor;
   #now = 0;
+  #electedAt = Number.NEGATIVE_INFINITY;
 
   constructor(random: SeededRandom) {
     this.#random = random;
@@ -79,6 +80,7 @@ class History {
     this.#primary.demote();
     if (!this.#random.once(4)) [this.#primary, this.#follower] = [this.#follower, this.#primary];
     this.#primary.promote(this.#now, ELECTION_MILLIS);
+    this.#electedAt = this.#now;
     const rows = [...this.#rows.values()];
     const spreadMillis = rows.length < CROWD ? 0 : Math.floor(rows.length / SPREAD_PER_SECOND) * 1000;
     for (const row of rows) {
@@ -108,7 +110,10 @@ class History {
     if (this.#random.once(2)) clear();
     this.#primary.renew(this.#primary.lookup(id)!, this.#now);
     clear();
-    row.promised = row.deadline = this.#now + row.ttl * 1000;
+    row.promised = this.#now + row.ttl * 1000;
+    // The previous leader may renew the lease for an election timeout. Only the time of the spreading is dropped.
+    const covered = Math.min(row.deadline, this.#electedAt + ELECTION_MILLIS + row.ttl * 1000);
+    row.deadline = Math.max(row.promised, covered);
     row.isExtended = false;
   }
 

@@ -52,6 +52,8 @@ export class Lessor {
   readonly #ttlSecondsMin: number;
   readonly #checkpointing: boolean;
   #primary = false;
+  /** Until this time, the previous leader may still renew leases. */
+  #overlapsUntil = 0;
   #keysHeapBytes = 0;
 
   /**
@@ -147,11 +149,15 @@ export class Lessor {
     return lease.expiry <= now;
   }
 
-  /** Restarts the lease's whole TTL. Primary only; the caller has checked that the lease has not expired. */
+  /**
+   * Restarts the lease's whole TTL. Primary only; the caller has checked that the lease has not expired. The lease keeps
+   * what is left of the time that `promote` has added, because the previous leader may renew it after this one.
+   */
   renew(lease: Lease, now: number): void {
     assert(this.#primary, "only the primary renews");
     lease.remainingTtl = 0;
-    this.#refresh(lease, now, 0);
+    const keptUntil = Math.min(this.#overlapsUntil, lease.expiry - lease.ttl * 1000);
+    this.#refresh(lease, now, Math.max(0, keptUntil - now));
   }
 
   /** Lets the lease live for its whole TTL from `now` on this primary. Unlike `renew`, it leaves the checkpoint as it is. */
@@ -236,10 +242,11 @@ export class Lessor {
   /**
    * Called when this member becomes the leader. Every lease gets its full remaining TTL plus `extendMillis`, because
    * the old leader may have renewed it without this member's knowledge. Leases that would expire in the same second are
-   * spread out.
+   * spread out. With `imitatesEtcd`, the first renewal drops the added time.
    */
-  promote(now: number, extendMillis: number): void {
+  promote(now: number, extendMillis: number, imitatesEtcd = false): void {
     this.#primary = true;
+    this.#overlapsUntil = imitatesEtcd ? now : now + extendMillis;
     this.#due.clear();
     for (const lease of this.#leases.values()) {
       this.#refresh(lease, now, extendMillis);

@@ -300,3 +300,21 @@ for (const meanwhile of ["nothing", "a grant", "a new leader"] as const)
     leader.complete();
     assert.deepEqual(outcomes, [meanwhile === "nothing" ? -1 : errors.leaderChanged]);
   });
+
+for (const imitatesEtcd of [false, true])
+  test(`a new leader's renewal ${imitatesEtcd ? "drops, as in etcd," : "keeps"} the time that covers its predecessor's`, () => {
+    const leader = new Leader({ imitatesEtcd });
+    const granted = 2n as LeaseId;
+    const renewed = (id: LeaseId): number => {
+      assert.deepEqual(leader.renew(id), [5]);
+      return leader.lessor.lookup(id)!.expiry - leader.clock.time;
+    };
+    leader.grant(LEASE, 5);
+    leader.keeper.promote();
+    leader.grant(granted, 5);
+    leader.pass(heartbeatMillis);
+    assert.equal(renewed(LEASE), 5000 + (imitatesEtcd ? 0 : electionMillis - heartbeatMillis));
+    assert.equal(renewed(granted), 5000, "the predecessor does not know this lease");
+    leader.pass(electionMillis);
+    assert.equal(renewed(LEASE), 5000);
+  });

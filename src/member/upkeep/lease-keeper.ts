@@ -111,7 +111,7 @@ export class LeaseKeeper implements Job {
   /** Call when this leader has applied all entries of earlier terms. */
   promote(): void {
     const { lessor, clock, options } = this.#replica;
-    lessor.promote(clock.now(), options.electionMillis);
+    lessor.promote(clock.now(), options.electionMillis, options.imitatesEtcd);
     this.#checkpoints.promoted();
   }
 
