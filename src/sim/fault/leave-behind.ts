@@ -14,6 +14,7 @@ import { Operator } from "../workload/membership-churn.ts";
 const PUTS_MIN = 30;
 /** Extra time for the puts while there is no leader. */
 const LEADERLESS_MILLIS = 3000;
+const OUTRUN_MILLIS = 2000;
 const KEYS = 5;
 const TIMEOUT_MILLIS = 300;
 
@@ -40,11 +41,37 @@ export const leaveBehind: FaultKind = {
     network.heal();
     await sleep(sim.clock, random.below(200));
     const death = random.below(4);
-    if (!one.on || death > 1) return;
+    if (!one.on) return;
     if (death === 0) one.kill();
-    else one.powerLoss();
+    else if (death === 1) one.powerLoss();
+    else if (death === 2) await outrun(sim, random, one);
   },
 };
+
+/**
+ * The leader drops its entries faster than the member installs a snapshot, so that the next snapshot follows at once.
+ * Meanwhile the member reclaims all the time, so that this job comes before, between and after the installations.
+ */
+async function outrun(sim: SimContext, random: SeededRandom, one: Machine): Promise<void> {
+  const kv = new SimClient(sim, TIMEOUT_MILLIS);
+  one.diskMillis.flush = random.pick([30, 100]);
+  countFault(sim, "outrun");
+  let reclaims = 0;
+  for (const end = sim.clock.now() + OUTRUN_MILLIS; sim.clock.now() < end; await sleep(sim.clock, 100)) {
+    if (one.up && reclaims < 2) {
+      reclaims++;
+      const reclaim = one.member.housekeeping.reclaimNow().catch(() => undefined);
+      void reclaim.then(() => reclaims--);
+    }
+    const leader = leading(sim);
+    if (leader === undefined || leader === one) continue;
+    const { housekeeping, replica } = leader.member;
+    replica.log.dropEntriesUpTo(housekeeping.source.appliedIndex);
+    void housekeeping.reclaimNow().catch(() => undefined);
+    await kv.put(putRequest("b/0", `${sim.history.records.length}.outrun`), leader);
+  }
+  one.diskMillis.flush = random.pick([0, 0.3, 1]);
+}
 
 function watchAt(sim: SimContext, machine: Machine, slow: boolean): void {
   const client = new WatchClient(
