@@ -105,6 +105,10 @@ export class LogModel implements LogSource, ReclaimStore {
     return bytes;
   }
 
+  get files(): FileNumber[] {
+    return [...new Set([...this.rows.values()].map(({ file }) => file as FileNumber))];
+  }
+
   liveBytesOf(file: FileNumber): number {
     let bytes = 0;
     for (const row of this.rows.values()) if (row.file === file) bytes += row.length;

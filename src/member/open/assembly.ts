@@ -161,6 +161,7 @@ export async function recoverState(
   const restored = restorer.finish();
   if (!restored.ok) unusableCheckpoint(options, restored.problem);
   const { store } = restored;
+  log.requireFilesOf(store);
   try {
     restoreTables(meta.tables, tables, world.clock.now());
   } catch (error) {

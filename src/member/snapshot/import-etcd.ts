@@ -24,7 +24,7 @@ import { entryLimits, type MemberOptions } from "../options.ts";
 import { reclaimStore } from "../upkeep/reclaim-store.ts";
 import type { World } from "../world.ts";
 import { recordImport } from "./etcd-claim.ts";
-import { IndexTooLargeError, importRows } from "./import-rows.ts";
+import { type ImportedRows, IndexTooLargeError, importRows } from "./import-rows.ts";
 import { replayLastWrites } from "./last-writes.ts";
 import { smallTables } from "./small-tables.ts";
 
@@ -134,16 +134,30 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
 }
 
 async function fill(log: Log, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
-  const { clock, logger } = world;
-  const bytesMax = indexBytesMax(data, options);
-  const { store, files } = await importRows(data.keys(), data.tables, {
+  const rows = await importRows(data.keys(), data.tables, {
     log,
-    logger,
+    logger: world.logger,
     seed: world.random.below(2 ** 31),
     rowCheck: data.rowCheck,
-    indexBytesMax: bytesMax,
+    indexBytesMax: indexBytesMax(data, options),
   });
-  log.adoptRuns(files);
+  try {
+    await install(log, rows, data, options, world.clock);
+  } catch (error) {
+    // The log closes only the runs that it has taken.
+    for (const run of rows.files) if (!log.repair.files.includes(run)) await run.disk.close();
+    throw error;
+  }
+  appendTail(log, data);
+}
+
+async function install(
+  log: Log,
+  { store, files }: ImportedRows,
+  data: EtcdData,
+  options: MemberOptions,
+  clock: World["clock"],
+): Promise<void> {
   const { consistentIndex } = data.tables;
   const small = await smallTables(data.tables, {
     clusterId: data.clusterId as ClusterId,
@@ -153,11 +167,13 @@ async function fill(log: Log, data: EtcdData, options: MemberOptions, world: Wor
     clock,
   });
   const indexBytes = indexBytesOf(store, small);
-  if (indexBytes > bytesMax) throw new IndexTooLargeError(indexBytes);
+  if (indexBytes > indexBytesMax(data, options)) throw new IndexTooLargeError(indexBytes);
+  // The replay may compare values.
+  for (const run of files) log.values.addFile(run);
   await replayLastWrites(data.rowCheck, { tables: small, store, reader: log.values }, clock);
   const tables = encodeTables(small);
   await log.installSnapshot(
-    { index: index(consistentIndex), term: data.term as Term },
+    { index: index(consistentIndex), term: data.term as Term, runs: files },
     {
       store: reclaimStore(store),
       appliedIndex: index(consistentIndex),
@@ -170,7 +186,6 @@ async function fill(log: Log, data: EtcdData, options: MemberOptions, world: Wor
       }),
     },
   );
-  appendTail(log, data);
 }
 
 /**

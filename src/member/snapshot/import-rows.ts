@@ -58,7 +58,7 @@ export type ImportOptions = {
   readonly beforeWrite?: () => Promise<void>;
 };
 
-/** Pass `files` to Log.adoptRuns, or delete them with discard(). */
+/** Pass `files` to Log.installSnapshot, or delete them with discard(). */
 export type ImportedRows = {
   readonly store: Store;
   readonly files: readonly LogFile[];

@@ -23,6 +23,7 @@ import {
   newSnapshots,
   open,
   propose,
+  putKeys,
   Raft,
   seed,
   snapshotOf,
@@ -80,6 +81,33 @@ for (const form of FORMS)
     assert.ok(reopened.replica.log.raft.lastIndex() > index);
     reopened.stop();
   });
+
+for (const form of FORMS)
+  for (const job of ["reclaimNow", "checkpointNow"] as const)
+    test(`a snapshot that waits behind another one and ${job} keeps its values (${form})`, async () => {
+      const leader = await open(newDisk());
+      await fill(leader, "leader/", 5);
+      const first = await snapshotOf(leader, form);
+      await putKeys(leader, "later/", 5);
+      const second = await snapshotOf(leader, form);
+      const state = describe(leader);
+      await leader.close();
+      const disk = newDisk();
+      const member = await open(disk);
+      const snapshots = newSnapshots(member, disk, new Raft());
+      const later = newSnapshots(member, disk, new Raft());
+      await snapshots.receive(first.message, chunksOf(first.body));
+      await later.receive(second.message, chunksOf(second.body));
+      // Raft starts the second installation from this callback, while the first one still deletes the old files.
+      await new Promise((resolve) =>
+        snapshots.install(first.message.snapshot!, () =>
+          resolve(Promise.all([member.housekeeping[job](), install(later, second.message)])),
+        ),
+      );
+      assert.equal(describe(member), state);
+      member.stop();
+      assert.equal(await stateOn(disk), state);
+    });
 
 for (const form of FORMS)
   test(`after a power loss a restart finds the old state or the new one, and the new one after the installation (${form})`, async () => {

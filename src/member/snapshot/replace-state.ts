@@ -38,7 +38,6 @@ export async function installStaged(
   replica.counters.snapshotsApplying++;
   const old = replica.store;
   const unpin = log.pin();
-  log.adoptRuns(rows.files);
   const installed = (): void => {
     replaceState(replica, staged);
     replica.counters.snapshotsApplying--;
@@ -46,7 +45,10 @@ export async function installStaged(
   };
   while (!(await tryInstall(replica, staged, source, installed))) {
     await sleep(clock, FULL_PAUSE_MILLIS);
-    if (replica.stopped) return;
+    if (!replica.stopped) continue;
+    // The next start deletes the runs. It may already own the directory.
+    for (const run of rows.files) await run.disk.close();
+    return;
   }
   afterLastRead(old, clock, unpin);
   logger.info("applied snapshot", {
@@ -67,7 +69,8 @@ async function tryInstall(
   installed: () => void,
 ): Promise<boolean> {
   try {
-    await replica.log.installSnapshot(staged, source, installed);
+    const { index, term, rows } = staged;
+    await replica.log.installSnapshot({ index, term, runs: rows.files }, source, installed);
     return true;
   } catch (error) {
     if (!isDiskErrorCode(error, "ENOSPC")) throw error;

@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { type MemberId, memberId, type Revision } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
+import type { Slot } from "../../core/mvcc/contract.ts";
+import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import {
   type ConfState,
   EMPTY_CONF_STATE,
@@ -144,6 +146,11 @@ export function describe(member: Member): string {
   const job = store.hashKv(0 as Revision);
   assert.ok(!isEtcdError(job));
   while (!job.step(1000, reader));
+  // The hash comes from checksums in the index, so only a read shows that the log has the values.
+  const rows = newSlotList();
+  store.revisionsSince(0 as Revision, Number.POSITIVE_INFINITY, rows);
+  for (const slot of rows.slots.subarray(0, rows.length) as Iterable<number> as Iterable<Slot>)
+    reader.readValue(store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot));
   const leases = lessor.leases().map(({ id, ttl, keys }) => `${id}/${ttl}/${[...keys].sort().join(",")}`);
   const members = membership.members().map(({ id, name }) => `${id}:${name}`);
   return JSON.stringify(

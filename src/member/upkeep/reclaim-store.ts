@@ -8,6 +8,9 @@ import type { ReclaimCursor, ReclaimStore } from "../../storage/log/contract.ts"
 
 export function reclaimStore(store: Store): ReclaimStore {
   return {
+    get files(): readonly FileNumber[] {
+      return store.files;
+    },
     liveBytesOf: (file) => store.liveBytesOf(file),
     rowsInFiles: (files) => new RowsInFiles(store, files),
     get relocatable(): boolean {

@@ -112,10 +112,16 @@ export type UnwrittenMeta = Omit<CheckpointMeta, "tables"> & {
 
 export type CheckpointInput = UnwrittenMeta & { readonly image: ImageSource | WrittenImage };
 
-/** The part of the key-value store that reclaim uses. */
-export interface ReclaimStore {
+/** The files that the key-value store needs. */
+export interface LiveFiles {
+  /** The files that rows refer to. */
+  readonly files: readonly FileNumber[];
   /** Bytes of the values in this file that belong to a revision that is not compacted. */
   liveBytesOf(file: FileNumber): number;
+}
+
+/** The part of the key-value store that reclaim uses. */
+export interface ReclaimStore extends LiveFiles {
   /**
    * A cursor over the rows whose values are in `files`, in key order. It stays valid across writes and
    * compactions.

@@ -101,8 +101,7 @@ async function installSnapshot(log: Log, model: LogModel, acknowledged: Acknowle
     if (runs.full) await runs.drain();
     taken.apply(at, data, place.file, place.offset);
   }
-  log.adoptRuns(await runs.finish());
-  await log.installSnapshot({ index: index(at), term: term(1) }, taken);
+  await log.installSnapshot({ index: index(at), term: term(1), runs: await runs.finish() }, taken);
   model.rows.clear();
   for (const [key, row] of taken.rows) model.rows.set(key, row);
   model.applied = at;

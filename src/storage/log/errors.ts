@@ -2,6 +2,7 @@
 // Bytes that have caused such an error must never be served.
 
 import { DamagedDataError } from "../../base/damaged-data.ts";
+import type { FileNumber } from "../../core/mvcc/contract.ts";
 
 export type LogOpenKind =
   | "locked"
@@ -37,6 +38,15 @@ export class CorruptionError extends DamagedDataError {
     this.offset = offset;
     this.reason = reason;
     this.step = step;
+  }
+}
+
+/** Thrown when a value is in a file that the log does not have. Only the store knows whether the value is still live. */
+export class MissingFileError extends CorruptionError {
+  readonly file: FileNumber;
+  constructor(file: FileNumber, offset: number) {
+    super(`file ${file}`, offset, "a value refers to a missing file");
+    this.file = file;
   }
 }
 

@@ -17,12 +17,13 @@ import type {
   EntryType,
   HardState,
   Identity,
+  LiveFiles,
   LogSource,
   LogWriter,
   ReclaimStore,
 } from "./contract.ts";
 import { type DiskBudget, diskBudget, type LogLimits } from "./disk-budget.ts";
-import { CorruptionError, diskStep, isDiskErrorCode } from "./errors.ts";
+import { CorruptionError, diskStep, isDiskErrorCode, MissingFileError } from "./errors.ts";
 import { BlockCache } from "./files/block-cache.ts";
 import type { EntryTable } from "./files/entry-table.ts";
 import { FileSet } from "./files/file-set.ts";
@@ -39,7 +40,7 @@ import { recover } from "./recovery/recover.ts";
 import type { Recovered } from "./recovery/recovered.ts";
 import { FileNames, fencedDisk } from "./repair/file-names.ts";
 import { LogRepair } from "./repair/log-repair.ts";
-import { Checkpointer, type SnapshotPoint } from "./runs/checkpointer.ts";
+import { Checkpointer, type Install, type StagedSnapshot } from "./runs/checkpointer.ts";
 import { readImageChunks } from "./runs/image.ts";
 import { ImageDraft } from "./runs/image-draft.ts";
 import {
@@ -242,6 +243,15 @@ export class Log {
     }
   }
 
+  /**
+   * Throws a LogOpenError if a restored index has a live value in a file that the manifest does not list. Call it before
+   * start(), which would delete that file.
+   */
+  requireFilesOf(store: LiveFiles): void {
+    const missing = missingFile(store, this.#files.files);
+    if (missing !== undefined) throw asOpenError(new MissingFileError(missing, 0), this.#options.directory);
+  }
+
   /** Visits the entries [from, to] in order, and yields to the event loop periodically. */
   async replay(from: Index, to: Index, visit: EntryVisitor): Promise<void> {
     const table = this.#table;
@@ -414,7 +424,7 @@ export class Log {
     return marked && (() => this.#files.files.filter((file) => marked!.has(file)).length);
   }
 
-  /** A writer for values without log entries (a snapshot, an imported database); see adoptRuns. */
+  /** A writer for values without log entries (a snapshot, an imported database); see installSnapshot. */
   newRuns(): RunWriter {
     return new RunWriter(this.#reclaimOptions());
   }
@@ -426,22 +436,13 @@ export class Log {
     return { runs: new RunCopies(files), image: new ImageDraft({ ...files, number: this.#nextNumber() }) };
   }
 
-  /** Makes finished runs readable. They are kept only if a checkpoint or installSnapshot follows. */
-  adoptRuns(files: readonly LogFile[]): void {
-    for (const file of files) this.#files.add(file).adopted = true;
-  }
-
   /**
-   * Atomically replaces the whole log with a snapshot that ends at `point`. The `installed` callback runs once the new
+   * Atomically replaces the whole log with a snapshot. The `installed` callback runs once the new
    * state is durable; until then, only hard states may be appended. The old values stay readable until the callback
-   * returns. After an ENOSPC error nothing has changed; any other error is fatal.
+   * returns. After an ENOSPC error nothing has changed, and the runs still belong to the caller; any other error is fatal.
    */
-  installSnapshot(point: SnapshotPoint, source: LogSource, installed?: () => void): Promise<void> {
-    return this.#jobs.run(async () => {
-      const unneeded = this.#dead(source.store);
-      await this.#run.checkpointer.write(source.checkpoint(), unneeded, { ...point, installed });
-      for (const file of this.#files.files) file.adopted = false;
-    });
+  installSnapshot(snapshot: StagedSnapshot, source: LogSource, installed?: () => void): Promise<void> {
+    return this.#jobs.run(() => this.#checkpoint(source, { ...snapshot, installed }));
   }
 
   /**
@@ -484,16 +485,17 @@ export class Log {
     return must(this.#running, "the log is started before it is written");
   }
 
-  async #checkpoint(source: LogSource): Promise<void> {
+  async #checkpoint(source: LogSource, snapshot?: Install): Promise<void> {
+    // The last checkpoint can still restore a value whose file is lost, and this one would make the loss permanent.
+    const missing = missingFile(source.store, [...this.#files.files, ...(snapshot?.runs ?? [])]);
+    assert(missing === undefined, "a checkpoint lists every file with a live value");
     // Files without live values at this point can be deleted, because the new image will not refer to them.
     const unneeded = this.#dead(source.store);
-    await this.#run.checkpointer.write(source.checkpoint(), unneeded);
+    await this.#run.checkpointer.write(source.checkpoint(), unneeded, snapshot);
   }
 
   #dead(store: ReclaimStore): LogFile[] {
-    return this.#files.files.filter(
-      (file) => file.sealed && !file.adopted && store.liveBytesOf(file.number) === 0,
-    );
+    return this.#files.files.filter((file) => file.sealed && store.liveBytesOf(file.number) === 0);
   }
 
   #victims(source: LogSource, forced: boolean): LogFile[] {
@@ -513,7 +515,7 @@ export class Log {
   #reclaimable(source: LogSource): LogFile[] {
     const retained = this.#run.checkpointer.startFor(source.appliedIndex);
     const files = this.#files.files.filter(
-      (file) => file.sealed && !file.adopted && (file.kind === "run" || file.lastIndex <= retained),
+      (file) => file.sealed && (file.kind === "run" || file.lastIndex <= retained),
     );
     return files.filter(isSound);
   }
@@ -682,6 +684,12 @@ export class Log {
       });
     });
   }
+}
+
+/** A file with live values that is not among `files`. */
+function missingFile(store: LiveFiles, files: readonly LogFile[]): FileNumber | undefined {
+  const present = new Set(files.map(({ number }) => number));
+  return store.files.find((number) => !present.has(number) && store.liveBytesOf(number) > 0);
 }
 
 /** Reclaim leaves a damaged file to its repair. */

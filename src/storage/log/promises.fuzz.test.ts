@@ -260,7 +260,7 @@ class History {
       this.#write(received, entry, runs.add(entry.data));
       if (runs.full) await this.#wait(runs.drain());
     }
-    log.adoptRuns(await this.#wait(runs.finish()));
+    const files = await this.#wait(runs.finish());
     if (this.#random.once(3)) await this.#wait(log.checkpoint(this.#source()));
     this.#appliedTerm = this.#term;
     let input = this.#source(received).checkpoint();
@@ -271,7 +271,7 @@ class History {
       this.#model.applied = this.#checkpoint = received.applied;
       this.#promise("a snapshot");
     };
-    const point = { index: received.appliedIndex, term: term(this.#term) };
+    const point = { index: received.appliedIndex, term: term(this.#term), runs: files };
     await this.#wait(
       log.installSnapshot(point, { ...this.#source(received), checkpoint: () => input }, installed),
     );

@@ -15,7 +15,7 @@ import type { Cpu } from "../../../ports/cpu.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import type { LogLimits } from "../disk-budget.ts";
-import { CorruptionError } from "../errors.ts";
+import { CorruptionError, MissingFileError } from "../errors.ts";
 import { CacheSize } from "./cache-size.ts";
 import { ColdReads } from "./cold-reads.ts";
 import { ColdValueError, type Fetcher, type ValueLocation } from "./fetch.ts";
@@ -46,6 +46,8 @@ export type BlockCacheOptions = {
 export class BlockCache implements ValueReader {
   /** Emitted when a read finds damage that was not known. */
   readonly damaged = new Signal();
+  /** Called before a read throws this error. */
+  onMissingFile: (error: MissingFileError) => void = () => {};
   readonly cold: ColdReads;
   /** True until the member serves, and for tools: every read is then synchronous. */
   mayBlock = true;
@@ -335,7 +337,9 @@ export class BlockCache implements ValueReader {
     if (file === undefined || file.number !== number) {
       file = this.#files.get(number);
       if (file === undefined) {
-        throw new CorruptionError(`file ${number}`, offset, "a value refers to a missing file");
+        const error = new MissingFileError(number, offset);
+        this.onMissingFile(error);
+        throw error;
       }
       this.#last = file;
     }

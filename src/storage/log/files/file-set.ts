@@ -29,7 +29,7 @@ export class FileSet {
     this.#logger = logger;
   }
 
-  /** The files in the order in which they were added. Within each kind of file, the numbers ascend. */
+  /** The files in the order in which they were added. The numbers of the segments ascend. */
   get files(): readonly LogFile[] {
     return this.#files;
   }

@@ -36,11 +36,6 @@ export class LogFile {
    * sealed too early.
    */
   sealedBytes = 0;
-  /**
-   * True if the values belong to a snapshot that is not installed yet. The file seems to have no live values, but must
-   * not be deleted.
-   */
-  adopted = false;
   /** True if reclaim must replace the file however little that frees, because it may hold deleted values. */
   mustErase = false;
   /** First and last entry in the file; 0 when it has none. */

@@ -70,10 +70,13 @@ export async function recoverFromBest(
   return { ...found, repaired: [...repaired, ...found.repaired] };
 }
 
-/** A copy is written only after its manifest is durable, so a later copy proves that the manifest is stale. */
+/**
+ * A copy is written only after its manifest is durable, so a later copy proves that the manifest is stale. The numbers of
+ * the images do not show the order, because that of a snapshot is numbered when it is received.
+ */
 function supersedes(copy: Manifest, manifest: Manifest): boolean {
   const isOwn = copy.memberId === manifest.memberId && copy.clusterId === manifest.clusterId;
-  return isOwn && copy.sequence > manifest.sequence && copy.image > manifest.image;
+  return isOwn && copy.sequence > manifest.sequence && copy.nextFile >= manifest.nextFile;
 }
 
 /** Logs that agree on an entry's term agree on all earlier entries. That rules out a snapshot in between. */

@@ -243,7 +243,7 @@ test("a start never falls back to the state before a snapshot", async () => {
     await store.log.checkpoint(store.model);
     const before = await store.names(/^\d/);
     store.model.applied = 500;
-    await store.log.installSnapshot({ index: index(500), term: term(1) }, store.model);
+    await store.log.installSnapshot({ index: index(500), term: term(1), runs: [] }, store.model);
     await store.log.close();
     for (const name of await store.names(pattern)) if (!before.includes(name)) store.change(name, empty);
     await assert.rejects(store.open(), /is corrupt/);
@@ -266,6 +266,28 @@ test("a stale manifest yields to the copy of a later one", async () => {
   await store.log.reclaim(store.model, true);
   await store.passTime();
   await store.log.close();
+  store.change("MANIFEST", () => stale);
+  await store.reopen();
+  assert.match(store.log.damageAtOpen.repaired.join(), /older than its copy/);
+});
+
+test("a stale manifest yields to a snapshot whose image was received before it", async () => {
+  const store = await oldStore();
+  const { log, model } = store;
+  const { image: draft } = log.newState();
+  await log.checkpoint(model);
+  const stale = store.disk.bytesOf(`${directory}/MANIFEST`).slice();
+  model.applied = 500;
+  const { image: source, ...meta } = model.checkpoint();
+  assert.ok("next" in source && meta.tables instanceof Uint8Array);
+  draft.begin({ ...meta, tables: meta.tables });
+  for (let chunk = source.next(); chunk !== undefined; chunk = source.next()) draft.add(chunk);
+  draft.end();
+  const image = await draft.finish();
+  const received = { store: model, appliedIndex: index(500), checkpoint: () => ({ ...meta, image }) };
+  await log.installSnapshot({ index: index(500), term: term(1), runs: [] }, received);
+  await store.passTime();
+  await log.close();
   store.change("MANIFEST", () => stale);
   await store.reopen();
   assert.match(store.log.damageAtOpen.repaired.join(), /older than its copy/);

@@ -152,7 +152,7 @@ export class LogRepair {
   /** Whether `evacuate` would start now: the file is sealed, all its entries are applied, and no job is running. */
   mayEvacuate(file: LogFile, appliedIndex: number): boolean {
     const isApplied = this.entriesIn(file, appliedIndex).next().done === true;
-    return file.sealedBytes > 0 && !file.adopted && isApplied && this.#parts.jobs.idle;
+    return file.sealedBytes > 0 && isApplied && this.#parts.jobs.idle;
   }
 
   /**

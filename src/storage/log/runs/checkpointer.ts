@@ -80,9 +80,13 @@ export type CheckpointerOptions = {
   readonly keptBytesMax: () => number;
 };
 
-/** A snapshot from the leader: it replaces the log up to its index. */
-export type SnapshotPoint = { readonly index: Index; readonly term: Term };
-type Install = SnapshotPoint & { readonly installed: (() => void) | undefined };
+/** A snapshot from the leader: it replaces the log up to its index. Its values are in `runs`, which are durable. */
+export type StagedSnapshot = {
+  readonly index: Index;
+  readonly term: Term;
+  readonly runs: readonly LogFile[];
+};
+export type Install = StagedSnapshot & { readonly installed: (() => void) | undefined };
 
 /** The manifest that the start has used, and a newer one that it could not use. */
 type FoundManifests = { readonly manifest: Manifest | undefined; readonly abandoned?: Manifest };
@@ -174,8 +178,11 @@ export class Checkpointer {
     const startBytes = this.#options.appendedBytes();
     const image = "next" in input.image ? await this.#writeImage(input, input.image) : input.image;
     this.#imageBytes = image.bytes;
-    if (snapshot !== undefined) table.reset(snapshot.index, snapshot.term);
-    else table.compactTo(this.startFor(input.appliedIndex));
+    if (snapshot !== undefined) {
+      // The runs join the log only now. Any earlier job would find no live value in them, and delete them.
+      for (const run of snapshot.runs) files.add(run);
+      table.reset(snapshot.index, snapshot.term);
+    } else table.compactTo(this.startFor(input.appliedIndex));
     const drop = files.files.filter((file) => unneeded.includes(file) && !this.#needed(file));
     try {
       // On a full disk, only a snapshot waits for space. A checkpoint can be retried, and waiting would block

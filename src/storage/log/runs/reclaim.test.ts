@@ -245,11 +245,15 @@ test("checkpoints keep the values of a snapshot that is not installed yet", asyn
     if (runs.full) await runs.drain();
     taken.apply(at, data, place.file, place.offset);
   }
-  log.adoptRuns(await runs.finish());
+  const files = await runs.finish();
   await log.checkpoint(model);
   await log.reclaim(model, true);
-  assert.equal(taken.wrongRow(log), undefined);
-  await log.installSnapshot({ index: index(at), term: term(1) }, taken);
+  const point = { index: index(at), term: term(1) };
+  await assert.rejects(
+    log.installSnapshot({ ...point, runs: [] }, taken),
+    /lists every file with a live value/,
+  );
+  await log.installSnapshot({ ...point, runs: files }, taken);
   assert.equal(taken.wrongRow(log), undefined);
   assert.equal(log.raft.firstIndex(), at + 1);
   assert.equal(log.raft.term(index(at)), 1);

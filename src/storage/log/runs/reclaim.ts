@@ -85,7 +85,7 @@ export function chooseVictims(
 export function filesToErase(files: readonly LogFile[], store: ReclaimStore, runBytesMax: number): LogFile[] {
   const isClean = ({ kind, dataEnd, number }: LogFile): boolean =>
     kind === "run" && dataEnd - HEADER_BYTES === store.liveBytesOf(number);
-  const used = files.filter((file) => !file.adopted && (file.sealed || file.firstIndex > 0));
+  const used = files.filter((file) => file.sealed || file.firstIndex > 0);
   if (used.every(isClean)) return [];
   return used.filter((file) => !isClean(file) || file.dataEnd < SMALL_RUN_SHARE * runBytesMax);
 }

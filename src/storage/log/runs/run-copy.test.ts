@@ -100,7 +100,7 @@ test("values keep their offsets, durable or not, and pages that were not sent ar
   const numbers = await copy(from, runs, values);
   const files = await runs.finish();
   assert.deepEqual(new Set(files.map(({ number }) => number)), new Set(numbers.values()));
-  to.adoptRuns(files);
+  for (const file of files) to.values.addFile(file);
   const check = (): void => {
     for (const { file, offset, data } of values) {
       const there = to.values.readValue(numbers.get(file)! as FileNumber, offset, data.length);
