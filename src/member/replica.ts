@@ -123,7 +123,11 @@ export class Replica {
     this.timings = new Timings(parts.metrics);
     this.rangeTimer = new RangeTimer(parts.clock, this.timings);
     this.slowLog = new SlowLog(parts.options.warningApplyMillis, parts.logger, this.counters);
-    this.ownDamage = new OwnDamage(parts.clock, () => this.log.repair.files);
+    this.ownDamage = new OwnDamage(
+      parts.clock,
+      () => this.log.repair.files,
+      (file) => this.store.liveBytesOf(file),
+    );
     this.pacedWork = new PacedWork(parts.clock, parts.log.timeBudget, this.ownDamage);
     this.#lastRequestId = parts.firstRequestId;
   }

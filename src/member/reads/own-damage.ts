@@ -2,8 +2,9 @@
 // progress, or fails if the repair has given up. The block cache has already reported the damage by then.
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { Signal } from "../../base/signal.ts";
+import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { CorruptionError } from "../../storage/log/errors.ts";
+import { CorruptionError, MissingFileError } from "../../storage/log/errors.ts";
 import type { LogFile } from "../../storage/log/files/log-file.ts";
 
 /**
@@ -31,14 +32,20 @@ export class OwnDamage {
   readonly repaired: Signal = new Signal();
   readonly #clock: Pick<Clock, "endOfTurn">;
   readonly #files: () => readonly LogFile[];
+  readonly #liveBytesOf: (file: FileNumber) => number;
   readonly #statuses = new WeakMap<LogFile, RepairStatus>();
   /** Bounded by the limit on concurrent calls, because a retry whose call has ended does not wait again. */
   readonly #waiting = new Set<() => void>();
   #stopped = false;
 
-  constructor(clock: Pick<Clock, "endOfTurn">, files: () => readonly LogFile[]) {
+  constructor(
+    clock: Pick<Clock, "endOfTurn">,
+    files: () => readonly LogFile[],
+    liveBytesOf: (file: FileNumber) => number,
+  ) {
     this.#clock = clock;
     this.#files = files;
+    this.#liveBytesOf = liveBytesOf;
   }
 
   /**
@@ -52,8 +59,14 @@ export class OwnDamage {
     return refusal;
   }
 
-  statusOf({ path }: CorruptionError): RepairStatus {
-    const file = this.#files().find(({ disk }) => disk.path === path);
+  /** Whether the log lacks a file that the current state needs. Only a whole copy of the data repairs that. */
+  isMissingFile(error: CorruptionError): boolean {
+    return error instanceof MissingFileError && this.#liveBytesOf(error.file) > 0;
+  }
+
+  statusOf(error: CorruptionError): RepairStatus {
+    if (this.isMissingFile(error)) return "pending";
+    const file = this.#files().find(({ disk }) => disk.path === error.path);
     // A long read may still use a file that a snapshot has replaced.
     if (file === undefined) return "compacted";
     // The index refers to bytes that the file never had, so there is nothing to fetch.

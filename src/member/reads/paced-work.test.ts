@@ -12,7 +12,15 @@ import { type PacedOptions, PacedWork } from "./paced-work.ts";
 
 class Work {
   readonly clock = new SimClock();
-  readonly paced = new PacedWork(this.clock, new TimeBudget(this.clock), new OwnDamage(this.clock, () => []));
+  readonly paced = new PacedWork(
+    this.clock,
+    new TimeBudget(this.clock),
+    new OwnDamage(
+      this.clock,
+      () => [],
+      () => 0,
+    ),
+  );
   readonly ended: string[] = [];
   readonly begun = new Set<string>();
   stepsMade = 0;

@@ -14,6 +14,10 @@ export function requestOf(bytes: Uint8Array, call: ServerCall = new LocalCall())
 
 export function pipelineOf(stages: Stages, parts: Partial<PipelineParts> = {}): Pipeline {
   const clock = new ManualClock();
-  const ownDamage = new OwnDamage(clock, () => []);
+  const ownDamage = new OwnDamage(
+    clock,
+    () => [],
+    () => 0,
+  );
   return new Pipeline({ clock, ownDamage, timeoutMillis: TIMEOUT_MILLIS, ...parts }, stages);
 }

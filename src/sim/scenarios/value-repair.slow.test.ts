@@ -5,15 +5,21 @@ import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import { REPAIRS_PER_DAY_MAX } from "../../member/damage/repair/repair-history.ts";
+import { salvageMember } from "../../member/damage/salvage/newest-state.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import type { LogFile } from "../../storage/log/files/log-file.ts";
+import { encodeManifest, MANIFEST_NAME, readManifestFile } from "../../storage/log/files/manifest.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import {
   createWatchCreateRequest,
   decodeWatchResponse,
   encodeWatchRequest,
 } from "../../wire/generated/etcdserverpb.ts";
-import { DATA_DIRECTORY } from "../machine.ts";
+import { DATA_DIRECTORY, type Machine } from "../machine.ts";
+import type { Cluster } from "../testing/cluster.ts";
 import { flip, flipper, repaired } from "../testing/damaged-values.ts";
 import { evict, filled, READS, range, responseOf, valueOfKey } from "../testing/reads.ts";
+import { rebuilt } from "../testing/rebuilds.ts";
 
 const DIRECTORY = logDirectory(DATA_DIRECTORY, "");
 
@@ -77,6 +83,63 @@ test("a value with the same damage on all members is lost, and nothing else is",
   assert.equal(await cluster.get(leader, "k1"), valueOfKey("k1"));
   await cluster.put(leader, "k2", "new");
   assert.equal(await cluster.get(leader, "k2"), "new");
+});
+
+/** Moves the values of the first segment to a run, and returns that run. */
+async function runOf(cluster: Cluster, machine: Machine): Promise<LogFile> {
+  const { log, store } = machine.member.replica;
+  await cluster.finish("a sealed segment", log.beginErasure(machine.member.housekeeping.source));
+  await cluster.finish("a reclaim", machine.member.housekeeping.reclaimNow());
+  const run = log.values.fileOf(store.fileOf(store.find(utf8ToBytes("k2"), store.currentRevision)))!;
+  assert.equal(run.kind, "run");
+  return run;
+}
+
+/** Stops the member, and removes its runs from the manifest, whose image still refers to them. */
+async function unlistRuns(cluster: Cluster, machine: Machine): Promise<void> {
+  const [{ disk }, digest] = [machine, nodeDigest()];
+  await cluster.finish("a stop", machine.stop());
+  const manifest = await readManifestFile(disk, `${DIRECTORY}/${MANIFEST_NAME}`, digest);
+  disk.place(`${DIRECTORY}/${MANIFEST_NAME}`, encodeManifest({ ...manifest!, runs: [] }, digest));
+}
+
+for (const when of ["while it runs", "at its start"])
+  test(`a member that finds a live value in a missing file ${when} takes a copy`, async () => {
+    const { cluster, follower } = await filled();
+    const run = await runOf(cluster, follower);
+    if (when === "at its start") await unlistRuns(cluster, follower);
+    else {
+      follower.member.replica.log.values.removeFile(run);
+      assert.equal(await cluster.fails(follower, "KV/Range", range("k2")), errors.stopped);
+      await cluster.until("it stops", () => !follower.on);
+    }
+    await rebuilt(cluster);
+    assert.ok(cluster.lines.includes(`${follower.memberOptions.name} found damaged data`));
+    assert.equal(await cluster.get(follower, "k2"), valueOfKey("k2"));
+  });
+
+test("a missing file is no damage if only a read of a replaced state needs it", async () => {
+  const { cluster, follower } = await filled();
+  const { log, ownDamage, store } = follower.member.replica;
+  const segment = store.fileOf(store.find(utf8ToBytes("k2"), store.currentRevision));
+  await runOf(cluster, follower);
+  assert.throws(
+    () => log.values.readValue(segment, 100, 1),
+    (error) => ownDamage.retryLater(error, () => {}) === errors.timeout,
+  );
+  await cluster.pass(500);
+  assert.ok(follower.up && !cluster.lines.join().includes("found damaged data"));
+});
+
+test("a single member whose manifest lacks a file with live values does not start, and keeps the file", async () => {
+  const { cluster, leader } = await filled(1);
+  const { path } = (await runOf(cluster, leader)).disk;
+  await unlistRuns(cluster, leader);
+  await assert.rejects(cluster.finish("a start", leader.start()), /refers to a missing file.*salvage it/);
+  assert.ok(await leader.disk.exists(path));
+  const ports = { disk: leader.disk, digest: nodeDigest(), clock: cluster.clock };
+  const salvage = salvageMember(leader.memberOptions, ports, async (_, loss) => loss.unreadableKeys);
+  assert.deepEqual(await cluster.finish("a salvage", salvage), []);
 });
 
 test("a single member serves what is sound, also after restarts", async () => {

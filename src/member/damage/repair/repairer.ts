@@ -97,6 +97,7 @@ export class Repairer implements Job {
     this.scrubber.start();
     for (const error of this.#replica.log.damageAtOpen.repaired) this.#checkpointDamaged(error);
     this.#replica.log.values.damaged.add(() => this.#schedule(0));
+    this.#replica.log.values.onMissingFile = (error) => this.#fileMissing(error);
     if (this.#damaged().length > 0) this.#schedule(0);
   }
 
@@ -119,6 +120,17 @@ export class Repairer implements Job {
     this.#checkpointDamage = error;
     this.#found(error);
     this.#schedule(0);
+  }
+
+  /** Without the file there is no page to patch, and no checksum that could confirm another member's bytes. */
+  #fileMissing(error: CorruptionError): void {
+    if (this.#ended || !this.#replica.ownDamage.isMissingFile(error)) return;
+    const { path, offset, reason } = error;
+    const { logger, clock } = this.#replica;
+    logger.warn("found damaged data", { path, offset, reason });
+    this.stop();
+    // A replica on PostgreSQL stops at once, which must not happen in the middle of a read.
+    clock.endOfTurn(() => this.#parts.takeCopy(`${path} is corrupt at offset ${offset}: ${reason}`));
   }
 
   #damaged(): LogFile[] {
