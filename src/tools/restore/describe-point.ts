@@ -1,5 +1,6 @@
 // Describes a point of a backup, and the changes that follow it. Values are never printed. Damage to the backup after
 // the point is ignored.
+import { countOf } from "../../base/count-of.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
 import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
@@ -55,7 +56,7 @@ export async function describePoint(
   const others = timelines > 1 ? ` (one of ${timelines}: see cairn backup status)` : "";
   const log =
     catalog.hasLog(full) || revision > full.revision
-      ? `${revision - full.revision} revisions from deltas`
+      ? `${countOf(revision - full.revision, "revision")} from deltas`
       : "no deltas: it is older than the window";
   const lines = [
     `Point     revision ${revision}, backed up at ${timeText(time)}, in timeline ${full.timeline}${others}`,
@@ -76,7 +77,7 @@ export async function laterChanges(catalog: Catalog, point: Point): Promise<stri
   const last = await lastStored(catalog, point.full.timeline);
   if (last <= point.revision) return [];
   return [
-    `Later     ${last - point.revision} newer revisions in the store, up to ${last}; cairn backup changes lists all`,
+    `Later     ${countOf(last - point.revision, "newer revision")} in the store, up to ${last}; cairn backup changes lists all`,
     ...(await nextChanges(catalog, point)).map(({ time, text }) => `            ${timeText(time)} ${text}`),
   ];
 }
