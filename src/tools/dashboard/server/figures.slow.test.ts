@@ -81,6 +81,27 @@ etcd_disk_wal_write_bytes_total ${30e6 * seconds}
   assert.doesNotMatch(text, /find the client|behind/);
 });
 
+test("a member that is far behind, or has stopped applying, does not count for the quorum", () => {
+  const view = (name: string, before: number, now: number, seconds: number): MemberView => {
+    const reading = (applied: number) =>
+      keptSeries(
+        `etcd_server_has_leader 1\netcd_server_is_leader ${Number(name === "a")}\netcd_server_proposals_applied_total ${applied}\n`,
+      );
+    const metrics = { first: reading(before), last: reading(now), seconds };
+    return { id: name, name, endpoint: name, reachable: true, metrics };
+  };
+  const toleranceWith = (applied: number, seconds: number): string =>
+    sampleOf("1", [
+      view("a", 29_000, 30_000, seconds),
+      view("b", 29_000, 30_000, seconds),
+      view("c", applied, applied, seconds),
+    ]).tolerance;
+  assert.match(toleranceWith(6400, 0), /No more members may fail/);
+  assert.match(toleranceWith(28_900, 10), /No more members may fail/);
+  assert.match(toleranceWith(28_900, 1), /1 more member may fail/);
+  assert.match(toleranceWith(29_900, 10), /1 more member may fail/);
+});
+
 test("the members' conditions decide how many more may fail", () => {
   const view = (name: string, value: number): MemberView => {
     const last = keptSeries(`etcd_server_has_leader 1\ncairn_member_condition{name="${name}"} ${value}\n`);

@@ -10,6 +10,7 @@ import { slowTimes } from "../../doctor/facts/slow-times.ts";
 import { cairnReleaseOf, isCairn } from "../../doctor/judge.ts";
 import type { MemberView } from "../../doctor/observation.ts";
 import { conditionsIn, describeCondition, describeTolerance } from "../../host/cluster/health.ts";
+import { appliedOf, countingMembers, roleOf } from "../../host/cluster/readings.ts";
 import {
   type Figure,
   type JournalMetrics,
@@ -65,10 +66,7 @@ function toleranceOf(views: readonly MemberView[]): string {
   const hidden = voters.filter(({ reachable, metrics }) => reachable && metrics === undefined);
   if (hidden.length > 0)
     return `Without the metrics of ${hidden.map(({ name, id }) => name || id).join(", ")}, it is unknown how many more members may fail.`;
-  const counting = voters.filter(
-    (view) =>
-      ["leader", "follower"].includes(roleOf(view)) && countsForQuorumWith(conditionsIn(view.metrics?.last)),
-  );
+  const counting = countingMembers(voters);
   const text = describeTolerance(counting.length, voters.length);
   return counting.every(isCairn)
     ? text
@@ -129,19 +127,6 @@ export function pointOf(at: number, views: readonly MemberView[], { members, tot
     flush: short(highest(members.map(({ stages }) => stages.flush))),
     bytes: totals.bytes,
   };
-}
-
-function roleOf({ id, reachable, status, metrics }: MemberView): MemberRow["role"] {
-  if (!reachable) return "unreachable";
-  if (status === undefined && metrics === undefined) return "unknown";
-  const is = (name: Metric): boolean => gauge(metrics, name) === 1;
-  if (status === undefined ? !is("etcd_server_has_leader") : status.leader === "0") return "no leader";
-  if (status === undefined ? is("etcd_server_is_leader") : status.leader === id) return "leader";
-  return (status?.isLearner ?? is("etcd_server_is_learner")) ? "learner" : "follower";
-}
-
-function appliedOf({ status, metrics }: MemberView): number | undefined {
-  return status?.raftAppliedIndex ?? gauge(metrics, "etcd_server_proposals_applied_total");
 }
 
 function rowOf(view: MemberView, ofLeader: Figure): MemberRow {

@@ -1,12 +1,13 @@
 // Functions for many findings: voters, learners, reachable members and the leader, and etcdctl commands that
 // reach the cluster.
-import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 
+import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { countsForQuorumWith } from "../../../member/health/conditions.ts";
 import { type Failure, failureOf } from "../../host/cluster/failure.ts";
-import { conditionsIn } from "../../host/cluster/health.ts";
+import { conditionsIn, faultTolerance } from "../../host/cluster/health.ts";
 import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
+import { countingMembers } from "../../host/cluster/readings.ts";
 import { votersOf } from "../../host/cluster/rules.ts";
 import type { MemberView, Observation } from "../observation.ts";
 
@@ -15,6 +16,9 @@ export type ClusterFacts = {
   readonly learners: readonly Listed[];
   /** Voters that answer. */
   readonly up: readonly MemberView[];
+  /** Those of them that count for the quorum, and how many more may fail. */
+  readonly counting: readonly MemberView[];
+  readonly spare: number;
   readonly quorum: number;
   /** Members answer, but none of them knows a leader. */
   readonly leaderless: boolean;
@@ -26,8 +30,11 @@ export function cluster({ members }: Observation): ClusterFacts {
   const voters = votersOf(list);
   const up = members.filter(({ id, reachable }) => reachable && voters.some((voter) => voter.id === id));
   const leaderId = up.map(({ status }) => status?.leader ?? "0").find((id) => id !== "0");
+  const counting = countingMembers(up);
   return {
     voters,
+    counting,
+    spare: faultTolerance(counting.length, voters.length),
     learners: list.filter(({ isLearner }) => isLearner),
     up,
     quorum: quorumOf(voters.length),

@@ -1,7 +1,7 @@
 // Splits the time of a request to a member into network, CPU, fsync, apply and waiting. Each part has a measurement of
 // its own; the remainder counts as waiting. docs/doctor.md describes the method.
 
-import { cluster, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
+import { cluster, nameOf } from "../facts/cluster-facts.ts";
 import { durabilityOf } from "../facts/journal-facts.ts";
 import type { Metric } from "../facts/metric-catalog.ts";
 import { gauge, increase, meanOf, quantile } from "../facts/metrics-view.ts";
@@ -108,7 +108,7 @@ export function quorumFsync(observation: Observation, member: MemberView): Porti
     seconds: Math.max(fsyncSeconds(observation, one), gauge(one.metrics, "cairn_disk_stalled_seconds") ?? 0),
   });
   const byTime = (a: Portion, b: Portion): number => a.seconds - b.seconds;
-  const storing = up.filter((one) => impairmentsOf(one).length === 0);
+  const storing = cluster(observation).counting;
   const fastest = (storing.length >= quorum ? storing : up).map(portionOf).sort(byTime).slice(0, quorum);
   return [...fastest, ...(isCairn(member) ? [] : [portionOf(member)])].sort(byTime).at(-1);
 }

@@ -39,9 +39,18 @@ export function impairmentOf(peer: Peer): string | undefined {
   return undefined;
 }
 
-/** Whether another member may be stopped in reliance on this one. */
-export function countsForQuorum({ state, isLearner, flush, conditions = [] }: Peer): boolean {
-  return state === "serving" && !isLearner && flush?.failure === undefined && countsForQuorumWith(conditions);
+/** What is known of a member. A tool that makes no test write compares its applied index with the leader's instead. */
+export type Standing = Pick<Peer, "state" | "isLearner" | "flush" | "conditions"> & {
+  readonly isBehind?: boolean | undefined;
+};
+
+/**
+ * Whether another member may fail or be stopped in reliance on this one. This is the only rule for that: the member
+ * commands, the doctor and the dashboard all ask here.
+ */
+export function countsForQuorum({ state, isLearner, flush, conditions = [], isBehind }: Standing): boolean {
+  const canStore = flush?.failure === undefined && !isBehind && countsForQuorumWith(conditions);
+  return state === "serving" && !isLearner && canStore;
 }
 
 /** A line for each member that an operator must know of before another one is stopped. */

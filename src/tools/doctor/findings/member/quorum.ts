@@ -95,21 +95,21 @@ export const quorumFindings: readonly Finding[] = [
     symptom: "Nothing yet.",
     cause: "A member was lost, and the others are just enough for a quorum.",
     check: withList((observation, facts) => {
-      const { voters, up, quorum } = facts;
+      const { voters, up, counting, spare, quorum } = facts;
       // A member whose client port is closed still votes, and one that has joined another cluster still answers.
       const isMiscounted = voters.some((member) => {
         const peer = peerAt(observation, member.peerUrls);
         const isClosed = peer?.failure?.kind === "refused" && runsAtPeerPort(peer);
         return !up.some(({ id }) => id === member.id) && (isClosed || standInOf(observation, member));
       });
-      if (voters.length < 3 || up.length !== quorum || isMiscounted) return undefined;
+      if (voters.length < 3 || spare !== 0 || isMiscounted) return undefined;
       return {
         severity: "warning",
-        summary: `${up.length} of ${voters.length} members answer, and all of them are needed`,
-        evidence: [evidence("members that answer", `${up.length}`, `more than ${quorum}`)],
+        summary: `${counting.length} of ${voters.length} members count for the quorum, and all of them are needed`,
+        evidence: [evidence("members that count", `${counting.length}`, `more than ${quorum}`)],
         fix: [
           {
-            text: `fix or replace ${downVoters(facts).join(", ")} first; restart none of ${up.map(nameOf).join(", ")} until then.`,
+            text: `fix or replace ${downVoters({ ...facts, up: counting }).join(", ")} first; restart none of ${counting.map(nameOf).join(", ")} until then.`,
           },
         ],
         verify: etcdctl(observation, HEALTH),
@@ -422,7 +422,7 @@ function memberDown(
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
-    summary: `${name} does not answer${up.length === quorum && !isLearner ? ", and no other member may fail now" : ""}`,
+    summary: `${name} does not answer${cluster(observation).spare === 0 && !isLearner ? ", and no other member may fail now" : ""}`,
     evidence: [
       evidence(clientUrls.join(", "), error),
       ...(cutOff ? [evidence("members that cannot reach it either", cutOff)] : []),
