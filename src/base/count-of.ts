@@ -4,3 +4,8 @@
 export function countOf(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? "" : "s"}`;
 }
+
+/** Returns "once" or "2 times". */
+export function timesText(number: number): string {
+  return number === 1 ? "once" : `${number} times`;
+}

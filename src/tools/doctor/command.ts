@@ -2,6 +2,7 @@
 // read, except that `collect` writes its file.
 
 import { hostname } from "node:os";
+import { countOf } from "../../base/count-of.ts";
 import { printableLine, printableLines } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
@@ -13,6 +14,7 @@ import { type Request, readRequest } from "./attempt/request.ts";
 import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
 import { readBackupStore } from "./collect/backup-store.ts";
 import { Cutoff } from "./collect/deadline.ts";
+import { eksNamed } from "./collect/kubernetes/eks-cluster.ts";
 import { takeLooks, USUAL_LOOKS } from "./collect/looks.ts";
 import { ownClock } from "./collect/own-delay.ts";
 import { type Diagnosis, diagnose } from "./diagnose.ts";
@@ -50,7 +52,7 @@ const REDUCED =
   'In the file, words that the doctor does not know become "…". --keep-text keeps them, and any secret among them.\n';
 const HUNG =
   "Error: a file system has not responded for 40 s. Check the mounts of the member's data, logs and backups (dmesg, findmnt), or run the doctor on another machine with --endpoints.\n";
-const PARSER = /error (parsing|converting YAML)|(^| )yaml: /;
+const PARSER = /error (parsing|converting YAML|loading config file)|(^| )yaml: /;
 const COLUMNS = { usual: 100, most: 120 } as const;
 
 export async function runDoctor({ flags, output }: Invocation): Promise<void> {
@@ -100,7 +102,7 @@ function forReport(observation: Observation, flags: Flags): Observation {
   if (attempt === undefined || flags.bool("keep-text")) return observation;
   const { row } = knownErrorOf(attempt) ?? {};
   const isDoubtful = formatOf(flags) !== "text" && (row === undefined || row.hop === "command");
-  const mayQuoteInput = isDoubtful || row?.meaning.includes("parsed") || PARSER.test(attempt.error ?? "");
+  const mayQuoteInput = isDoubtful || PARSER.test(attempt.error ?? "");
   return mayQuoteInput ? { ...observation, attempt: withKnownError(attempt) } : observation;
 }
 
@@ -118,7 +120,7 @@ export async function runCollect({ flags, args, output }: Invocation): Promise<v
   const bytes = writeArchive(path, flags.bool("keep-text") ? observation : withKnownText(observation));
   const reached = observation.members.filter(({ reachable }) => reachable).length;
   const server = observation.kubernetes === undefined ? "" : `, ${observation.kubernetes.server}`;
-  const members = `${reached} of ${observation.members.length} members${server}`;
+  const members = `${reached} of ${countOf(observation.members.length, "member")}${server}`;
   output.out(`${path}: ${members}, ${Math.ceil(bytes / 1024)} KiB\n`);
   for (const { what, why } of observation.gaps) output.out(printableLine(`  not in it: ${what}: ${why}`));
   if (!flags.bool("keep-text")) output.out(REDUCED);
@@ -185,7 +187,7 @@ async function withStore(looking: Promise<Observation>, flags: Flags, isHere: bo
 
 /** Determines the target only once, because this may ask for a password. */
 async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
-  const name = flags.string("eks");
+  const { name, region } = eksNamed(flags.string("eks"));
   const options = optionsOf(flags, request);
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
   if (name === "") {
@@ -198,7 +200,7 @@ async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
     return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }
   const { lookAtEks } = await import("./look-eks.ts");
-  const cluster = { name, ...options.aws };
+  const cluster = { name, ...options.aws, region: options.aws.region || region };
   const found = eksTarget(cluster, options.kubernetes);
   const scope = { etcd: false, ...(found.kubeconfig && { kubernetes: found.kubeconfig }) };
   return () =>

@@ -133,12 +133,12 @@ test("a report names the release of each member, and a member without metrics do
   const { metrics: _, ...unread } = same.members[2]!;
   const partial = reportOf({ ...same, members: same.members.with(2, unread) }, { all: true });
   assert.match(partial, /on a, b; unknown on c\.$/m);
-  assert.doesNotMatch(partial, /differ in/);
+  assert.doesNotMatch(partial, /version is/);
 
   const members = [same.members[0]!, healthy("cairn").members[1]!, WELL.members[2]!];
   const releases = "Cairn 0.2.0+aa on a; Cairn 0.1.0 on b; etcd 3.7.5 on c.";
   assert.ok(reportOf({ ...same, members }).includes(`The releases differ: ${releases}`));
-  assert.ok(reportOf({ ...same, members }, { all: true }).includes(`differ in their version: ${releases}`));
+  assert.ok(reportOf({ ...same, members }, { all: true }).includes(`version is ${releases}`));
 });
 
 test('a report does not use "default" as the name of a machine', () => {

@@ -1,4 +1,5 @@
 // Formats the measured values of findings: evidence, sizes, shares and times.
+import { countOf } from "../../base/count-of.ts";
 import type { Evidence } from "./finding.ts";
 import type { MemberView, ProcessView } from "./observation.ts";
 
@@ -34,4 +35,8 @@ export function secondsText(seconds: number): string {
   if (seconds < 1) return `${Math.round(seconds * 1000)} ms`;
   if (seconds < 120) return `${seconds.toFixed(seconds < 10 ? 1 : 0)} s`;
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}
+
+export function hoursText(hours: number): string {
+  return hours < 48 ? countOf(Math.floor(hours), "hour") : `${Math.floor(hours / 24)} days`;
 }

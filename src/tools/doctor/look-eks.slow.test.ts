@@ -1,6 +1,7 @@
 // Goal: on a laptop whose kubeconfig leads to EKS, plain `cairn doctor` asks AWS and the API server. Method:
 // a kubeconfig as `aws eks update-kubeconfig` writes it, an `aws` program that prints a token, AWS's own
 // clients on a local endpoint, and an HTTPS server as the API server.
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,6 +10,7 @@ import { after, before } from "node:test";
 import { packageRoot } from "../../node/process/package-root.ts";
 import { posixOnly, testWith } from "../../node/testing/other-systems.ts";
 import { type AwsServer, serveAws } from "./collect/eks/testing/aws-server.ts";
+import { eksNamed } from "./collect/kubernetes/eks-cluster.ts";
 import { type ApiServer, serveApi } from "./collect/kubernetes/testing/api-server.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
@@ -87,7 +89,7 @@ test("AWS and the API server are asked, and commands name the cluster's context"
   assert.match(observation.kubernetes!.kubectl!, /^kubectl --kubeconfig=\S+ --context=arn:aws:eks:\S+shop$/);
 });
 
-test("with an expired login, AWS's answers and the health pages remain", async () => {
+test("an expired login is the fault, and AWS's answers and the health pages remain", async () => {
   const observation = await lookFromLaptop("echo 'Token has expired and refresh failed' >&2; exit 255");
   assert.match(observation.gaps.map(({ why }) => why).join(), /^aws ended with code 255: Token has expired/);
   assert.equal(observation.gaps.length, 1);
@@ -95,7 +97,7 @@ test("with an expired login, AWS's answers and the health pages remain", async (
   const { problems, verdict } = diagnose(observation, allFindings());
   assert.deepEqual(
     problems.filter(({ occurrence }) => occurrence.severity !== "info").map(({ finding }) => finding.id),
-    [],
+    ["api.kubeconfig"],
     verdict,
   );
 });
@@ -124,4 +126,11 @@ test("the command of docs/kubernetes-api-is-down.md finds a full database", asyn
   );
   assert.match(/^✖ .*/m.exec(report)?.[0] ?? report, /eks\.db-read-only$/);
   assert.match(report, /aws support create-case/);
+});
+
+test("--eks takes a name, or the name and the region from an ARN", () => {
+  assert.deepEqual(["shop", "arn:aws-cn:eks:cn-north-1:111122223333:cluster/shop"].map(eksNamed), [
+    { name: "shop", region: "" },
+    { name: "shop", region: "cn-north-1" },
+  ]);
 });

@@ -3,11 +3,13 @@
 import { Deadline } from "./collect/deadline.ts";
 import { loadClients } from "./collect/eks/aws-reader.ts";
 import { collectEks, type EksAsked } from "./collect/eks/eks.ts";
-import { probeEndpoint } from "./collect/eks/endpoint-probe.ts";
-import { type CollectedKubernetes, collectKubernetes } from "./collect/kubernetes/kubernetes.ts";
+import { known } from "./collect/known.ts";
+import { withDirectRequests } from "./collect/kubernetes/direct.ts";
+import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
+import { type CollectedRoute, followAnonymously, followRoute, prepare } from "./collect/kubernetes/route.ts";
 import type { EksAnswers } from "./facts/eks-facts.ts";
 import type { EksFound } from "./kubernetes-target.ts";
-import { type EksView, type KubernetesView, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
+import { type EksView, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
 
 /** Operators cannot start or stop these members. */
 const NO_SUPERVISOR = { kind: "unknown", logs: "" } as const;
@@ -26,27 +28,37 @@ export async function lookAtEks(
   const deadline = new Deadline(timeoutMillis);
   // Loading blocks this process for a while, in which the API server would seem slow.
   if (kubeconfig !== undefined) await loadClients();
-  const [{ eks, gaps }, api] = await Promise.all([
+  const [{ eks, gaps }, own] = await Promise.all([
     collectEks(asked, new Deadline(timeoutMillis * AWS_SHARE)),
-    kubeconfig === undefined ? NOT_ASKED : collectKubernetes(kubeconfig, deadline),
+    kubeconfig && followKubeconfig(kubeconfig, timeoutMillis),
   ]);
-  const kubernetes = api.kubernetes ?? (await endpointOf(eks, deadline));
-  return {
+  const api = own?.kubernetes ? own : await followEndpoint(eks, deadline);
+  const observation = known<Observation>({
     format: OBSERVATION_FORMAT,
     takenAt: new Date().toISOString(),
     target: { kind: "eks", foundBy, endpoints: [], etcdctlFlags: [], supervisor: NO_SUPERVISOR },
     members: [],
-    ...(eks === undefined ? {} : { eks }),
-    ...(kubernetes === undefined ? {} : { kubernetes }),
-    gaps: [...gaps, ...api.gaps, ...notes],
-  };
+    eks,
+    kubernetes: api?.kubernetes,
+    route: { ...own?.route, ...api?.route },
+    gaps: [...gaps, ...(own?.gaps ?? []), ...notes],
+  });
+  return await withDirectRequests(observation, undefined, undefined);
 }
 
-const NOT_ASKED: CollectedKubernetes = { gaps: [] };
+/** The client's own path is examined as for any other cluster, so that AWS is not blamed for it. */
+async function followKubeconfig(source: KubeSource, timeoutMillis: number): Promise<CollectedRoute> {
+  const [prepared] = await prepare([source], timeoutMillis);
+  return followRoute(
+    prepared!,
+    { isAdmin: false, own: {}, prepared: undefined },
+    new Deadline(timeoutMillis),
+  );
+}
 
 /** Without a kubeconfig, the health pages of the endpoint that AWS names can still be read. */
-async function endpointOf(eks: EksView | undefined, deadline: Deadline): Promise<KubernetesView | undefined> {
+function followEndpoint(eks: EksView | undefined, deadline: Deadline): Promise<CollectedRoute> | undefined {
   const { endpoint, certificateAuthority } = ((eks?.answers ?? {}) as EksAnswers).DescribeCluster ?? {};
-  if (endpoint === undefined) return undefined;
-  return await probeEndpoint({ server: endpoint, authority: certificateAuthority?.data ?? "" }, deadline);
+  const ca = Buffer.from(certificateAuthority?.data ?? "", "base64");
+  return endpoint === undefined ? undefined : followAnonymously(endpoint, ca, deadline.left());
 }

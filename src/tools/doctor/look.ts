@@ -6,7 +6,6 @@ import { readTlsFiles } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { type Listed, sharesUrl } from "../host/cluster/peer.ts";
-import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
 import { certificateView } from "./collect/certificate.ts";
 import type { Connection } from "./collect/connection.ts";
@@ -16,7 +15,7 @@ import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
 import { known } from "./collect/known.ts";
 import { withAuditLog } from "./collect/kubernetes/audit-log.ts";
-import type { KubeSource, KubeTls } from "./collect/kubernetes/kubeconfig.ts";
+import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
 import { ownKubeconfig } from "./collect/kubernetes/own-kubeconfig.ts";
 import type { CollectedRoute } from "./collect/kubernetes/route.ts";
 import { withLoad } from "./collect/load-sample.ts";
@@ -150,7 +149,10 @@ async function observe(found: Found, scope: Scope, options: LookOptions, cutoff:
   };
   // The paths come first, because they explain most in an outage.
   if (connection) await add("the network paths", () => withPaths(seen, connection, rest(), root));
-  await add("each API server", () => withDirectRequests(seen, apiServer, api?.access?.tls));
+  if (seen.kubernetes !== undefined || apiServer !== undefined) {
+    const { withDirectRequests } = await import("./collect/kubernetes/direct.ts");
+    await add("each API server", () => withDirectRequests(seen, apiServer, api?.access?.tls));
+  }
   if (connection === undefined) return seen;
   await add("what the stores contain", () => withStores(seen, connection, rest(), root));
   await add("the clients", async () => withLoad(await withAuditLog(seen, root), connection));
@@ -183,16 +185,6 @@ async function routeOf({ kubernetes, isAdmin }: Scope, root: string, timeoutMill
   const [first, prepared] = await prepare([kubernetes, ...(own.source ? [own.source] : [])], timeoutMillis);
   return (deadline: Deadline, keep: (part: CollectedRoute) => void) =>
     followRoute(first!, { isAdmin: isAdmin === true, own, prepared, keep }, deadline);
-}
-
-async function withDirectRequests(
-  seen: Observation,
-  apiServer: Program | undefined,
-  tls: KubeTls | undefined,
-): Promise<Observation> {
-  if (seen.kubernetes === undefined && apiServer === undefined) return seen;
-  const { askDirectly } = await import("./collect/kubernetes/direct.ts");
-  return { ...seen, route: { ...seen.route, servers: await askDirectly(seen, apiServer, tls) } };
 }
 
 function kubernetesTarget({ target }: Found, source: KubeSource | undefined): Observation["target"] {

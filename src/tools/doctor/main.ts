@@ -68,7 +68,7 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
   string("log-file", "log of the member on this machine, if it is not found"),
   strings("backup-dir", "directories on this machine that contain backups"),
   ...STORE_FLAGS,
-  string("eks", "name of an EKS cluster, if it is not detected from the kubeconfig"),
+  string("eks", "name or ARN of an EKS cluster, if it is not detected from the kubeconfig"),
   string("region", "AWS region, if neither kubeconfig nor profile names it"),
   string("profile", "AWS profile, if the kubeconfig does not name it"),
   bool("logs", "also search the logs of an EKS control plane, for which AWS charges"),

@@ -19,6 +19,7 @@ import type {
   MemberFlags,
   MemberSettings,
 } from "../host/settings/member-settings.ts";
+import type { MisdirectedProbe } from "../host/settings/probes.ts";
 import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
 
@@ -337,6 +338,10 @@ export type ProcessView = Usage &
     readonly datastore?: string;
     /** The file system of that file. */
     readonly filesystem?: FilesystemView;
+    /** When its settings were last written; ISO 8601, UTC. */
+    readonly modified?: string;
+    /** The kubelet's certificates for the API server, and for its own port if the cluster has signed that one. */
+    readonly certificates?: Readonly<Partial<Record<"client" | "serving", CertificateView>>>;
   };
 
 export type Exit = {
@@ -383,11 +388,12 @@ export type NodeView = Usage & {
   readonly installation?: Installation;
   /** The flags of this machine's kube-apiserver, from its static pod's manifest, without secrets. */
   readonly apiServerFlags?: Readonly<Record<string, string>>;
-  /**
-   * The member's container, if kubelet runs it. `livenessPath` is the path of its liveness probe: /health,
-   * /livez.
-   */
-  readonly container?: { readonly restarts: number; readonly livenessPath: string };
+  /** The member's container, if kubelet runs it. `livenessPath` is the path of its liveness probe, such as /livez. */
+  readonly container?: {
+    readonly restarts: number;
+    readonly livenessPath: string;
+    readonly misdirected?: readonly MisdirectedProbe[];
+  };
   /** Connections from this machine to members' client ports with retransmissions (/proc/net/tcp). */
   readonly stuckConnections?: readonly {
     /** `10.0.0.2:2379` */
@@ -505,6 +511,7 @@ export type StartFault = {
   /** The message and its error, or what was found on the machine. */
   readonly text: string;
   readonly remedy?: string;
+  readonly flag?: string;
   /** The whole lines of the log. */
   readonly quote?: string;
   /** The log says that the member's files are damaged, even if the doctor can read them without an error. */

@@ -42,7 +42,7 @@ const nospace: Fault = (one) =>
 const learner: Fault = (one) => withListed(one, "b", { isLearner: true });
 const volume: Fault = (one) =>
   withNode(one, {
-    obstacles: [{ reason: "volume", text: "--data-dir=/new is not in any volume of etcd.yaml" }],
+    obstacles: [{ reason: "volume", flag: "data-dir", text: "--data-dir=/new is not in any volume of etcd.yaml" }],
   });
 const ADDED = { id: "d4", name: "", peerUrls: ["https://10.0.0.4:2380"], clientUrls: [], isLearner: true };
 const own = { path: "/root/.kube/config", server: "https://10.0.0.10:6443" };

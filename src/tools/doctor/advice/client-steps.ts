@@ -40,7 +40,7 @@ export function culpritOf(observation: Observation, action: ApiClient["action"],
   const user = clients.find(({ source }) => source === "requests in flight")?.name;
   // EKS's audit log is counted by client and verb, but not by resource.
   const logged = eksAnswers(observation).GetQueryResults?.clients.find(
-    ({ client }) => client.endsWith("(list)") === (action === "list"),
+    ({ verb }) => (verb === "list") === (action === "list"),
   )?.client;
   const [name = logged, other] = clients
     .filter((one) => one.source !== "managedFields" || action === "write")

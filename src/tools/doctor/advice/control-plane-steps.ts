@@ -1,5 +1,7 @@
 // Steps that run on a control-plane node. On EKS they are replaced by a support case (see eks-advice.ts).
+
 import { type Shell, sh } from "../../../base/shell.ts";
+import { KUBELET_CLIENT, KUBELET_CONF } from "../../host/settings/key-files.ts";
 import { localApiServer } from "../facts/route-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
 import type { Observation, ProcessView } from "../observation.ts";
@@ -108,6 +110,24 @@ export function renewalSteps(observation: Observation): Step[] {
     onControlPlane("see which certificates have expired.", sh`kubeadm certs check-expiration`),
     {
       text: "renew those with `kubeadm certs renew`, restart the static pods that use them, and replace your copies of admin.conf, such as ~/.kube/config.",
+    },
+  ];
+}
+
+/** `kubeadm certs renew` leaves the kubelet's certificate alone, and the kubelet renews only one that is still valid. */
+export function kubeletRenewalSteps(observation: Observation, kubelet: ProcessView): Step[] {
+  const named = /CN=(system:node:[\w.-]+)/.exec(kubelet.certificates?.client?.subject ?? "")?.[1];
+  const user = named ?? `system:node:${observation.hostname?.toLowerCase()}`;
+  const [fresh, old] = [`${KUBELET_CONF}.new`, `${KUBELET_CLIENT}.old`];
+  return [
+    {
+      text: "replace the kubelet's certificate, which `kubeadm certs renew` does not cover. This needs the CA's key, and keeps the old files.",
+      command: sh`(umask 077; kubeadm kubeconfig user --org system:nodes --client-name ${user} > ${fresh}) && mv --backup=numbered ${fresh} ${KUBELET_CONF} && { mv ${KUBELET_CLIENT} ${old} || true; }`,
+    },
+    startProcessStep(observation, kubelet),
+    {
+      text: "once the node is ready, let kubelet.conf name the certificate that the kubelet rotates.",
+      command: sh`kubeadm init phase kubelet-finalize all`,
     },
   ];
 }

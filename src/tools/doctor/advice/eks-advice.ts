@@ -17,6 +17,18 @@ export function waitStep(what: string): Step {
   return { text: `wait 15 minutes and retry with back-off: ${what}` };
 }
 
+export const OWN_NETWORK: Step = {
+  text: "check this machine's network, VPN and firewall, for example by trying from another network.",
+};
+
+/** What a client that gets no connection to EKS can check itself. */
+export function eksPathSteps(observation: Observation): Step[] {
+  const text =
+    "if the cluster was created again, it has a new address: run `aws eks update-kubeconfig` again.";
+  const command = observation.eks && awsEks(observation, sh`update-kubeconfig`);
+  return [OWN_NETWORK, { text, ...(command && { command }) }];
+}
+
 /**
  * On EKS, only AWS can reach the control plane's machines. Replaces the steps that need such a machine with a wait and
  * a support case.

@@ -30,24 +30,14 @@ export async function readBackupStore(
       .filter((path) => !node?.unsearched?.some((skipped) => `${path}/`.startsWith(`${skipped.path}/`)))
       .find((path) => existsSync(join(path, "timelines")));
   if (url === undefined) return { gaps: [] };
-  let cancel: (() => void) | undefined;
   try {
     const repository = await openRepository(url, flags);
-    const late = new Promise<never>((_, reject) => {
-      cancel = ownClock.after(flags.durationMillis("timeout"), () =>
-        reject(new Error("no answer within --timeout")),
-      );
-    });
     const read = Catalog.existing(repository).then((catalog) => viewOf(catalog, repository.store.url, flags));
-    return {
-      backupStore: await Promise.race([read, late]).finally(() => repository.store.close()),
-      gaps: [],
-    };
+    const timely = ownClock.within(flags.durationMillis("timeout"), "no answer within --timeout", read);
+    return { backupStore: await timely.finally(() => repository.store.close()), gaps: [] };
   } catch (error) {
     const advice = "give --store and the other flags with which cairn backup status reads it";
     return { gaps: [{ what: "the backup store", why: errorText(error), advice }] };
-  } finally {
-    cancel?.();
   }
 }
 

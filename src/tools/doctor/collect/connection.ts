@@ -1,5 +1,6 @@
 // Endpoints, TLS files and credentials for reaching the members, read once and shared by the collectors for
 // gRPC and HTTP.
+import { ServiceClient } from "../../../client/services/service-client.ts";
 import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 
@@ -12,3 +13,7 @@ export type Connection = {
    */
   readonly metricsUrls: readonly string[];
 };
+
+export function clientAt(endpoint: string, { tls, auth }: Pick<Connection, "tls" | "auth">): ServiceClient {
+  return new ServiceClient({ endpoints: [endpoint], ...(tls && { tls }), ...auth });
+}

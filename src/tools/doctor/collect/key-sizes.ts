@@ -3,7 +3,7 @@
 // because the cluster may already be overloaded.
 
 import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";
-import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
 import { decompressed } from "../../host/compressed-object.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
@@ -11,7 +11,7 @@ import { historyOf } from "../facts/space-facts.ts";
 import type { Finding } from "../finding.ts";
 import { isCairn } from "../judge.ts";
 import type { KeysView, MemberView, Observation } from "../observation.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, clientAt } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
 import { known } from "./known.ts";
 import { ownClock } from "./own-delay.ts";
@@ -38,7 +38,7 @@ const PHASE_MILLIS = 3000;
 export async function withKeys(
   observation: Observation,
   findings: readonly Finding[],
-  { tls, auth }: Connection,
+  connection: Connection,
   deadline: Deadline,
   always = false,
 ): Promise<Observation> {
@@ -48,7 +48,7 @@ export async function withKeys(
   );
   const member = readerOf(observation);
   if (member === undefined || !(always || hasProblem)) return observation;
-  const client = new ServiceClient({ endpoints: [member.endpoint], ...(tls && { tls }), ...auth });
+  const client = clientAt(member.endpoint, connection);
   try {
     const reported = always || !isCairn(member) ? undefined : await reportedKeys(client, deadline);
     const keys = reported ?? (await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0));

@@ -4,7 +4,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { hostOfAddress } from "../../../base/host-port.ts";
 import { ZERO_BYTE } from "../../../base/key-range.ts";
-import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { portOf } from "../addresses.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { growthIn, largest, loadViewOf } from "../facts/load-facts.ts";
@@ -14,7 +14,7 @@ import { loadFindings, SENT, WRITTEN } from "../findings/bottlenecks.ts";
 import { quotaFindings } from "../findings/db/quota.ts";
 import { isCairn } from "../judge.ts";
 import type { LoadShare, LoadView, MemberView, Observation } from "../observation.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, clientAt } from "./connection.ts";
 import { readSockets, socketField, socketsIn } from "./peer-connections.ts";
 
 /** The watch adds to the load, so it ends at the first of these limits. */
@@ -22,15 +22,13 @@ const WATCH = { millis: 2000, events: 1000, bytes: 8 << 20 };
 const CLIENTS_MILLIS = 1000;
 const FILLING = quotaFindings.filter(({ id }) => ["db.nospace", "db.quota", "db.full-soon"].includes(id));
 
-export async function withLoad(observation: Observation, { tls, auth }: Connection): Promise<Observation> {
+export async function withLoad(observation: Observation, connection: Connection): Promise<Observation> {
   const isLoaded = [...loadFindings, ...FILLING].some(
     ({ check }) => check(observation).occurrences.length > 0,
   );
   const members = observation.members.filter(({ reachable }) => reachable);
   if (!isLoaded || members.length === 0) return observation;
-  const clients = members.map(
-    ({ endpoint }) => new ServiceClient({ endpoints: [endpoint], ...(tls && { tls }), ...auth }),
-  );
+  const clients = members.map(({ endpoint }) => clientAt(endpoint, connection));
   const reports = clients
     .filter((_, at) => isCairn(members[at]!))
     .map((client) => client.maintenance.load({ timeoutMillis: WATCH.millis }).catch(() => undefined));

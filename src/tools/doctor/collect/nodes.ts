@@ -11,6 +11,7 @@ import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
+import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { isNewStore } from "../../host/copies/emptied.ts";
 import { SEARCH_MILLIS, searchCopies } from "../../host/copies/inventory.ts";
 import type { SnapshotFile } from "../../host/copies/search.ts";
@@ -284,7 +285,7 @@ export class Nodes {
       pressure: this.#ownUsage.read().cgroup?.cpuThrottled ? undefined : pressure(),
       certificates: certificates(flags, inside, gaps),
       apiServerFlags: member.distribution && apiServer,
-      container: attempt("restarts", () => containerOf(member.pod, root)),
+      container: attempt("restarts", () => (member.isAssumed ? undefined : containerOf(member, root))),
       stuckConnections: stuckConnections(clientPorts(members)),
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
@@ -314,8 +315,8 @@ export class Nodes {
 const NODE_ADVICE = "run the doctor as root, or as the member's user";
 
 function fileGap(what: string, error: unknown): Gap {
-  const { why } = gapOf(what, error);
-  return { what, why, advice: /ENOENT|not exist/.test(why) ? "check its path and its mount" : NODE_ADVICE };
+  const advice = isDiskErrorCode(error, "ENOENT") ? "check its path and its mount" : NODE_ADVICE;
+  return { ...gapOf(what, error), advice };
 }
 
 function lastChanges(
@@ -378,7 +379,6 @@ export function filesystemView(directory: string): FilesystemView {
 function filesView(directory: string, walDirectory: string): NodeView["files"] {
   const wal = filesIn(walDirectory === "" ? join(directory, "member", "wal") : walDirectory);
   const snap = filesIn(join(directory, "member", "snap"));
-  if (!existsSync(directory)) throw new Error(`${directory} does not exist`);
   return { walFiles: wal.length, walBytes: sum(wal), snapBytes: sum(snap) };
 }
 

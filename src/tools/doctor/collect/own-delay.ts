@@ -82,6 +82,14 @@ export class WaitClock {
     return () => cancel();
   }
 
+  /** Settles like `work`, but rejects with a TimeoutError of this message if that takes longer than `millis`. */
+  within<T>(millis: number, message: string, work: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const late = (): void => reject(Object.assign(new Error(message), { name: "TimeoutError" }));
+      work.then(resolve, reject).finally(this.after(millis, late));
+    });
+  }
+
   pause(millis: number): Promise<void> {
     return new Promise((resolve) => this.after(millis, resolve));
   }

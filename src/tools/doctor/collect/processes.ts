@@ -1,8 +1,11 @@
 // Reads the same facts for every program on a request's path: whether it runs, why it last exited, its limits, and the
 // error that it logs. It stores no flag, because flags can contain tokens.
+import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { processState } from "../../../node/host/processes.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { tryProgram } from "../../host/procedure/programs.ts";
+import { kubeletCertificates } from "../../host/settings/key-files.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
 import { datastoreOf, findPrograms, type Program } from "../../host/settings/programs.ts";
 import {
@@ -15,6 +18,7 @@ import {
   linesOf,
 } from "../logs/last-run.ts";
 import type { Exit, Gap, ProcessView } from "../observation.ts";
+import { certificateView } from "./certificate.ts";
 import { known } from "./known.ts";
 import { filesystemView } from "./nodes.ts";
 import { kernelKills, podRuns, unitLines } from "./process-logs.ts";
@@ -81,6 +85,8 @@ export class Processes {
       uptimeSeconds: state && Math.round(state.uptimeSeconds),
       ...(pid === undefined ? {} : this.#meters.get(pid)?.read()),
       ...logged,
+      modified: unlessRefused(() => statSync(this.#root + settings).ctime.toISOString()),
+      certificates: name === "kubelet" ? certificatesOfKubelet(files) : undefined,
       datastore:
         store &&
         (store.kind === "etcd"
@@ -155,6 +161,14 @@ export class Processes {
     this.#journals.set(unit, lines);
     return lines;
   }
+}
+
+function certificatesOfKubelet(files: MachineFiles): ProcessView["certificates"] {
+  const views = Object.entries(kubeletCertificates(files)).map(([use, { path, pem }]) => [
+    use,
+    unlessRefused(() => certificateView(pem, path)),
+  ]);
+  return Object.fromEntries(views.filter(([, view]) => view !== undefined));
 }
 
 /** Asks the container runtime whether the newest container of this name that has exited was killed. */

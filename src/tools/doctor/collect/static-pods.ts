@@ -1,8 +1,9 @@
 // Finds the logs of static pods on this machine, and how often etcd's was restarted.
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { MemberSettings } from "../../host/settings/member-settings.ts";
+import { misdirectedAtMember } from "../../host/settings/probes.ts";
 import type { NodeView } from "../observation.ts";
+import type { LocalMember } from "./local-members.ts";
 
 const POD_LOGS = "/var/log/pods";
 
@@ -26,8 +27,11 @@ export function podLogFiles(root: string, container = "etcd"): string[] {
 }
 
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
-export function containerOf(pod: MemberSettings["pod"], root: string): NodeView["container"] {
-  if (pod?.livenessPath === undefined) return undefined;
-  const restarts = /(?<!\d)(\d+)\.log$/.exec(podLogFiles(root)[0] ?? "")?.[1];
-  return restarts === undefined ? undefined : { restarts: Number(restarts), livenessPath: pod.livenessPath };
+export function containerOf({ pod, flags, nextFlags }: LocalMember, root: string): NodeView["container"] {
+  const { probes = [], hasSidecars } = pod ?? {};
+  if (probes.length === 0) return undefined;
+  const restarts = Number(/(?<!\d)(\d+)\.log$/.exec(podLogFiles(root)[0] ?? "")?.[1] ?? 0);
+  const livenessPath = probes.find(({ kind }) => kind === "liveness")?.path ?? "";
+  const misdirected = hasSidecars ? [] : misdirectedAtMember(probes, nextFlags ?? flags);
+  return { restarts, livenessPath, ...(misdirected.length > 0 && { misdirected }) };
 }

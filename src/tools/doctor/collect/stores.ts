@@ -1,6 +1,6 @@
 // Asks the members what their stores contain, if they may have started without their data, and for the image in
 // kubeadm-config. Of the values, only that image and some checksums are kept.
-import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { isNewStore } from "../../host/copies/emptied.ts";
 import { kubeadmPrefix, readStore } from "../../host/copies/served-store.ts";
 import { readKubeadmConfig } from "../../host/procedure/kubernetes.ts";
@@ -13,7 +13,7 @@ import { nameOf } from "../facts/cluster-facts.ts";
 import { candidatesOf, nodesOf } from "../facts/node-facts.ts";
 import { isCairn } from "../judge.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, clientAt } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
 import { known } from "./known.ts";
 import { CALL_MILLIS } from "./member-calls.ts";
@@ -32,7 +32,7 @@ async function imageIn(client: ServiceClient, prefix: string, timeoutMillis: num
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
 export async function withStores(
   observation: Observation,
-  { tls, auth }: Connection,
+  connection: Connection,
   deadline: Deadline,
   root = "",
 ): Promise<Observation> {
@@ -47,11 +47,7 @@ export async function withStores(
     const { endpoint, status } = member;
     const isCompared = hasCopies && isNewStore(status);
     if (status === undefined || status.isLearner || (prefix === undefined && !isCompared)) return member;
-    const client = new ServiceClient({
-      endpoints: [endpoint],
-      ...(tls === undefined ? {} : { tls }),
-      ...auth,
-    });
+    const client = clientAt(endpoint, connection);
     let store: MemberView["store"];
     try {
       store = await readStore(client, { prefix, isCompared, serializable: true, timeoutMillis });

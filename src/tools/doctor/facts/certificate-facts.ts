@@ -5,6 +5,7 @@ import { isIP } from "node:net";
 import { joinHostPort } from "../../../base/host-port.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { hostOf, portOf } from "../addresses.ts";
+import { hoursText } from "../evidence.ts";
 import type { CertificateView, MemberView, Observation } from "../observation.ts";
 
 const DAY_MILLIS = 86_400_000;
@@ -39,9 +40,7 @@ export function lifetimeDays({ notBefore, notAfter }: CertificateView): number {
 }
 
 export function daysText(days: number): string {
-  const whole = Math.floor(Math.abs(days));
-  const text = whole >= 2 ? `${whole} days` : `${Math.floor(Math.abs(days) * 24)} hours`;
-  return days < 0 ? `expired ${text} ago` : `${text} left`;
+  return days < 0 ? `expired ${hoursText(-24 * days)} ago` : `${hoursText(24 * days)} left`;
 }
 
 /** A name that begins with `*.` matches one label. */

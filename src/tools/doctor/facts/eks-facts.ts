@@ -67,6 +67,7 @@ export type EksMetrics = Readonly<Record<string, EksSeries>>;
 export type EksLogs = {
   readonly minutes: number;
   readonly clients: readonly {
+    readonly verb?: string;
     readonly client: string;
     readonly requests: number;
     /** The sum over all its requests. */

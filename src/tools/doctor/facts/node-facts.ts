@@ -29,3 +29,11 @@ export function isNewlyRestored(member: MemberView | undefined): boolean {
   const { revision = 0, raftTerm = 0, raftIndex = 0 } = member?.status ?? {};
   return raftTerm <= 2 && revision > raftIndex && raftIndex < NEW_ENTRIES_MAX && revision < BUMPED_REVISION;
 }
+
+/** True if the kubelet stops this member because a probe asks the wrong address, and not for a fault of the member. */
+export function isKilledByProbe({ container, log, isRunning }: NodeView): boolean {
+  const { restarts = 0, misdirected = [] } = container ?? {};
+  const exit = log?.endings?.[0]?.reason;
+  const wasStopped = exit === undefined ? isRunning === true : ["stopped", "killed", "probe"].includes(exit);
+  return restarts > 0 && wasStopped && misdirected.some(({ kind }) => kind !== "readiness");
+}

@@ -1,7 +1,9 @@
 // Decides what is wrong with a program on a request's path, and whether that is its own fault. An API server also exits
 // when its datastore is down, and a static pod cannot run without the kubelet.
+
 import { secondsText } from "../evidence.ts";
 import type { Exit, Observation, ProcessView } from "../observation.ts";
+import { daysLeft, daysText } from "./certificate-facts.ts";
 import { isApiReached, localResponse } from "./route-facts.ts";
 
 export type ProcessFault = {
@@ -9,7 +11,7 @@ export type ProcessFault = {
   readonly says: string;
   /** The error in the words of the program, its supervisor or the kernel. */
   readonly quote?: string | undefined;
-  readonly kind: Exit["kind"] | "settings" | "frozen" | "unresponsive";
+  readonly kind: Exit["kind"] | "settings" | "credentials" | "frozen" | "unresponsive";
   /** Where the quoted error points, if that is not the program itself. "unclear": it may be an effect of any fault. */
   readonly blames?: "datastore" | "membership" | "disk" | "unclear" | undefined;
 };
@@ -21,6 +23,8 @@ const SETTINGS =
   /unknown flag|not defined|invalid argument|must be specified|no such file|yaml: |newer than datastore/;
 /** The warning with which an API server begins to shut down. */
 const SHUTDOWN = /^Resetting endpoints for master service .* to \[/;
+/** Without a valid client certificate, the kubelet looks for the kubeconfig with which it first joined, and exits. */
+const NO_CREDENTIALS = /bootstrap (kubeconfig|client certificate)/;
 const FULL_DISK = /no space left|disk is full|read-only file system/i;
 /** A process that has run for longer than this has got past the error of its previous run. */
 const STARTING_SECONDS = 90;
@@ -40,16 +44,25 @@ export function faultOf(observation: Observation, process: ProcessView): Process
   const direct = role === "apiserver" ? localResponse(observation) : undefined;
   const isServing = state === "running" && (direct === undefined || direct.state === "responds");
   // The program's own error describes an unusable file better than a defect does, and a duplicate may be harmless.
-  const defect = defects.find(
-    ({ reason }) => reason !== "manifest-twice" && !(exit && /volume|certificate/.test(reason)),
+  const defect = defects.find(({ reason }) =>
+    reason === "probe"
+      ? exit?.kind !== "error" && exit?.kind !== "memory"
+      : reason !== "manifest-twice" && !(exit && (reason === "volume" || reason === "certificate")),
   );
+  const says = defect?.reason === "probe" ? "is stopped by the kubelet" : "cannot be started";
   if (defect !== undefined && (!isServing || defect.reason.startsWith("manifest")))
-    return { kind: "settings", says: "cannot be started", quote: defect.text };
+    return { kind: "settings", says, quote: defect.text };
   if (isServing) return undefined;
   const isLooping = uptimeSeconds < STARTING_SECONDS && exit?.kind !== "stopped" && exit?.kind !== "unknown";
   if (exit !== undefined && (state === "absent" || isLooping)) {
     const text = exit.after === undefined ? exit.text : `${exit.text}; just before that: ${exit.after}`;
     const quote = exit.kind === "stopped" ? undefined : text;
+    if (role === "kubelet" && NO_CREDENTIALS.test(text)) {
+      const { client } = process.certificates ?? {};
+      const left = client === undefined ? 0 : daysLeft(observation, client);
+      const expired = left < 0 ? `its client certificate ${client!.from} ${daysText(left)}` : text;
+      return { kind: "credentials", says: "has no valid certificate and exits", quote: expired };
+    }
     // The kubelet kills a pod whose health check fails, for example because etcd does. systemd has no such check.
     const mayBeEffect = exit.kind === "unknown" || (exit.kind === "killed" && process.unit === undefined);
     const blames =
@@ -76,10 +89,9 @@ export function faultOf(observation: Observation, process: ProcessView): Process
       blames: "unclear",
     };
   const logged = lastError?.text ?? process.startError;
-  const says = `has run for ${secondsText(uptimeSeconds)}, but does not serve`;
   return {
     kind: "unresponsive",
-    says,
+    says: `has run for ${secondsText(uptimeSeconds)}, but does not serve`,
     quote: logged ?? direct?.error,
     blames: blameOf(role, logged) ?? "unclear",
   };

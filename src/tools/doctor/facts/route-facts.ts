@@ -51,6 +51,17 @@ export function isApiReached(observation: Observation): boolean {
   return failedConnections(observation).length < (observation.kubernetes?.replicas.length ?? 0);
 }
 
+/** The part of this machine's own path at which every connection ends, before it could reach any server. */
+export function brokenOwnPath(observation: Observation): "lookup" | "proxy" | "route" | undefined {
+  const [{ failedAt, error = "" } = {}] = failedConnections(observation);
+  if (failedAt === undefined || isApiReached(observation)) return undefined;
+  const { lookup, proxy } = observation.route ?? {};
+  if (lookup?.error !== undefined) return "lookup";
+  if (proxy !== undefined) return failedAt === "tcp" || failedAt === "dns" ? "proxy" : undefined;
+  // "No route to host" comes from the far end of the path, and also if the server's machine is off.
+  return /ENETUNREACH|network is unreachable/.test(error) ? "route" : undefined;
+}
+
 /** The API server whose own address the kubeconfig names. Undefined if the address is shared, or was not compared. */
 export function namedServer({ kubernetes, route }: Observation): DirectView | undefined {
   if (kubernetes === undefined || route === undefined) return undefined;

@@ -1,6 +1,7 @@
 // Judges a latency histogram such that a single slow operation does not count: by p99 if there are many
 // values, otherwise by p90. Values from before the first reading are marked as such.
 
+import { countOf } from "../../../base/count-of.ts";
 import type { Severity } from "../finding.ts";
 import { grade, type Limits } from "../judge.ts";
 import type { MetricsView } from "../observation.ts";
@@ -43,7 +44,7 @@ export function slowTimes(
     fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
     count,
     isNow: isNow || metrics!.isSaved === true,
-    span: `${count} samples ${over}`,
+    span: `${countOf(count, "sample")} ${over}`,
   };
 }
 

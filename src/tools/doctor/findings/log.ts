@@ -1,4 +1,5 @@
 // Findings that only a log can show.
+import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import { logStep, supervise } from "../advice/member-commands.ts";
 import { evidence } from "../evidence.ts";
@@ -73,7 +74,7 @@ function quoting(
     "lines in its log",
     `${count}, the last at ${last}`,
     undefined,
-    `last ${log!.lines} lines`,
+    `last ${countOf(log!.lines, "line")}`,
   );
   return {
     ...texts,

@@ -1,8 +1,15 @@
 // Findings about the programs on a request's path besides etcd. They quote the program, even if they do not know its error.
+
 import { posix } from "node:path";
+import { countOf } from "../../../base/count-of.ts";
 import { literalPattern, recordedWords, sh } from "../../../base/shell.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
-import { datastoreStep, logCommand, startProcessStep } from "../advice/control-plane-steps.ts";
+import {
+  datastoreStep,
+  kubeletRenewalSteps,
+  logCommand,
+  startProcessStep,
+} from "../advice/control-plane-steps.ts";
 import { bytesText, evidence, loggedError, percentText, secondsText } from "../evidence.ts";
 import { cluster } from "../facts/cluster-facts.ts";
 import { failedSupervisor, faultOf, type ProcessFault } from "../facts/process-facts.ts";
@@ -26,9 +33,8 @@ const JUST_KILLED_SECONDS = 30;
 /** The files that k3s also keeps in its datastore. The paths come from a log, so no other path is trusted. */
 const K3S_STORED_FILE =
   /\/var\/lib\/rancher\/k3s\/server\/(?:tls|cred)\/(?:etcd\/)?\w[\w.-]{0,60}(?=,| newer than datastore)/g;
-/** Errors that name a flag, a file that cannot be used, or a value that is not valid. */
-const ABOUT_SETTING =
-  /(?<![\w-])--[a-z]|\bflag\b|\b(yaml|toml)\b|config(uration)? file|\.(conf|cfg|crt|key|pem)\b|\b(open|stat|read) \/\S+: |\bPEM\b|valid RSA|must be specified|\b(pars(e|ing)|unmarshal|invalid(?! memory)|not a valid|is unknown|unknown (keyword|directive|field))\b/i;
+/** A change of the settings within this time is the likely cause of an error that the doctor does not know. */
+const RECENT_CHANGE_SECONDS = 86_400;
 
 export const processFindings: readonly Finding[] = [
   {
@@ -143,6 +149,7 @@ export function repairSteps(observation: Observation, process: ProcessView, faul
   const start = startProcessStep(observation, process);
   if (kind === "frozen")
     return [{ text: "let it continue.", command: sh`pkill -CONT -f '^(\\S*/)?${literalPattern(name)}\\b'` }];
+  if (kind === "credentials") return kubeletRenewalSteps(observation, process);
   if (blames === "membership") {
     const text = `give this machine the address and host name after "Found" again, or correct node-ip in ${settings}.`;
     const join = `if that is impossible, and other servers work: ${ownProcedure("k3s", "join")}`;
@@ -164,7 +171,7 @@ export function repairSteps(observation: Observation, process: ProcessView, faul
 
 /** What must be done before the program can start. */
 function causeSteps(observation: Observation, process: ProcessView, fault: ProcessFault): Step[] {
-  const { name, settings, defects, datastore } = process;
+  const { name, settings, defects, datastore, modified = "" } = process;
   const { kind, blames, quote = "" } = fault;
   if (blames === "disk") return [{ text: roomText(process), command: sh`df -h; df -i` }];
   if (kind === "memory" || (kind === "killed" && blames !== "datastore")) return [memoryStep(process)];
@@ -179,7 +186,7 @@ function causeSteps(observation: Observation, process: ProcessView, fault: Proce
     ...(command && { command: recordedWords(command) }),
   }));
   // A defect may be harmless, so it explains only an error about a file.
-  const hasFileDefect = defects.some(({ reason }) => reason !== "manifest-twice");
+  const hasFileDefect = defects.some(({ reason }) => reason !== "manifest-twice" && reason !== "probe");
   if (kind === "settings" || (hasFileDefect && /no such file|PEM|valid RSA|^$/.test(quote))) return known;
   if (blames === "datastore")
     return datastore?.startsWith("/") ? sqliteSteps(datastore) : [...known, datastoreStep(observation)];
@@ -194,13 +201,14 @@ function causeSteps(observation: Observation, process: ProcessView, fault: Proce
   if (/ErrImage|ImagePull|InvalidImage/.test(quote))
     return [{ text: `correct the image in ${settings}. If it is right, repair the access to its registry.` }];
   const places = name === "kubelet" ? `${settings} or kubeadm-flags.env beside it` : settings;
-  if (!ABOUT_SETTING.test(quote))
-    return [
-      ...known,
-      { text: "read its log: the doctor does not know this error.", command: logCommand(process) },
-    ];
-  const setting = /--[a-z][a-z\d-]+/.exec(quote)?.[0] ?? "the setting that this error is about";
-  return [...known, { text: `correct ${setting} in ${places}, or the file that it names.` }];
+  const flag = /(?<![\w-])--[a-z][a-z\d-]+/.exec(quote)?.[0];
+  if (flag !== undefined)
+    return [...known, { text: `correct ${flag} in ${places}, or the file that it names.` }];
+  if (quote.includes(settings)) return [...known, { text: `correct what the error says about ${settings}.` }];
+  const age = (Date.parse(observation.takenAt) - Date.parse(modified)) / 1000;
+  const undo = `if the error is about the change to ${settings} ${secondsText(age)} ago, correct or undo that change.`;
+  const log = { text: "read its log: the doctor does not know this error.", command: logCommand(process) };
+  return [...known, ...(age < RECENT_CHANGE_SECONDS ? [{ text: undo }] : []), log];
 }
 
 function sqliteSteps(file: string): Step[] {
@@ -254,7 +262,10 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
   });
   const { bytesFree = Infinity, inodes, inodesFree, mountPoint } = filesystem ?? {};
   if (bytesFree < LIMITS.diskFreeBytes || (inodes && inodesFree === 0)) {
-    const free = evidence(`free on ${mountPoint}`, `${bytesText(bytesFree)}, ${inodesFree} inodes`);
+    const free = evidence(
+      `free on ${mountPoint}`,
+      `${bytesText(bytesFree)}, ${countOf(inodesFree!, "inode")}`,
+    );
     return { ...found(`the disk with ${datastore} is full`, free, roomText(process)), severity: "critical" };
   }
   if (descriptors !== undefined && descriptors.used >= LIMITS.descriptors * descriptors.limit)

@@ -48,7 +48,7 @@ export function logEvidence({ counts, samples, lines }: LogView, id: string, nam
     `log of ${name}`,
     `${countOf(counts[id] ?? 0, "time")}${last}`,
     undefined,
-    `last ${lines} lines`,
+    `last ${countOf(lines, "line")}`,
   );
 }
 

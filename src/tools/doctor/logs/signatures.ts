@@ -459,7 +459,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-authority": {
-    texts: /signed by unknown authority|unknown certificate authority/,
+    texts: /signed by unknown authority/,
     report: critical(
       "tls.untrusted",
       "a certificate from an unknown CA",
@@ -475,10 +475,15 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-refused": {
-    texts: /bad certificate|didn't provide a certificate/,
+    texts: /didn't provide a certificate/,
+    report: warning("tls.client-cert", "clients without a certificate", "give them a certificate of its CA."),
+  },
+  // An alert comes from the other side of the connection, so it is about the certificate of the program that logs it.
+  "certificate-alert": {
+    texts: /(remote error: tls:|alert) ((bad|expired|revoked|unknown|unsupported) certificate|unknown ca\b)/,
     report: warning(
       "tls.client-cert",
-      "that a certificate is refused",
+      "that the other side of a connection refuses its certificate",
       "read the other side's log for the reason: dates, CA, names or key usage.",
     ),
   },

@@ -1,4 +1,5 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
+import { countOf } from "../../../base/count-of.ts";
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
@@ -255,5 +256,5 @@ function question(
 function described({ name, revision, keys }: Copy): string {
   return revision === undefined
     ? name
-    : `${name} (revision ${revision}${keys === undefined ? "" : `, ${keys} keys`})`;
+    : `${name} (revision ${revision}${keys === undefined ? "" : `, ${countOf(keys, "key")}`})`;
 }

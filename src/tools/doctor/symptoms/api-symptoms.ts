@@ -14,7 +14,7 @@ export function apiSymptoms(observation: Observation): Symptom[] {
   const troubles = [...routeTroubles(observation), ...apiTroubles(observation), ...unlisted(kubernetes)];
   const hasFailed = troubles.some(({ kind }) => kind === "failed");
   return [...(hasFailed || kubernetes === undefined ? [] : unhealthy(kubernetes)), ...troubles].map(
-    (trouble, at) => {
+    ({ isRefusal: _, ...trouble }: Trouble, at) => {
       const owner =
         at === 0 && members.length === 0 && processes === undefined ? ownerOf(trouble, observation) : "";
       return { ...trouble, subject: API_SERVER, summary: trouble.summary + owner };

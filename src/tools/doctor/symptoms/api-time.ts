@@ -34,7 +34,8 @@ const SLOW_FILTER = { count: 3, mean: 0.5 };
 const FAILED_WRITES = { count: 3, share: 0.5 };
 const REJECTED_MIN = 5;
 
-export type Trouble = Omit<Symptom, "subject">;
+/** `isRefusal`: the API server has responded with an error, as opposed to not at all. */
+export type Trouble = Omit<Symptom, "subject"> & { readonly isRefusal?: boolean };
 
 /** The doctor's requests come first. Empty if the API server serves well, or was not reached. */
 export function apiTroubles(observation: Observation): Trouble[] {
@@ -76,11 +77,11 @@ function ofRequest(request: ApiRequest, api: KubernetesView, replicas: Replicas)
     return portions.length === 0
       ? []
       : [slow(`${what} through the API server takes ${secondsText(seconds)}`, portions)];
-  const summary =
-    failure.kind === "silent"
-      ? `${what} through the API server times out after ${secondsText(Math.max(...millis) / 1000)}`
-      : `${what} through the API server fails: ${failure.text}`;
-  return [{ kind: "failed", summary, aspects: aspectsOf(failure.text, portions, api), portions }];
+  const isRefusal = failure.kind !== "silent";
+  const summary = isRefusal
+    ? `${what} through the API server fails: ${failure.text}`
+    : `${what} through the API server times out after ${secondsText(Math.max(...millis) / 1000)}`;
+  return [{ kind: "failed", summary, isRefusal, aspects: aspectsOf(failure.text, portions, api), portions }];
 }
 
 /** The lower median, so that one slow attempt of two does not count. */

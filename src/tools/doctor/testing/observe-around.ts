@@ -81,3 +81,10 @@ export function healthyKubernetes(): KubernetesView {
     webhooks: [],
   };
 }
+
+/** It is valid for a year. */
+export function kubeletCertificate(notAfter: string): NodeView["certificates"][number] {
+  const notBefore = new Date(Date.parse(notAfter) - 365 * 86_400_000).toISOString();
+  const subject = "O=system:nodes, CN=system:node:a";
+  return { subject, issuer: "CN=kubernetes", notBefore, notAfter, names: [], from: "/pki/kubelet.pem" };
+}

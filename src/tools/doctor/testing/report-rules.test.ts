@@ -10,6 +10,11 @@ const WELL: Report = { status: "healthy", verdict: `${command} works.`, attempt,
 const FAULTY: Report = { ...WELL, status: "critical", verdict: "It is full.", findings: [finding] };
 const FAILING: Report = { ...FAULTY, attempt: { ...attempt, outcome: "fails" } };
 
+const beside = (other: Partial<Report["findings"][number]>): Report => ({
+  ...FAULTY,
+  findings: [finding, { ...finding, ...other }],
+});
+
 const BROKEN: Record<keyof typeof RULES, Report> = {
   "a failing request is a fault": { ...FAILING, verdict: "No problem was found. It is full." },
   "a request that was not run proves no health": { ...WELL, attempt: { ...attempt, outcome: "not run" } },
@@ -31,6 +36,25 @@ const BROKEN: Record<keyof typeof RULES, Report> = {
     ...FAULTY,
     findings: [finding, { ...finding, title: "A member does not start", summary: "a runs, but it is full" }],
   },
+  "one thing is counted in the singular": { ...FAULTY, verdict: "It is full. 1 old revisions are kept." },
+  "what happened once is not said to repeat": beside({
+    title: "The leader changes again and again",
+    summary: "the leader changed once",
+  }),
+  "what has happened is not announced": beside({
+    title: "The CA will expire",
+    summary: "it expired a day ago",
+  }),
+  "a summary says more than its title": beside({ title: "A disk is slow", summary: "the disk is slow" }),
+  "only a setting is called a setting": beside({ title: "A setting differs", summary: "b is behind" }),
+  "a TLS alert from the other side is not a refusal by this side": beside({
+    summary: "a refuses a client's certificate",
+    evidence: [{ value: "remote error: tls: bad certificate" }],
+  }),
+  "AWS is not blamed for the client's own path": beside({
+    evidence: [{ value: "connect ENETUNREACH" }],
+    fix: [{ text: "open a support case" }],
+  }),
   "a full database is not nearly full": {
     ...FAULTY,
     findings: ["db.nospace", "db.quota"].map((id) => ({ ...finding, id })),

@@ -60,6 +60,24 @@ function explainedSeconds({ verdict, attempt, symptoms = [] }: Report): number {
   return symptom?.portions.reduce((sum, { seconds }) => sum + seconds, 0) ?? (attempt?.millis ?? 0) / 1000;
 }
 
+/** Everything that the report says in words. */
+function sentencesOf({ verdict, symptoms = [], findings }: Report): string {
+  const texts = findings.flatMap(({ summary, evidence = [], fix }) => [
+    summary,
+    JSON.stringify(evidence),
+    ...fix.map(({ text }) => text),
+  ]);
+  return [verdict, ...symptoms.map(({ summary }) => summary), ...texts].join("\n");
+}
+
+/** "1 revisions" and "1 old revisions", but not "1 member fails", "10.0.0.1 responds" or "1 of 3 members". */
+const ONE_OF_MANY =
+  /(?<![\w.,:/-])1 (?:(?:old|newer|more|log|committed|voting) )?(?:entries|(?:attempt|byte|check|client|connection|day|event|failure|file|hour|inode|key|lease|line|member|minute|object|request|revision|row|sample|seat|second|segment|snapshot|time|watcher|write)s)\b/;
+
+function wordsOf(text: string): string {
+  return text.toLowerCase().replace(/\b(a|an|the)\b|\W/g, "");
+}
+
 /** Each rule returns true if the report obeys it. */
 export const RULES = {
   "a failing request is a fault": (report) =>
@@ -83,6 +101,29 @@ export const RULES = {
   "a member that runs is not said to be down": ({ findings }) =>
     findings.every(
       ({ title = "", summary }) => !/ (runs|responds), but/.test(summary) || !/not start/.test(title),
+    ),
+  "one thing is counted in the singular": (report) => !ONE_OF_MANY.test(sentencesOf(report)),
+  "what happened once is not said to repeat": ({ findings }) =>
+    findings.every(
+      ({ title = "", summary }) =>
+        !/again and again|repeated|\bkeeps\b/.test(title) || !/\bonce\b/.test(summary),
+    ),
+  "what has happened is not announced": ({ findings }) =>
+    findings.every(({ title = "", summary }) => !/will expire$/.test(title) || !/expired/.test(summary)),
+  "a summary says more than its title": ({ findings }) =>
+    findings.every(({ title, summary }) => title === undefined || wordsOf(title) !== wordsOf(summary)),
+  "only a setting is called a setting": ({ findings }) =>
+    findings.every(({ title, summary }) => title !== "A setting differs" || /--[a-z]|quota/.test(summary)),
+  "a TLS alert from the other side is not a refusal by this side": ({ findings }) =>
+    findings.every(
+      ({ summary, evidence }) =>
+        !/refuses a client/.test(summary) || !/remote error: tls/.test(JSON.stringify(evidence ?? [])),
+    ),
+  "AWS is not blamed for the client's own path": ({ findings }) =>
+    findings.every(
+      ({ evidence = [], fix }) =>
+        !/EAI_AGAIN|ENOTFOUND|ENETUNREACH|proxyconnect/.test(JSON.stringify(evidence)) ||
+        !fix.some(({ text = "" }) => text.includes("support case")),
     ),
   "a full database is not nearly full": ({ findings }) =>
     !["db.nospace", "db.quota"].every((id) => findings.some((one) => one.id === id && !one.isPast)),

@@ -39,3 +39,24 @@ function problemOf(path: string, files: MachineFiles): string | undefined {
   if (!files.exists(path)) return "is missing";
   return files.text(path)?.includes("-----END ") === false ? "has no complete PEM block" : undefined;
 }
+
+export const KUBELET_CONF = "/etc/kubernetes/kubelet.conf";
+export const KUBELET_CLIENT = "/var/lib/kubelet/pki/kubelet-client-current.pem";
+/** It exists only with serverTLSBootstrap. The self-signed kubelet.crt expires without any effect, as nobody verifies it. */
+const KUBELET_SERVING = "/var/lib/kubelet/pki/kubelet-server-current.pem";
+
+/** The PEM texts of the kubelet's certificates, which may include their keys. "" if there is none. */
+export function kubeletCertificates(files: MachineFiles) {
+  const config = files.text(KUBELET_CONF) ?? "";
+  const fieldOf = (name: string): string | undefined =>
+    new RegExp(`\\b${name}"?: {1,9}["']?([\\w/+=.-]+)`).exec(config)?.[1];
+  const read = (path: string) => ({ path, pem: files.text(path) ?? "" });
+  const embedded = fieldOf("client-certificate-data");
+  const rotated = read(fieldOf("client-certificate") ?? KUBELET_CLIENT);
+  // A kubelet that rotates its certificate uses the embedded one only until it has stored another.
+  const client =
+    embedded === undefined || rotated.pem !== ""
+      ? rotated
+      : { path: KUBELET_CONF, pem: Buffer.from(embedded, "base64").toString() };
+  return { client, serving: read(KUBELET_SERVING) };
+}

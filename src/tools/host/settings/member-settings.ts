@@ -19,6 +19,17 @@ export type LogSource =
   | { readonly kind: "unit"; readonly name: string }
   | { readonly kind: "static-pod" };
 
+/** A probe of a static pod. */
+export type Probe = {
+  readonly kind: "liveness" | "startup" | "readiness";
+  /** "tcp" only opens a connection. */
+  readonly scheme: string;
+  /** "" for the address of the pod, which is never a loopback address. */
+  readonly host: string;
+  readonly port: number;
+  readonly path: string;
+};
+
 /** An error in the files that configure a member. */
 export type Defect = {
   readonly reason:
@@ -31,8 +42,11 @@ export type Defect = {
     | "program"
     | "masked"
     | "settings"
+    | "probe"
     | "volume";
   readonly text: string;
+  /** The name of the flag that is wrong. */
+  readonly flag?: string;
   /** What to do about it, as an imperative sentence. */
   readonly remedy?: string;
   /** A command that fixes the error. */
@@ -68,7 +82,9 @@ export type MemberSettings = {
   readonly pod?: {
     readonly manifest: string;
     readonly aside: string;
-    readonly livenessPath?: string | undefined;
+    readonly probes?: readonly Probe[];
+    /** The pod has further containers, which a probe may ask. */
+    readonly hasSidecars?: boolean;
   };
   /** The memory limit in the manifest or the unit, in bytes. */
   readonly memoryLimitBytes?: number | undefined;

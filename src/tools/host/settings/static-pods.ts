@@ -7,6 +7,7 @@ import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import { KUBEADM_PKI, keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberFlags } from "./member-settings.ts";
+import { describeProbe, misdirectedAtApiServer, type ProbedContainer, probesOf } from "./probes.ts";
 import { commandArgs } from "./units.ts";
 
 export const KUBEADM_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
@@ -18,11 +19,10 @@ const DIRECTORIES = [dirname(KUBEADM_MANIFEST), dirname(RKE2_MANIFEST)];
 /** Locations to which guides and scripts move a manifest. */
 const ASIDE = [KUBEADM_ASIDE, "/etc/kubernetes/etcd-pod.yaml", "/var/lib/etcd-backup/etcd-pod.yaml"];
 
-type Container = {
+type Container = ProbedContainer & {
   readonly name?: string;
   readonly image?: string;
   readonly resources?: { limits?: { memory?: string } };
-  readonly livenessProbe?: { httpGet?: { path?: string } };
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly env?: readonly { name: string; value?: string }[];
@@ -31,7 +31,7 @@ type Container = {
 type Volume = { readonly name: string; readonly hostPath?: { path: string; type?: string } };
 type Pod = {
   readonly metadata?: { name?: string };
-  readonly spec: { containers: readonly Container[]; volumes?: readonly Volume[] };
+  readonly spec: { containers: readonly Container[]; volumes?: readonly Volume[] | undefined };
 };
 type PodLaunch = Launch & { readonly podName?: string | undefined };
 
@@ -85,6 +85,8 @@ export async function readStaticPod(name: string, files: MachineFiles): Promise<
     for (const [flag, path] of Object.entries(flags))
       if (path.startsWith(KUBEADM_PKI) && /\.(crt|key|pub)\w*$/.test(path) && !path.includes(","))
         defects.push(...keyFileDefects(path, `--${flag} in ${manifest}`, files));
+    if (name === "kube-apiserver" && containers.length === 1)
+      defects.push(...probeDefects(manifest, container, flags));
     return { flags, defects, memoryLimit: container.resources?.limits?.memory };
   });
   const problem = files.syntaxProblem(manifest);
@@ -94,6 +96,18 @@ export async function readStaticPod(name: string, files: MachineFiles): Promise<
     .filter((other) => other !== `${name}.yaml` && other.startsWith(`${name}.`))
     .map((other) => duplicate(join(folder, other), manifest));
   return { manifest, ...read, defects: [...invalid, ...(read?.defects ?? []), ...copies] };
+}
+
+/** A readiness probe that fails does not stop the pod. */
+function probeDefects(manifest: string, container: Container, flags: Flags): Defect[] {
+  const probes = probesOf(container).filter(({ kind }) => kind !== "readiness");
+  return misdirectedAtApiServer(probes, flags)
+    .slice(0, 1)
+    .map((probe) => ({
+      reason: "probe",
+      text: describeProbe(probe, "kube-apiserver"),
+      remedy: `correct the host, port and scheme of the probes in ${manifest}, or --bind-address and --secure-port.`,
+    }));
 }
 
 function duplicate(copy: string, manifest: string): Defect {
@@ -118,14 +132,19 @@ async function launchesIn(source: string, files: MachineFiles): Promise<PodLaunc
   const launches = await files.yaml(source, (pod: Pod | null) => {
     const { containers, volumes } = specOf(pod);
     return containers
-      .flatMap((container) => launchOf(source, container, volumes ?? [], files) ?? [])
+      .flatMap((container) => launchOf(source, container, { containers, volumes }, files) ?? [])
       .map((launch) => ({ ...launch, podName: pod?.metadata?.name }));
   });
   const problem = files.syntaxProblem(source);
   if (problem === undefined || !/\/etcd(-pod)?\.yaml$/.test(source)) return launches ?? [];
   // Even a broken manifest has flags that identify the data directory and the peers.
   const args = files.text(source)?.match(/--[a-z][^\s"']*/g) ?? [];
-  const launch = launchOf(source, { command: ["etcd", "--data-dir=/var/lib/etcd", ...args] }, [], files)!;
+  const launch = launchOf(
+    source,
+    { command: ["etcd", "--data-dir=/var/lib/etcd", ...args] },
+    { containers: [] },
+    files,
+  )!;
   return [
     {
       ...launch,
@@ -154,7 +173,7 @@ function etcdCommand(line: string): string | undefined {
 function launchOf(
   source: string,
   container: Container,
-  volumes: readonly Volume[],
+  { containers, volumes = [] }: Pod["spec"],
   files: MachineFiles,
 ): Launch | undefined {
   const variables = Object.fromEntries(
@@ -189,7 +208,7 @@ function launchOf(
     log: { kind: "static-pod" },
     distribution,
     unit: distribution === "rke2" ? "rke2-server.service" : "kubelet.service",
-    pod: { manifest, aside, livenessPath: container.livenessProbe?.httpGet?.path },
+    pod: { manifest, aside, probes: probesOf(container), hasSidecars: containers.length > 1 },
     image: container.image,
     memoryLimitBytes: quantityBytes(String(container.resources?.limits?.memory)),
     file: { path: source, form: "manifest" },
@@ -234,6 +253,7 @@ function volumeDefects(
     if (/-(dir|file|config)$/.test(flag) && path.startsWith("/") && isMounted === false)
       defects.push({
         reason: "volume",
+        flag,
         text: `--${flag}=${path} is not in any volume of ${source}`,
         remedy: `mount ${path} into the pod, with a hostPath volume and a volumeMount in ${source}, or correct --${flag} there.`,
         ...(flag === "data-dir" &&

@@ -7,20 +7,7 @@ import type { ServiceName } from "../../facts/aws-services.ts";
 import type { Gap } from "../../observation.ts";
 import { MissingSdk, type ReadOperation } from "./aws-reader.ts";
 
-export type AwsCause =
-  | "sdk"
-  | "credentials"
-  | "expired"
-  | "region"
-  | "denied"
-  | "plan"
-  | "throttled"
-  | "network"
-  | "late"
-  | "clock"
-  | "absent"
-  | "service"
-  | "other";
+export type AwsCause = (typeof SIGNS)[number][0] | "sdk" | "other";
 
 /** Causes that make all further calls fail as well. */
 export const PERMANENT_CAUSES: ReadonlySet<AwsCause> = new Set([
@@ -35,7 +22,7 @@ export const PERMANENT_CAUSES: ReadonlySet<AwsCause> = new Set([
 ]);
 
 /** Matches the error's name and message. The first match counts. */
-const SIGNS: readonly (readonly [AwsCause, RegExp])[] = [
+const SIGNS = [
   ["plan", /SubscriptionRequired/],
   ["throttled", /Throttl|TooManyRequests|RequestLimitExceeded|SlowDown|Rate exceeded/i],
   ["clock", /RequestTimeTooSkewed|RequestExpired|Signature (expired|not yet current)/],
@@ -53,7 +40,7 @@ const SIGNS: readonly (readonly [AwsCause, RegExp])[] = [
     /ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EPIPE|socket hang up|certificate/i,
   ],
   ["service", /InternalServer|InternalFailure|ServerException|ServiceUnavailable|ServiceException/],
-];
+] as const;
 
 export function awsCause(error: unknown): AwsCause {
   if (error instanceof MissingSdk) return "sdk";

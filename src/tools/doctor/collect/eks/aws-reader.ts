@@ -128,14 +128,6 @@ export class AwsReader {
   }
 
   #inTime<T>(work: Promise<T>): Promise<T> {
-    const millis = this.#deadline.left();
-    return new Promise((resolve, reject) => {
-      const late = (): void => {
-        const error = new Error("no answer in time");
-        error.name = "TimeoutError";
-        reject(error);
-      };
-      work.then(resolve, reject).finally(ownClock.after(millis, late));
-    });
+    return ownClock.within(this.#deadline.left(), "no answer in time", work);
   }
 }

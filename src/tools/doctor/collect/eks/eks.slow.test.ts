@@ -109,7 +109,7 @@ test("limits, metrics and events lead to their findings", async () => {
 
 const LOGS: EksLogs = {
   minutes: 15,
-  clients: [{ client: "scanner/v1 (list)", requests: 900, seconds: 4000.5 }],
+  clients: [{ client: "scanner/v1 (list)", verb: "list", requests: 900, seconds: 4000.5 }],
   refused: [{ client: "scanner/v1 (pods)", code: 429, requests: 80 }],
   storage: [{ text: "etcdserver request timed out", times: 40 }],
 };

@@ -84,6 +84,7 @@ export async function searchLogs(
     minutes: LOG_MINUTES,
     clients: clients.map(({ userAgent = "?", verb = "?", requests, seconds: took }) => ({
       client: `${userAgent} (${verb})`,
+      verb,
       requests: Number(requests),
       seconds: Number(took),
     })),

@@ -10,6 +10,7 @@ import { errorText } from "../../../../base/error-text.ts";
 import { responseTo } from "../../../../client/transport/http-get.ts";
 import { httpsAgent } from "../../../../client/transport/https-agent.ts";
 import { httpAgent } from "../../../../node/dns/http-agent.ts";
+import { failureOf } from "../../../host/cluster/failure.ts";
 import type { LookupView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import { ownClock, STRETCH_MAX } from "../own-delay.ts";
@@ -163,6 +164,6 @@ function stepOf(error: unknown, step: ApiStep): ApiStep {
   if (/^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ERR_PROXY)$/.test(code)) return "tcp";
   if (/^ERR_(SSL|TLS|OSSL)|^EPROTO$/.test(code)) return "tls";
   // A handshake that stalls or is cut off indicates a busy server or a bad network, not a certificate problem.
-  if (step === "tls" && (code === "ECONNRESET" || errorText(error).startsWith("no response"))) return "http";
+  if (step === "tls" && (code === "ECONNRESET" || failureOf(error).kind === "silent")) return "http";
   return step;
 }

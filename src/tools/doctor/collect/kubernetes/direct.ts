@@ -24,25 +24,29 @@ type Wanted = Pick<DirectView, "url" | "by" | "name">;
  * `local` is this machine's API server. The client certificate is presented, because that reveals no secret and k3s
  * requires it.
  */
-export function askDirectly(
+export async function withDirectRequests(
   observation: Observation,
   local: Program | undefined,
   tls: KubeTls | undefined,
-): Promise<DirectView[]> {
+): Promise<Observation> {
   const wanted = [...ofMachines(observation, local), ...ofName(observation)];
   const distinct = wanted.filter(
     ({ url }, at) => URL.canParse(url) && wanted.findIndex((one) => one.url === url) === at,
   );
   const certificate = tls?.cert && tls.key ? { cert: tls.cert, key: tls.key } : {};
-  return Promise.all(
+  const servers = await Promise.all(
     distinct.slice(0, SERVERS_MAX).map((one) => ask(one, { ...certificate, insecureSkipVerify: true })),
   );
+  return { ...observation, route: { ...observation.route, servers } };
 }
 
 function ofMachines({ kubernetes, members, processes }: Observation, local: Program | undefined): Wanted[] {
-  if (processes === undefined) return [];
   const flags = local?.flags ?? {};
-  const port = Number(flags["secure-port"] ?? flags["https-listen-port"] ?? 6443);
+  // Without a local API server, only a kubeconfig that names a member's machine tells the port.
+  const isNode = members.some(({ endpoint }) => hostOf(endpoint) === hostOf(kubernetes?.server ?? ""));
+  if (processes === undefined && !isNode) return [];
+  const usual = local === undefined && isNode ? new URL(kubernetes!.server).port || 443 : 6443;
+  const port = Number(flags["secure-port"] ?? flags["https-listen-port"] ?? usual);
   const at = (host: string): string => `https://${joinHostPort(host, port)}`;
   const bound = flags["bind-address"] ?? "0.0.0.0";
   const own = ["0.0.0.0", "::"].includes(bound)
@@ -51,7 +55,7 @@ function ofMachines({ kubernetes, members, processes }: Observation, local: Prog
   const hasFailed = kubernetes?.replicas.some(({ reached }) => !reached) === true;
   return [
     ...(local === undefined ? [] : own).map((host): Wanted => ({ url: at(host), by: "local" })),
-    ...Object.entries(kubernetes?.controlPlane ?? {}).map(
+    ...Object.entries((processes && kubernetes?.controlPlane) ?? {}).map(
       ([name, host]): Wanted => ({ url: at(host), by: "node", name }),
     ),
     ...(hasFailed ? members : [])

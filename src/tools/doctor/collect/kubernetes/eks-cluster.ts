@@ -24,6 +24,12 @@ export function eksInKubeconfig({ server, exec }: Access): EksCluster | undefine
   };
 }
 
+/** The name and the region in the value of --eks, which is a name or an ARN. */
+export function eksNamed(text: string): Pick<EksCluster, "name" | "region"> {
+  const [, region = "", name = text] = /^arn:aws[a-z-]*:eks:([a-z\d-]+):\d*:cluster\/(.+)$/.exec(text) ?? [];
+  return { name, region };
+}
+
 function flagOf(args: readonly string[], names: readonly string[]): string {
   for (const name of names) {
     const at = args.indexOf(name);

@@ -35,12 +35,11 @@ export async function collectKubernetes(
   if ("problem" in config) return { gaps: [config.problem] };
   const { access, notes } = config;
   const login = { ...(await (source.login ?? logIn(access, deadline))), resolved: source.resolved };
-  const { server, context, kubectl } = access;
+  const { server, context, kubectl, tls, proxy } = access;
   if ("problem" in login) {
-    const replicas = await lookAnonymously(
-      { server, tls: access.tls, proxy: access.proxy, resolved: source.resolved },
-      deadline,
-      login.problem.why,
+    const views = await lookAnonymously({ server, tls, proxy, resolved: source.resolved }, deadline);
+    const replicas = views.map((one) =>
+      one.reached ? { ...one, failedAt: "auth", error: login.problem.why } : one,
     );
     return { kubernetes: { server, context, kubectl, replicas }, gaps: [...notes, login.problem] };
   }

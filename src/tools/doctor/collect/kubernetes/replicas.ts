@@ -52,18 +52,11 @@ export async function lookAtReplicas(
   return looks.map(({ view }, at) => (metrics[at] === undefined ? view : { ...view, metrics: metrics[at] }));
 }
 
-/**
- * Without valid credentials, only health pages can be read, and only if anonymous requests are allowed.
- * `error` says what is wrong with the credentials.
- */
-export async function lookAnonymously(
-  login: ApiLogin,
-  deadline: Deadline,
-  error: string,
-): Promise<ApiServerView[]> {
+/** Without valid credentials, only health pages can be read, and only if anonymous requests are allowed. */
+export async function lookAnonymously(login: ApiLogin, deadline: Deadline): Promise<ApiServerView[]> {
   const looks = await lookAtHealth(login, deadline);
   for (const { connection } of looks) connection.close();
-  return looks.map(({ view }) => (view.reached ? { ...view, failedAt: "auth", error } : view));
+  return looks.map(({ view }) => view);
 }
 
 function lookAtHealth(login: ApiLogin, deadline: Deadline): Promise<Look[]> {

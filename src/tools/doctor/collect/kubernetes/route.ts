@@ -22,6 +22,7 @@ import { isOtherCluster, type KubeAccess, type KubeSource, readKubeconfig } from
 import { type CollectedKubernetes, collectKubernetes, type Keep, type Login, logIn } from "./kubernetes.ts";
 import type { OwnKubeconfig } from "./own-kubeconfig.ts";
 import { messageOf } from "./refusal.ts";
+import { lookAnonymously } from "./replicas.ts";
 
 const REQUEST_MILLIS = 6000;
 /**
@@ -64,15 +65,10 @@ export function prepare(sources: readonly KubeSource[], timeoutMillis: number): 
 
 async function lookUp(name: string, timeoutMillis: number): Promise<LookupView> {
   const elapsed = ownClock.stopwatch();
-  const result = await new Promise<LookupView["addresses"] | string>((resolve) => {
-    const cancel = ownClock.after(timeoutMillis, () => resolve(`no response within ${timeoutMillis} ms`));
-    void nameResolver
-      .addresses(name)
-      .then((all) => all.map((address) => ({ address, family: isIP(address) })), errorText)
-      .then(resolve)
-      .finally(cancel);
-  });
-  const found = typeof result === "string" ? { addresses: [], error: result } : { addresses: result };
+  const found = await ownClock
+    .within(timeoutMillis, `no response within ${timeoutMillis} ms`, nameResolver.addresses(name))
+    .then((all) => ({ addresses: all.map((address) => ({ address, family: isIP(address) })) }))
+    .catch((error: unknown) => ({ addresses: [], error: errorText(error) }));
   return { name, millis: Math.round(elapsed()), nameServers: getServers(), ...found };
 }
 
@@ -112,6 +108,15 @@ export async function followRoute(
   });
   const found = used === first ? { ...collected, gaps } : await examine(used, undefined, deadline.renewed());
   return { ...found, route, ...(used.access && { access: used.access }) };
+}
+
+/** Examines an API server for which there is no kubeconfig. `ca` is the certificate of its CA. */
+export async function followAnonymously(server: string, ca: Buffer, millis: number): Promise<CollectedRoute> {
+  const proxy = proxyOf({ server, proxy: "" }) || undefined;
+  const resolved = proxy || isIP(hostOf(server)) ? undefined : await lookUp(hostOf(server), millis);
+  const tls = { ...(ca.length > 0 && { ca }), insecureSkipVerify: false };
+  const replicas = await lookAnonymously({ server, tls, resolved }, new Deadline(millis));
+  return { kubernetes: { server, replicas }, route: known<RouteView>({ lookup: resolved, proxy }), gaps: [] };
 }
 
 async function examine(
@@ -223,6 +228,6 @@ function validityOf({ tls }: KubeAccess): Pick<KubeconfigView, "notBefore" | "no
   }
 }
 
-function proxyOf({ server, proxy }: KubeAccess): string {
+function proxyOf({ server, proxy }: Pick<KubeAccess, "server" | "proxy">): string {
   return proxy || proxyFor({ host: hostOf(server), port: Number(new URL(server).port || 443) });
 }

@@ -1,12 +1,13 @@
 // Findings about an API server that is down, is not ready, or fails requests.
-import { sh } from "../../../../base/shell.ts";
 
+import { sh } from "../../../../base/shell.ts";
 import {
   componentLogStep,
   datastoreStep,
   EXAMINE_NODE,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
+import { eksPathSteps } from "../../advice/eks-advice.ts";
 import { doctorStep } from "../../advice/member-commands.ts";
 import { showCertificate } from "../../errors/network-errors.ts";
 import { adviceFor, lookUpError } from "../../errors/table.ts";
@@ -22,6 +23,7 @@ import {
 } from "../../facts/api-view.ts";
 import { faultOf } from "../../facts/process-facts.ts";
 import {
+  brokenOwnPath,
   connectionError,
   failedConnections,
   failingOnlyKubeconfig,
@@ -41,6 +43,9 @@ const NO_READY = "no /readyz of the Kubernetes API server";
 /** Fewer failed requests are too few to compute an error rate. */
 const FAILURES_MIN = 5;
 const TERMINATIONS = "apiserver_request_terminations_total";
+const PRIVATE_ACCESS = {
+  text: "if the cluster's endpoint is private or admits only some addresses, connect through its VPN or VPC.",
+};
 const SERVER_ERRORS = sh`-e '^apiserver_request_total.*code="5' -e ^${TERMINATIONS}`;
 
 export const apiAvailabilityFindings: readonly Finding[] = [
@@ -96,7 +101,8 @@ export const apiAvailabilityFindings: readonly Finding[] = [
 
 function down({ server }: KubernetesView, observation: Observation): Occurrence | undefined {
   const [failed] = failedConnections(observation);
-  if (failed === undefined || observation.route?.lookup?.error !== undefined) return undefined;
+  if (failed === undefined || observation.route?.lookup?.error || brokenOwnPath(observation))
+    return undefined;
   if (failingOnlyKubeconfig(observation)?.failedAt === "file") return undefined;
   const named = namedServer(observation);
   if (isApiReached(observation) && named === undefined) return undefined;
@@ -122,6 +128,12 @@ function down({ server }: KubernetesView, observation: Observation): Occurrence 
   if (unready !== undefined)
     return found(`${server} has no ready API server behind it: ${unready}`, [
       componentLogStep(observation, "kube-apiserver"),
+    ]);
+  // Only eks.unreachable knows from AWS whether the endpoint should be reachable from here.
+  if (observation.target.kind === "eks" && !failed.reached)
+    return found(`no connection to ${server} succeeds: ${error}`, [
+      PRIVATE_ACCESS,
+      ...eksPathSteps(observation),
     ]);
   return found(`the API server ${server} cannot be reached: ${error}`, [
     EXAMINE_NODE,

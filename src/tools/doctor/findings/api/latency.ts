@@ -261,15 +261,15 @@ function slowPart(
     // An etcd that does not respond at all is not slow, and api.etcd-unready reports it.
     const hasFailed = troubles.some(({ kind }) => kind === "failed");
     if (hasFailed && failedEtcdChecks(observation.kubernetes!).length > 0) return [];
-    const felt = troubles.flatMap(({ summary, portions }): Slow[] => {
+    const felt = troubles.flatMap(({ summary, portions, isRefusal }): Slow[] => {
       const seconds = totalSeconds(portions);
       const [etcd, apiserver] = [
         totalSeconds(portions, "etcd") / seconds,
         totalSeconds(portions, "apiserver") / seconds,
       ];
       // If the request has failed, the API server's error says more than the time that it took.
-      const isRefusal = part === "apiserver" && / fails: /.test(summary);
-      return seconds === 0 || isRefusal ? [] : [{ what: summary, seconds, etcd, apiserver }];
+      if (seconds === 0 || (part === "apiserver" && isRefusal)) return [];
+      return [{ what: summary, seconds, etcd, apiserver }];
     });
     const slow = (felt.length > 0 ? felt : missedObjectives(apiMetrics(observation))).find(
       (one) => one[part] > CAUSE_SHARE,

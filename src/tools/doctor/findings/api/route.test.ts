@@ -14,7 +14,7 @@ import type {
 import { ATTEMPTS } from "../../testing/attempts.ts";
 import { repairOf, reportOf, testFinding } from "../../testing/finding-cases.ts";
 import { healthy, withDown, withKubernetes, withNode } from "../../testing/observe.ts";
-import { healthyKubernetes } from "../../testing/observe-around.ts";
+import { healthyKubernetes, kubeletCertificate } from "../../testing/observe-around.ts";
 import { allFindings } from "../all.ts";
 
 const server = "https://api.example:8443";
@@ -74,6 +74,25 @@ const rejected = { failedAt: "auth", error: "Unauthorized" } as const;
 const expired = { ...rejected, notAfter: "2001-01-01T00:00:00.000Z" };
 const cgroup = { memoryBytes: 1 << 28, memoryMax: 0, oomKills: 0, cpuThrottled: 0 };
 const silent = { servers: [{ ...local, state: "silent", error: "no response" }] } as const;
+
+const others = ["b", "c"].map(
+  (name, at): DirectView => ({ ...local, url: `https://10.0.0.${at + 2}:6443`, by: "member", name }),
+);
+const off: DirectView = { ...others[0]!, state: "silent", error: "connect EHOSTUNREACH" };
+const namesB: Observation = {
+  ...node({ servers: [local, off, others[1]!] }),
+  kubernetes: { server: off.url, replicas: [{ ...refused, error: off.error! }] },
+};
+const noRoute = [{ ...refused, error: "connect ENETUNREACH 10.0.0.100:8443" }];
+const noBootstrap = gone(
+  "error",
+  "unable to load bootstrap kubeconfig: stat bootstrap-kubelet.conf: no such file",
+);
+const kubeletExits = withoutApiServer({
+  kubelet: { ...noBootstrap, certificates: { client: kubeletCertificate("2026-01-01T00:00:00.000Z") } },
+  "kube-apiserver": gone("unknown", "shutting down"),
+});
+const probe = { reason: "probe", text: "the liveness probe asks https://10.0.0.1:6443" } as const;
 
 const identity = { user: "kubernetes-admin", groups: ["kubeadm:cluster-admins"] };
 const forbidden = { ...identity, failedAt: "auth", error: 'User "kubernetes-admin" cannot list' } as const;
@@ -177,6 +196,21 @@ const FAULTS: readonly [string, Observation, string, string][] = [
     "process.down",
     "no space",
   ],
+  ["the kubeconfig names a node that is off", namesB, "api.address", "those on this machine and c respond"],
+  ["this machine has no route", node({ servers: [] }, {}, noRoute), "api.address", "has no route"],
+  [
+    "a proxy is dead, and nothing responds without it",
+    node({ proxy: "http://proxy:3128", servers: [] }, {}, [refused]),
+    "api.address",
+    "through the proxy",
+  ],
+  ["the kubelet's certificate has expired", kubeletExits, "process.down", "/pki/kubelet.pem expired"],
+  [
+    "a probe asks where the API server does not listen",
+    withoutApiServer({ "kube-apiserver": { ...gone("unknown", "shutting down"), defects: [probe] } }),
+    "process.down",
+    "stopped by the kubelet: the liveness probe",
+  ],
 ];
 
 for (const [when, observation, id, text] of FAULTS)
@@ -188,12 +222,23 @@ for (const [when, observation, id, text] of FAULTS)
 
 const unmounted = { reason: "volume", text: "/a is not in any volume", remedy: "mount /a." } as const;
 const k3s = (text: string) => withoutApiServer({ "kube-apiserver": { ...gone("error", text), unit: "k3s" } });
+const edited = (secondsAgo: number): Observation => {
+  const modified = new Date(Date.parse(healthy().takenAt) - 1000 * secondsAgo).toISOString();
+  return withoutApiServer({
+    "kube-apiserver": { ...gone("error", "invalid ip format '10.77.0'"), modified },
+  });
+};
 const stale = "/etc/passwd, /var/lib/rancher/k3s/server/tls/service.key newer than datastore";
 // biome-ignore format: a table
 const REPAIRS: readonly [when: string, id: string, Observation, RegExp][] = [
   ["an unknown flag", "process.down", exits("unknown flag: --ab"), /^-: correct --ab in \S+yaml.*\n.*restart kubelet$/],
   ["an unknown error", "process.down", exits("unknown service runtime.v1.RuntimeService"), /^-: (?!.*correct).*\n.*restart kubelet$/],
-  ["a wrong value", "process.down", k3s("invalid node-ip: invalid ip format '10.77.0'"), /^-: correct the setting /],
+  ["a wrong value", "process.down", edited(600), /^-: if the error is about the change to \S+yaml 10 min ago/],
+  ["an error long after the last change", "process.down", edited(1e6), /^-: (?!.*correct).*\n.*restart kubelet$/],
+  ["an error that names another file", "process.down", exits("/etc/kubernetes/a.conf is expired"), /^-: (?!.*correct)/],
+  ["an error that names the settings", "process.down", exits(`cannot parse ${manifest}`), /^-: correct what /],
+  ["the kubelet's certificate", "process.down", kubeletExits, /^-: .*kubeconfig user .*system:node:a .*\n.*restart kubelet\n/],
+  ["a node that is off", "api.address", namesB, /^-: kubectl --server=https:..10.0.0.1:6443 .*\nb: cairn doctor$/],
   ["an unknown image", "process.down", exits("ErrImagePull"), /^-: correct the image in /],
   ["a defect", "process.down", withoutApiServer({ "kube-apiserver": { ...stopped, defects: [unmounted] } }), /^-: mount/],
   ["a taken port", "process.down", k3s("listen tcp :6443: bind: address already in use"), /6443\n.*restart k3s$/],
@@ -224,6 +269,12 @@ const throttled = node({}, { "kube-apiserver": { cgroup: { ...cgroup, cpuThrottl
 testFinding("process.limit", [["if no request notices the limit", throttled, "info"]]);
 
 testFinding("process.down", [["if only the kubelet is stopped", node({}, { kubelet: stopped }), "warning"]]);
+
+test("the default report offers another API server if the kubeconfig's node is off", () => {
+  assert.match(reportOf(withDown(namesB, "b"), { width: 100 }), /--server=https:..10.0.0.1:6443/);
+});
+
+testFinding("tls.expired", [["if process.down reports the kubelet's certificate", kubeletExits, "fine"]]);
 
 testFinding("api.kubeconfig", [
   ["if the user has none", node({ own: { path: "" } }), "warning", "KUBECONFIG="],

@@ -1,6 +1,8 @@
 // Findings about the hops before the API server's own work: the kubeconfig, the name lookup, the shared address and
 // authentication. Each quotes the error of its hop and, if possible, compares it with another path that works.
+
 import { sh } from "../../../../base/shell.ts";
+import { hostOf } from "../../addresses.ts";
 import {
   apiServerSettings,
   certificateNameStep,
@@ -10,6 +12,8 @@ import {
   renewalSteps,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
+import { eksPathSteps, OWN_NETWORK } from "../../advice/eks-advice.ts";
+import { doctorStep } from "../../advice/member-commands.ts";
 import { firewallStep } from "../../advice/network-steps.ts";
 import { deniedUser, lostBinding } from "../../errors/denials.ts";
 import type { Cause } from "../../errors/row.ts";
@@ -17,6 +21,7 @@ import { evidence, loggedError, secondsText } from "../../evidence.ts";
 import { apiMetrics, kubectl } from "../../facts/api-view.ts";
 import { faultOf } from "../../facts/process-facts.ts";
 import {
+  brokenOwnPath,
   connectionError,
   failedConnections,
   failingOnlyKubeconfig,
@@ -65,7 +70,11 @@ export const routeFindings: readonly Finding[] = [
       "kubectl fails or hangs, always or now and then, although an API server responds at its own address.",
     cause: "A load balancer, a virtual IP, a proxy or a firewall on the way is down or misconfigured.",
     check: judged(
-      (observation) => deadAddress(observation) ?? ownAddress(observation) ?? unreliableAddress(observation),
+      (observation) =>
+        ownPath(observation) ??
+        deadAddress(observation) ??
+        ownAddress(observation) ??
+        unreliableAddress(observation),
     ),
   },
   {
@@ -223,7 +232,8 @@ function nameLookup(observation: Observation): Occurrence | undefined {
   const first = nameServers[0] ? ` (${nameServers[0]} is asked first)` : "";
   const silent = { text: `repair the silent name server${first}, or remove it from /etc/resolv.conf.` };
   const text = `add ${name} to DNS or to /etc/hosts, or correct the server in the kubeconfig.`;
-  const unknown = [...serverFlagSteps(observation), { text }];
+  const isEks = observation.target.kind === "eks";
+  const unknown = isEks ? eksPathSteps(observation) : [...serverFlagSteps(observation), { text }];
   return {
     severity: error === undefined ? "warning" : "critical",
     summary:
@@ -245,53 +255,92 @@ export function directEvidence({ url, name, by, error, unready }: DirectView): E
   return evidence(where, error ?? (unready === undefined ? "responds" : `is not ready: ${unready}`));
 }
 
-/** No connection works, although an API server is ready. */
-function deadAddress(observation: Observation): Occurrence | undefined {
+/** No connection leaves this machine, or passes its proxy. */
+function ownPath(observation: Observation): Occurrence | undefined {
+  const hop = brokenOwnPath(observation);
   const { kubernetes, route } = observation;
-  const [failed] = failedConnections(observation);
-  const [ready] = readyServers(observation);
-  const named = namedServer(observation);
-  if (failed === undefined || ready === undefined || isApiReached(observation)) return undefined;
-  if (failed.failedAt === "dns" || (failed.failedAt === "tls" && route?.proxy === undefined))
-    return undefined;
-  const { host, hostname } = new URL(kubernetes!.server);
-  const found = (summary: string, fix: Step[]): Occurrence => ({
+  const isDirectOpen =
+    namedServer(observation)?.state === "responds" ||
+    readyServers(observation).some(({ by }) => by === "address");
+  const isProxy =
+    hop === "proxy" || (route?.proxy !== undefined && isDirectOpen && !isApiReached(observation));
+  // If an API server responds at another address, deadAddress says more.
+  if (!isProxy && (hop !== "route" || readyServers(observation).length > 0)) return undefined;
+  const { hostname } = new URL(kubernetes!.server);
+  const error = connectionError(failedConnections(observation)[0]!);
+  if (!isProxy)
+    return noConnection(observation, `this machine has no route to ${hostname} (${error})`, [
+      { text: "connect this machine to the network, or to the cluster's VPN.", command: sh`ip route` },
+    ]);
+  const bypass = {
+    text: "if the cluster needs no proxy, bypass it for this address, or remove proxy-url from the kubeconfig.",
+    command: sh`export NO_PROXY="$NO_PROXY,${hostname}"`,
+  };
+  const repair = {
+    text: "check that the proxy or tunnel runs, accepts your login, and reaches the API server.",
+  };
+  const direct = isDirectOpen ? ", and the API server responds without it" : "";
+  const summary = `requests through the proxy ${route!.proxy} fail (${error})${direct}`;
+  return noConnection(observation, summary, isDirectOpen ? [bypass] : [repair, bypass]);
+}
+
+function noConnection(observation: Observation, summary: string, fix: Step[]): Occurrence {
+  return {
     severity: "critical",
     summary,
     evidence: addressEvidence(observation),
     fix: [...serverFlagSteps(observation), ...fix],
     verify: kubectl(observation, sh`get --raw /readyz`),
-  });
+  };
+}
+
+/** Every API server's certificate has the name `kubernetes`, but not always its machine's address. */
+function otherServerStep(url: string, observation?: Observation): Step {
+  const words = sh`--server=${url} --tls-server-name=kubernetes get nodes`;
+  const command = observation ? kubectl(observation, words) : sh`kubectl ${[words]}`;
+  return { text: "send the requests to an API server that responds.", command };
+}
+
+/** No connection works, although an API server is ready. */
+function deadAddress(observation: Observation): Occurrence | undefined {
+  const { kubernetes } = observation;
+  const [failed] = failedConnections(observation);
+  const [ready] = readyServers(observation);
+  const named = namedServer(observation);
+  if (failed === undefined || ready === undefined || isApiReached(observation)) return undefined;
+  if (failed.failedAt === "dns" || failed.failedAt === "tls") return undefined;
+  // A server that responds now has started since the connections failed.
+  if (named?.state === "responds") return undefined;
+  const { host, hostname } = new URL(kubernetes!.server);
   const error = connectionError(failed)!;
-  const isDirectOpen =
-    named?.state === "responds" || readyServers(observation).some(({ by }) => by === "address");
-  if (route?.proxy !== undefined && isDirectOpen)
-    return found(
-      `requests through the proxy ${route.proxy} fail (${error}), and the API server responds without it`,
-      [
-        {
-          text: "bypass the proxy for this address, or remove proxy-url from the kubeconfig.",
-          command: sh`export NO_PROXY="$NO_PROXY,${hostname}"`,
-        },
-      ],
-    );
-  // A server that responds now has started since the connections failed. A remote server that does not respond is
-  // reported by api.down.
-  if (named?.state === "responds" || (named !== undefined && named.by !== "local")) return undefined;
-  if (named !== undefined)
-    return found(
+  const meanwhile = otherServerStep(ready.url, observation);
+  if (named?.by === "local" && ready.by === "local")
+    return noConnection(
+      observation,
       `connections to ${host} fail (${error}), although the same API server responds at ${ready.url}`,
       [firewallStep(host), { text: `give this machine the address ${hostname} again, if it has lost it.` }],
     );
+  if (named !== undefined) {
+    const machine = named.name ?? "this machine";
+    const others = [...new Set(readyServers(observation).map(({ name = "this machine" }) => name))];
+    const responds =
+      others.length === 1 ? `the one on ${others[0]} responds` : `those on ${others.join(" and ")} respond`;
+    const summary = `the kubeconfig names only the API server on ${machine}, which does not respond, but ${responds}`;
+    const fix = [meanwhile, ...(named.name === undefined ? [] : [doctorStep(named.name)])];
+    // A report that begins with the node's own fault shows only this title.
+    const title = `Another API server responds: use --server=${ready.url}`;
+    return { ...noConnection(observation, summary, fix), title };
+  }
   const direct = new URL(ready.url);
   const samePort = { text: `use the same port in ${apiServerSettings(observation)} and in the kubeconfigs.` };
   const { summary, fix } =
     direct.hostname === hostname && balancers(observation).length === 0
       ? { summary: `it listens on port ${direct.port} (--secure-port)`, fix: [samePort] }
       : balancerCause(observation, host, error);
-  return found(
+  return noConnection(
+    observation,
     `the address ${host} leads to no API server (${error}), although the one at ${ready.url} responds: ${summary}`,
-    [...fix, { text: `until then, give ${sh`kubectl --server=${ready.url}`} --tls-server-name=kubernetes.` }],
+    [...fix, meanwhile],
   );
 }
 
@@ -300,7 +349,15 @@ function ownAddress(observation: Observation): Occurrence | undefined {
   if (hopOfOwn(observation) !== "address") return undefined;
   const { own, used } = observation.route!;
   const { host } = new URL(own!.server!);
-  const { summary, fix } = balancerCause(observation, host, own!.error!);
+  const machines = Object.entries(observation.kubernetes?.controlPlane ?? {});
+  const node = machines.find(([, address]) => address === hostOf(host))?.[0];
+  const { summary, fix } =
+    node === undefined
+      ? balancerCause(observation, host, own!.error!)
+      : {
+          summary: `it is the address of ${node} alone`,
+          fix: [otherServerStep(used!.server!), doctorStep(node)],
+        };
   return {
     severity: "critical",
     summary: `the address ${host} in ${own!.path} leads to no API server (${own!.error}), although ${used!.server} responds: ${summary}`,
@@ -353,7 +410,7 @@ function unreliableAddress(observation: Observation): Occurrence | undefined {
     summary: `${what}: ${names ? `requests are still sent to ${names}` : "a target of its load balancer is down, or packets are lost"}`,
     evidence: addressEvidence(observation),
     // AWS runs the load balancer of EKS.
-    fix: observation.target.kind === "eks" ? [EXAMINE_NODE] : [{ text }, EXAMINE_NODE],
+    fix: [observation.target.kind === "eks" ? OWN_NETWORK : { text }, EXAMINE_NODE],
     verify: sh`for i in 1 2 3 4 5 6; do ${[kubectl(observation, sh`get --raw /readyz`)]}; done`,
   };
 }
@@ -384,7 +441,9 @@ function rejection(observation: Observation): Occurrence | undefined {
   const why = reason ?? dates[0]?.what;
   const text = used.isAdmin
     ? `set --client-ca-file in ${apiServerSettings(observation)} to the cluster's CA, usually /etc/kubernetes/pki/ca.crt. If it names that CA, replace ${used.path}: \`kubeadm certs renew admin.conf\`.`
-    : "log in again, or get a new kubeconfig from the cluster's administrator.";
+    : observation.target.kind === "eks"
+      ? "log in to AWS again. If `aws sts get-caller-identity` works, ask the cluster's administrator for an access entry for that identity."
+      : "log in again, or get a new kubeconfig from the cluster's administrator.";
   const fix =
     used.isAdmin && (dates.length > 0 || isK3s(observation)) ? renewalSteps(observation) : [{ text }];
   return {

@@ -1,4 +1,5 @@
 // Findings about what the API server stores in etcd and holds in its watch cache.
+import { timesText } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
 
 import { culpritOf } from "../../advice/client-steps.ts";
@@ -134,7 +135,7 @@ export const apiStorageFindings: readonly Finding[] = [
         : { limits: { info: 1 } }),
     })),
     limits: { critical: 1 },
-    summary: (_, count) => `an API server found ${count} times that its cache differs from etcd`,
+    summary: (_, count) => `an API server found ${timesText(Number(count))} that its cache differs from etcd`,
     fix: (_, observation) => [
       restartComponentStep(
         observation,
@@ -176,7 +177,7 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
       subject: resource,
       summary: list
         ? `${resource} cannot be listed: ${list.error}`
-        : `objects of ${resource} could not be decoded, ${count} times`,
+        : `objects of ${resource} could not be decoded, ${timesText(count)}`,
       evidence: [
         count === 0
           ? evidence("error of a list", list!.error!)

@@ -1,7 +1,8 @@
 // Findings about backups: the snapshot files on this machine, and the store of `cairn backup`.
 
+import { countOf } from "../../../../base/count-of.ts";
 import { recordedWords, sh } from "../../../../base/shell.ts";
-import { evidence } from "../../evidence.ts";
+import { evidence, hoursText } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
 import { judged } from "../../judge.ts";
@@ -31,7 +32,9 @@ export const backupFindings: readonly Finding[] = [
         summary: `${first.path} is damaged or incomplete${isNewest ? ", and it is the newest backup" : ""}`,
         evidence: broken
           .slice(0, 5)
-          .map(({ path, bytes }) => evidence(path, `${bytes} bytes, without a valid hash`, "a valid hash")),
+          .map(({ path, bytes }) =>
+            evidence(path, `${countOf(bytes, "byte")}, without a valid hash`, "a valid hash"),
+          ),
         fix: [
           saveStep(observation),
           ...(good && !good.distrust ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
@@ -80,7 +83,7 @@ export const backupFindings: readonly Finding[] = [
       );
     },
     limits: { warning: HOURS_MAX, critical: 2 * HOURS_MAX },
-    unit: ageText,
+    unit: hoursText,
     summary: ({ path }, shown) => `the newest snapshot is ${shown} old: ${path}`,
     fix: (_, observation) => [
       saveStep(observation),
@@ -101,7 +104,7 @@ export const backupFindings: readonly Finding[] = [
       if (newest === undefined || snapshots.some(({ sameDevice }) => !sameDevice)) return undefined;
       return {
         severity: isBackupPlace(observation) ? "warning" : "info",
-        summary: `all ${snapshots.length} snapshots are on the disk of ${observation.node!.dataDirectory}`,
+        summary: `${snapshots.length === 1 ? "the only snapshot is" : `all ${snapshots.length} snapshots are`} on the disk of ${observation.node!.dataDirectory}`,
         evidence: [evidence("newest snapshot", newest.path, "on another machine")],
         fix: [{ text: `copy them to another machine or an object store: ${newest.path}` }],
         verify: sh`df ${newest.path} ${observation.node!.dataDirectory}   # two file systems`,
@@ -120,7 +123,7 @@ export const backupFindings: readonly Finding[] = [
       // The newest restore point of an idle cluster can be old and still have every write.
       const isOld =
         age > HOURS_MAX && !observation.members.some(({ status }) => status?.revision === newest?.revision);
-      const problems = [...alarms, ...(isOld ? [`that is ${ageText(age)} ago`] : [])];
+      const problems = [...alarms, ...(isOld ? [`that is ${hoursText(age)} ago`] : [])];
       const point = newest === null ? "nothing" : `revision ${newest.revision} of ${newest.time}`;
       return {
         severity: newest === null ? "critical" : problems.length > 0 ? "warning" : "info",
@@ -177,8 +180,4 @@ function saveStep(observation: Observation): Step {
 
 function ageHours({ takenAt }: Observation, time: string): number {
   return (Date.parse(takenAt) - Date.parse(time)) / 3_600_000;
-}
-
-function ageText(hours: number): string {
-  return hours < 48 ? `${Math.floor(hours)} hours` : `${Math.floor(hours / 24)} days`;
 }

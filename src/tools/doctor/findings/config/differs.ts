@@ -22,6 +22,8 @@ const RESTART = "Restart each member that you change, one at a time.";
 
 type Property = {
   readonly name: string;
+  /** The title, if the property is not a setting. */
+  readonly title?: string;
   /** Members with the same text agree. Undefined if the member's value is unknown. */
   readonly of: (member: MemberView, all: readonly MemberView[]) => string | undefined;
   /** Rates a difference. Without this function, a difference has the severity info. */
@@ -39,12 +41,14 @@ const PROPERTIES: readonly Property[] = [
   },
   {
     name: "member list",
+    title: "The members disagree about who belongs to the cluster",
     of: memberList,
     judge: () => ({ severity: "critical" }),
     fix: "save a snapshot. A change that was made this second looks the same; if it stays, go to 3.5.26 or newer on every member first, then to 3.6.11 or newer, then to 3.7.",
   },
   {
     name: "version",
+    title: "An upgrade is not finished",
     of: (member, all) =>
       member.status &&
       (all.every((one) => !one.status || releaseOf(one)) ? releaseOf(member) : member.status.version),
@@ -56,12 +60,14 @@ const PROPERTIES: readonly Property[] = [
     fix: "finish the upgrade, one member at a time and the leader last.",
   },
   {
-    name: "CA of the certificate",
+    name: "certificate's issuer",
+    title: "Several CAs are in use",
     of: ({ certificate }) => certificate?.issuer,
     fix: "unless you are changing the CA, issue all certificates from the same one.",
   },
   {
-    name: "size of the database file",
+    name: "database size",
+    title: "A member needs much more space than the others",
     of: ({ status }, all) => {
       const smallest = Math.min(...all.flatMap((one) => one.status?.dbSize ?? []));
       const isLarge = (status?.dbSize ?? 0) > Math.max(FILE_BYTES_MIN, 2 * smallest);
@@ -70,15 +76,16 @@ const PROPERTIES: readonly Property[] = [
     fix: "defragment the members with the larger file, one at a time.",
   },
   {
-    name: "age of the data",
+    name: "applied index",
+    title: "A member is behind the others",
     of: (member, all) =>
       member.status &&
-      (lagOf(member, all) < LAG_ENTRIES_MAX ? "current" : `${lagOf(member, all)} entries behind`),
+      (lagOf(member, all) < LAG_ENTRIES_MAX ? "up to date" : `${lagOf(member, all)} entries behind`),
     fix: "run the doctor again. If that member does not catch up, run it on its machine.",
   },
   ...SHARED_FLAGS.map(
     (flag): Property => ({
-      name: `--${flag}`,
+      name: `flag --${flag}`,
       of: ({ flags }) => flags && (flags[flag] ?? "the default"),
       ...(/heartbeat|election|^max-/.test(flag) && { judge: () => ({ severity: "warning" }) }),
       fix: `give all members the same --${flag}. ${RESTART}`,
@@ -110,7 +117,7 @@ function compare(
   all: readonly MemberView[],
   property: Property,
 ): Occurrence | undefined {
-  const { name, of, judge, fix } = property;
+  const { name, title, of, judge, fix } = property;
   const members = all.filter((member) => of(member, all) !== undefined);
   const groups = [...new Set(members.map((member) => of(member, all)!))].map((value) => ({
     value,
@@ -122,7 +129,8 @@ function compare(
   if (groups.length < 2) return undefined;
   return {
     severity: "info",
-    summary: `the members differ in their ${name}: ${groups.map(({ value, names }) => `${value} on ${names}`).join("; ")}`,
+    title,
+    summary: `the ${name} is ${groups.map(({ value, names }) => `${value} on ${names}`).join("; ")}`,
     evidence: groups.map(({ value, names }) => evidence(`${name} of ${names}`, value, "equal on all")),
     fix: [{ text: fix }],
     verify: sh`cairn doctor --all`,
@@ -180,7 +188,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
   const fault = obstacles.find(({ reason }) => reason === "volume");
   // member.cannot-start reports a member that does not run.
   if (fault === undefined || !answers(observation, on)) return undefined;
-  const isData = /^--(data|wal)-dir/.test(fault.text);
+  const isData = fault.flag === "data-dir" || fault.flag === "wal-dir";
   const text = isData
     ? "let mountPath and hostPath of the data volume name that directory. The host's data is untouched, so restore and grant nothing; what was written to the container is given up."
     : "make the flag, volumeMounts and hostPath agree.";
@@ -188,6 +196,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
   return {
     severity: "critical",
     subject: on,
+    title: "A path is not mounted into the pod",
     summary: `${on} runs ${isData ? "on an empty directory inside its container" : "without a file of the host"}, because ${fault.text}`,
     evidence: [evidence("on the machine", fault.text)],
     fix: [
@@ -213,6 +222,7 @@ function pendingFlags({ memberName, flags, nextFlags = flags, settings }: NodeVi
   return {
     severity: "info",
     subject: memberName,
+    title: "A change of the settings is not in effect yet",
     summary: `${memberName} runs with other flags than ${settings?.path ?? "its settings"} has now: --${changed.join(", --")}`,
     evidence: changed.map((flag) =>
       evidence(`running with --${flag}`, flags[flag] ?? "not set", nextFlags[flag]),

@@ -36,7 +36,7 @@ testFinding("data.directory-lost", [
   ],
   [
     "if the status says so",
-    withStatus(withNode(WELL), "a", { errors: ["files were deleted, moved or replaced"] }),
+    withStatus(withNode(WELL), "a", { errors: ["files of this member were deleted, moved or replaced"] }),
     "critical",
     { subject: "a", text: "cairn member repair-directory" },
   ],

@@ -5,6 +5,7 @@
 import { countOf } from "../../../../base/count-of.ts";
 import { rescueFile } from "../../../../base/rescue-file.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
+import { EFFECTS } from "../../../../member/health/conditions.ts";
 import {
   cairnCommand,
   doctorStep,
@@ -138,7 +139,7 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
   const name = nameOf(member);
   if (member.status === undefined) return `no status of ${name}`;
   const node = nodeOf(observation, name);
-  const error = member.status.errors.find((text) => text.includes("deleted, moved or replaced"));
+  const error = member.status.errors.find((text) => text.includes(EFFECTS.filesLost.summary));
   // etcd does not notice that its files were deleted, and acknowledges writes that will be gone when it exits.
   const deleted = isCairn(member) ? undefined : node?.deletedFile;
   if ((error ?? deleted) === undefined) return undefined;

@@ -1,6 +1,8 @@
 // Findings about the state of an EKS cluster, as AWS reports it: status, health issues, updates and events.
+
+import { countOf } from "../../../../base/count-of.ts";
 import { replaceWords, type Shell, sh } from "../../../../base/shell.ts";
-import { recreateSteps, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
+import { eksPathSteps, recreateSteps, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence } from "../../evidence.ts";
 import { showReadiness } from "../../facts/api-view.ts";
 import { globalRegion } from "../../facts/aws-services.ts";
@@ -18,6 +20,7 @@ import {
   showCluster,
 } from "../../facts/eks-facts.ts";
 import { HEALTH_CODES } from "../../facts/eks-health-codes.ts";
+import { brokenOwnPath } from "../../facts/route-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import type { Judgement } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
@@ -167,7 +170,7 @@ function afterUpdate(updates: readonly EksUpdate[], observation: Observation): J
   const { type = "update", createdAt } = update;
   return {
     severity: "warning",
-    summary: `requests began to fail ${Math.round(secondsAfter(update) / 60)} minutes after the update ${type}`,
+    summary: `requests began to fail ${countOf(Math.round(secondsAfter(update) / 60), "minute")} after the update ${type}`,
     evidence: [
       evidence("update", type, undefined, createdAt),
       evidence("first failed requests", new Date(began * 1000).toISOString(), undefined, "until now"),
@@ -187,35 +190,39 @@ function failingSince(total: EksSeries = [], failed: EksSeries = []): number | u
   return lastGood < 0 || bad.length < MINUTES_LASTING ? undefined : bad[0]![0];
 }
 
+/** Faults of the client's own path and of TLS have their own findings. AWS is asked only if nothing else is left. */
 function unreachable(
   { status, endpoint = "", resourcesVpcConfig = {} }: EksCluster,
   observation: Observation,
 ): Judgement {
-  if (observation.kubernetes === undefined) return "the API server was not examined";
-  if (status !== "ACTIVE" || !isUnreachable(observation)) return undefined;
-  const { failedAt = "connection", error = "no response" } = observation.kubernetes.replicas[0]!;
+  const { kubernetes } = observation;
+  if (kubernetes === undefined) return "the API server was not examined";
+  if (status !== "ACTIVE" || !isUnreachable(observation) || brokenOwnPath(observation)) return undefined;
+  const { failedAt = "connection", error = "no response" } = kubernetes.replicas[0]!;
+  if (failedAt === "tls") return undefined;
   const { publicAccessCidrs: cidrs = [], endpointPublicAccess: isPublic = true } = resourcesVpcConfig;
-  const host = endpoint.replace(/^https:\/\//, "");
-  const access: Step = !isPublic
-    ? { text: "connect from inside the VPC: this cluster has no public endpoint" }
-    : cidrs.length > 0 && !cidrs.includes("0.0.0.0/0")
-      ? {
-          text: `add your public address, which this prints, to the cluster's publicAccessCidrs, unless it is in ${cidrs.join(", ")}`,
-          command: sh`curl -s https://checkip.amazonaws.com`,
-        }
-      : { text: "check the network path to the endpoint", command: sh`curl -kvm 5 https://${host}/livez` };
-  const lookup = {
-    text: `repair this machine's DNS until it resolves ${host}`,
-    command: sh`getent hosts ${host}`,
-  };
-  return withSupportCase(observation, {
+  const found = (summary: string, ...fix: Step[]): Occurrence => ({
     severity: "critical",
-    summary: `AWS reports the cluster as active, but no connection to its API server succeeds (${failedAt})`,
+    summary: `AWS reports the cluster as active, but ${summary}`,
     evidence: [
       evidence("connections", error, "a response"),
       evidence("public access", isPublic ? cidrs.join(", ") || "on" : "off"),
     ],
-    fix: [failedAt === "dns" && isPublic ? lookup : access],
-    verify: sh`curl -km 5 https://${host}/livez && ${[showCluster(observation, "status")]}`,
+    fix,
+    verify: sh`curl -km 5 ${endpoint}/livez && ${[showCluster(observation, "status")]}`,
   });
+  if (!isPublic)
+    return found("it has only a private endpoint, which this machine does not reach", {
+      text: "connect through the VPN or from inside the VPC, and let the cluster's security group admit port 443 from there",
+    });
+  if (cidrs.length > 0 && !cidrs.includes("0.0.0.0/0"))
+    return found("it admits only some addresses, and no connection from here succeeds", {
+      text: `add your public address, which this prints, to the cluster's publicAccessCidrs, unless it is in ${cidrs.join(", ")}`,
+      command: sh`curl -s https://checkip.amazonaws.com`,
+    });
+  const steps = eksPathSteps(observation);
+  return withSupportCase(
+    observation,
+    found(`no connection to its API server succeeds (${failedAt})`, ...steps),
+  );
 }

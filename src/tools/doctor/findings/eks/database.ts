@@ -40,7 +40,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
       const isGrowing = hours <= FULL_SOON_HOURS;
       const severity = grade(use.share, isGrowing ? LIMITS_IF_GROWING : LIMITS);
       if (severity === undefined) return undefined;
-      const soon = isGrowing ? `, and is full in ${Math.ceil(hours)} hours` : "";
+      const soon = isGrowing ? `, and is full in ${countOf(Math.ceil(hours), "hour")}` : "";
       return {
         severity,
         summary: `the database has ${bytesText(use.bytes)} of at most ${bytesText(use.limit)}${soon}`,
@@ -74,7 +74,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
       return {
         severity: "warning",
         summary: `${resource} has the most objects: ${count}`,
-        evidence: most.slice(0, 3).map(([name, total]) => evidence(name, `${total} objects`)),
+        evidence: most.slice(0, 3).map(([name, total]) => evidence(name, `${countOf(total, "object")}`)),
         fix: spaceSteps(observation, resource),
         verify: showObjectCounts(observation),
       };
@@ -91,7 +91,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
       const isFull = errors.some(({ text }) => FULL.test(text));
       if (count < ERRORS_MIN && !isFull) return undefined;
       const found = {
-        summary: `etcd rejected or lost ${count} requests of the API server: ${errors[0]!.text}`,
+        summary: `etcd rejected or lost ${countOf(count, "request")} of the API server: ${errors[0]!.text}`,
         evidence: errors.map(({ text, times }) =>
           evidence(text, countOf(times, "time"), undefined, `over ${minutes} minutes`),
         ),

@@ -1,5 +1,6 @@
 // Goal: each finding about an EKS cluster reports its fault from its threshold on, and names missing data.
 // Method: small changes to a healthy cluster, as AWS describes it.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "../../diagnose.ts";
@@ -9,6 +10,7 @@ import type { Observation } from "../../observation.ts";
 import { WEBHOOK_TIME } from "../../symptoms/api-time.ts";
 import { type FindingCase, findingOf, repairOf, testFinding } from "../../testing/finding-cases.ts";
 import { type EksChanges, healthyEks, replica, withCloudWatch, withEks } from "../../testing/observe-eks.ts";
+import { allFindings } from "../all.ts";
 
 const SEEN = healthyEks();
 const ANSWERS = SEEN.eks!.answers as EksAnswers;
@@ -31,7 +33,7 @@ const offline = (observation: Observation): Observation => ({
 });
 
 function searched(logs: Partial<EksLogs>): Observation {
-  const clients = [{ client: "scanner/v1 (list)", requests: 9, seconds: 90 }];
+  const clients = [{ client: "scanner/v1 (list)", verb: "list", requests: 9, seconds: 90 }];
   return answer({ GetQueryResults: { minutes: 15, clients, refused: [], storage: [], ...logs } });
 }
 
@@ -157,6 +159,12 @@ const CASES: Readonly<Record<string, readonly FindingCase[]>> = {
       "critical",
       "checkip",
     ],
+    [
+      "when only the VPC may connect",
+      offline(cluster({ resourcesVpcConfig: { endpointPublicAccess: false } })),
+      "critical",
+      "private endpoint",
+    ],
   ],
   "eks.log-clients": [
     ["with the heaviest", searched({}), "info", "scanner/v1 (list)"],
@@ -235,3 +243,27 @@ test("the data of a lost cluster is saved first", () => {
   const steps = repairOf("eks.health", cluster({ health: { issues: [{ code: "VpcNotFound" }] } }));
   assert.match(steps, /^-: for r in \$\(kubectl api-resources.*kubectl get pv.*create-case.*a new cluster/s);
 });
+
+const lookup = { name: "a.eks.amazonaws.com", millis: 5, addresses: [], nameServers: [], error: "EAI_AGAIN" };
+const OWN_FAULTS = [
+  ["DNS", "api.name-lookup", { lookup }, "dns", "EAI_AGAIN"],
+  ["route", "api.address", {}, "tcp", "connect ENETUNREACH"],
+  ["proxy", "api.address", { proxy: "http://proxy:3128" }, "tcp", "proxyconnect tcp: ECONNREFUSED"],
+  ["CA", "api.down", {}, "tls", "x509: certificate signed by unknown authority"],
+] as const;
+for (const [part, id, route, failedAt, error] of OWN_FAULTS)
+  test(`AWS is not blamed for the client's ${part}, whether or not AWS responds`, () => {
+    const kubernetes = {
+      server: "https://a.eks.amazonaws.com",
+      replicas: [{ reached: false, failedAt, error, http: {} }],
+    };
+    const { eks: _, ...withoutAws } = SEEN;
+    for (const seen of [SEEN, withoutAws]) {
+      const { problems } = diagnose({ ...seen, kubernetes, route }, allFindings());
+      assert.equal(problems[0]?.finding.id, id);
+      assert.doesNotMatch(
+        JSON.stringify(problems.map(({ occurrence }) => occurrence.fix)),
+        /support|load balancer/,
+      );
+    }
+  });

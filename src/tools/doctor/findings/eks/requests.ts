@@ -1,4 +1,5 @@
 // Findings about the requests to an EKS cluster's API server, from CloudWatch's metrics and the audit log.
+import { countOf } from "../../../../base/count-of.ts";
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
@@ -152,10 +153,10 @@ export const eksRequestFindings: readonly Finding[] = [
       if (clients.length === 0) return undefined;
       const span = `over ${minutes} minutes`;
       const busiest = clients.map(({ client, requests, seconds }) =>
-        evidence(client, `${secondsText(seconds)} in ${requests} requests`, undefined, span),
+        evidence(client, `${secondsText(seconds)} in ${countOf(requests, "request")}`, undefined, span),
       );
       const rejected = refused.map(({ client, code, requests }) =>
-        evidence(`${client}, with HTTP ${code}`, `${requests} requests`, "0", span),
+        evidence(`${client}, with HTTP ${code}`, countOf(requests, "request"), "0", span),
       );
       return {
         severity: "info",

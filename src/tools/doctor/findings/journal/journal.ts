@@ -1,4 +1,5 @@
 // Findings about replicas on PostgreSQL: a database that fails or is slow, and replicas that are absent or behind.
+import { countOf } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
 import { RECOVER_STEPS } from "../../advice/journal-steps.ts";
 import { logStep, showMetric, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
@@ -138,7 +139,7 @@ export const journalFindings: readonly Finding[] = [
     },
     // A busy leader appends this many rows in about a second.
     limits: { warning: 1000 },
-    summary: ({ subject, now }) => `${subject} is ${now} rows behind the journal`,
+    summary: ({ subject, now }) => `${subject} is ${countOf(now, "row")} behind the journal`,
     fix: ({ subject }, observation) => [
       { text: `send clients to other replicas, and check the CPU and the disk of ${subject}.` },
       logStep(observation, subject),

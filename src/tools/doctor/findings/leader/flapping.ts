@@ -27,7 +27,13 @@ export const leaderFlapping = threshold({
       const restarts = observation.members.filter(
         (member) => (uptimeSeconds(observation, member) ?? seconds) < seconds,
       ).length;
-      return { value: count - restarts, count, span, detail: String(count) };
+      return {
+        value: count - restarts,
+        count,
+        span,
+        detail: String(count),
+        title: count < 2 ? "There was an election" : undefined,
+      };
     });
     return [counts.sort((a, b) => b.value - a.value)[0] ?? "no metrics or log of any member"];
   },

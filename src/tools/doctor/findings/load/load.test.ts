@@ -1,5 +1,6 @@
 // Goal: findings about load, CPU and memory report their faults, and nothing else. Method: a table of
 // small observations.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Severity } from "../../finding.ts";
@@ -8,6 +9,7 @@ import { type FindingCase, occurrencesOf, testFinding } from "../../testing/find
 import {
   healthy,
   withApiMetrics,
+  withDown,
   withMember,
   withMetrics,
   withNode,
@@ -181,7 +183,23 @@ testFinding("events.flood", [
   ["without an API server", WELL, "missing"],
 ]);
 
+const probed = (restarts: number, kind: "liveness" | "readiness", isOld = false): Observation => {
+  const misdirected = [{ kind, url: "http://127.0.0.1:2381", endpoints: ["http://10.0.0.1:2381"] }];
+  return withNode(isOld ? WELL : withDown(WELL, "a"), {
+    isRunning: true,
+    container: { restarts, livenessPath: "/livez", misdirected },
+  });
+};
 testFinding("probe.kills", [
+  [
+    "if it asks the wrong address",
+    probed(3, "liveness"),
+    "critical",
+    "restarted a 3 times: the liveness probe",
+  ],
+  ["if it has run for long all the same", probed(3, "liveness", true), "fine"],
+  ["if that has not stopped it yet", probed(0, "liveness"), "warning", "asks http://127.0.0.1:2381"],
+  ["if only the readiness probe does", probed(3, "readiness"), "warning", "listens at http://10.0.0.1:2381"],
   ["with /livez", container(9, "/livez"), "fine"],
   ["with /health", justStarted(container(9, "/health?serializable=true")), "critical"],
   ["days after the last restart", container(9, "/health"), "info"],

@@ -1,8 +1,9 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
+import { timesText } from "../../../../base/count-of.ts";
 import { RESCUE_DIRECTORY, rescueFile } from "../../../../base/rescue-file.ts";
 import { sh } from "../../../../base/shell.ts";
-
 import { describeCondition } from "../../../host/cluster/health.ts";
+import { describeProbe, type MisdirectedProbe } from "../../../host/settings/probes.ts";
 import {
   cairnCommand,
   examineStep,
@@ -20,9 +21,9 @@ import { bytesText, evidence, overReadings, percentText, secondsText } from "../
 import { cluster, etcdctl, impairmentsOf, nameOf } from "../../facts/cluster-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
-import { hasLostData } from "../../facts/node-facts.ts";
+import { hasLostData, isKilledByProbe } from "../../facts/node-facts.ts";
 import { isOutOfMemory } from "../../facts/space-facts.ts";
-import type { Finding, Step } from "../../finding.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
 import {
   eachMember,
   grade,
@@ -50,6 +51,7 @@ const DMESG: Step = {
 /** With this many restarts or stalls, a finding is critical. */
 const MANY = 3;
 const SETTLED_SECONDS = 45;
+const PROBED_SECONDS = 900;
 const REBOOT = "If that fails, reboot with the kernel parameter fsck.mode=force.";
 const HIGHER_LIMIT =
   "raise or remove the memory limit of the member: `resources.limits.memory` in its manifest, or `MemoryMax=` in its unit.";
@@ -64,10 +66,18 @@ export const machineFindings: readonly Finding[] = [
     id: "probe.kills",
     title: "A probe restarts a healthy member",
     symptom: "The restart count of the etcd pod grows, especially when the cluster has other trouble.",
-    cause: "The liveness probe uses /health, which fails during an alarm or while there is no leader.",
-    check: onNode((observation, { container, memberName: name }) => {
+    cause:
+      "A probe asks an address at which the member does not listen, or uses /health, which fails during an alarm or while there is no leader.",
+    check: onNode((observation, node) => {
+      const { container, memberName: name } = node;
       if (container === undefined) return "no member's container: run the doctor on a control-plane node";
       const { restarts, livenessPath } = container;
+      // If the kubelet has let the member run for this long, its probes reach it in some other way.
+      const here = memberHere(observation);
+      const isSpared = here !== undefined && (uptimeSeconds(observation, here) ?? 0) > PROBED_SECONDS;
+      const misdirected =
+        container.misdirected?.filter(({ kind }) => !isSpared || kind === "readiness") ?? [];
+      if (misdirected.length > 0) return misdirectedProbes(observation, node, misdirected);
       if (!livenessPath.startsWith("/health")) return undefined;
       return {
         severity: restarts >= MANY && !hasSettled(observation) ? "critical" : "info",
@@ -114,7 +124,7 @@ export const machineFindings: readonly Finding[] = [
         title: oomKills > 0 ? undefined : "The member is near its memory limit",
         summary:
           oomKills > 0
-            ? `${name} was killed ${oomKills === 1 ? "once" : `${oomKills} times`} because it ran out of memory`
+            ? `${name} was killed ${timesText(oomKills)} because it ran out of memory`
             : `${name} uses ${percentText(share)} of its memory limit`,
         evidence: [
           evidence("OOM kills", `${oomKills}`, "0", "since its cgroup was created"),
@@ -283,6 +293,27 @@ function hasSettled(observation: Observation): boolean {
   return member?.readMillis !== undefined && (uptimeSeconds(observation, member) ?? 0) > SETTLED_SECONDS;
 }
 
+function misdirectedProbes(
+  observation: Observation,
+  node: NodeView,
+  probes: readonly MisdirectedProbe[],
+): Occurrence {
+  const { memberName: name, container, settings } = node;
+  const isKilled = isKilledByProbe(node) && probes[0]!.kind !== "readiness";
+  const restarts = `the kubelet has restarted ${name} ${timesText(container!.restarts)}: `;
+  const text = `in ${settings?.path ?? "its manifest"}, correct the host, port and scheme of the probes, or add a plain HTTP address for them to --listen-metrics-urls. The kubelet then starts the pod again.`;
+  return {
+    severity: isKilled ? "critical" : "warning",
+    isForecast: !isKilled,
+    subject: name,
+    title: isKilled ? undefined : "A probe cannot reach the member",
+    summary: (isKilled ? restarts : "") + describeProbe(probes[0]!, name),
+    evidence: probes.map(({ kind, url }) => evidence(`${kind} probe`, url)),
+    fix: [{ text, on: name }],
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
+  };
+}
+
 function onNode(judge: (observation: Observation, node: NodeView) => Judgement): Finding["check"] {
   return judged((seen) =>
     seen.node ? judge(seen, seen.node) : "no member's machine: run the doctor on one",
@@ -319,10 +350,12 @@ function degradation(observation: Observation, member: MemberView): Judgement {
   const what = resources.map((resource) =>
     resource === "disk" ? "a much slower disk" : "much less CPU time",
   );
+  const { counting, quorum } = cluster(observation);
+  const isNeeded = counting.filter((one) => one !== member).length < quorum;
   return {
     severity: "warning",
     subject: name,
-    summary: `${name} has ${what.join(" and ")} than the others, so the cluster does not wait for it`,
+    summary: `${name} has ${what.join(" and ")} than the others, ${isNeeded ? "and the quorum needs it" : "so the cluster does not wait for it"}`,
     evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
       { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },
@@ -345,7 +378,7 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
   return {
     severity: stalled > 0 || count! >= MANY ? "critical" : "warning",
     subject: name,
-    summary: `the disk of ${name} ${stalled > 0 ? `has not finished a write for ${secondsText(stalled)}` : `stalled for more than a second, ${count === 1 ? "once" : `${count} times`}`}`,
+    summary: `the disk of ${name} ${stalled > 0 ? `has not finished a write for ${secondsText(stalled)}` : `stalled for more than a second, ${timesText(count!)}`}`,
     evidence: [
       stalled > 0
         ? evidence("unfinished write", secondsText(stalled), "none")

@@ -1,9 +1,11 @@
 // Goal: findings about quorum and membership report their faults, and nothing else. Method: a table of small
 // observations.
 
+import assert from "node:assert/strict";
+import { test } from "node:test";
 import type { Listed } from "../../../host/cluster/peer.ts";
 import type { Observation } from "../../observation.ts";
-import { testFinding } from "../../testing/finding-cases.ts";
+import { occurrencesOf, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -187,3 +189,15 @@ testFinding("learner.behind", [
   ["with most of a long log", withStatus(LEARNER, "c", { raftIndex: 570_000 }), "warning"],
   ["without a leader", withDown(LEARNER, "b"), "missing"],
 ]);
+
+test("a member that answers, but is far behind, leaves no spare", () => {
+  const behind = withStatus(healthy(), "c", { raftAppliedIndex: 1 });
+  const still = withMetrics(behind, "c", { etcd_server_proposals_applied_total: 1 });
+  assert.match(occurrencesOf("quorum.no-spare", still)[0]!.summary, /^2 of 3 members count/);
+});
+
+test("a degraded member is spared only while the others are a quorum", () => {
+  const slow = withMetrics(healthy("cairn"), "b", { 'cairn_member_degraded{resource="disk"}': 1 });
+  assert.match(occurrencesOf("member.degraded", slow)[0]!.summary, /does not wait for it/);
+  assert.match(occurrencesOf("member.degraded", withDown(slow, "c"))[0]!.summary, /the quorum needs it/);
+});

@@ -8,7 +8,7 @@ import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-comm
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { isJournal } from "../../facts/journal-facts.ts";
-import { candidatesOf, nodesOf } from "../../facts/node-facts.ts";
+import { candidatesOf, isKilledByProbe, nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, logHit, memberHere, NO_LOG } from "../../judge.ts";
@@ -176,6 +176,7 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
     reportsOf(node.log!).length > 0;
   if (
     kind === "journal" ||
+    ((isSymptom || fault.reason === "probe") && isKilledByProbe(node)) ||
     isExplained ||
     isSymptom !== (wanted === "symptom") ||
     logHit(observation, signature)?.count

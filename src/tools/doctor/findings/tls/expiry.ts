@@ -2,8 +2,9 @@
 
 import { dirname, parse } from "node:path";
 import { sh } from "../../../../base/shell.ts";
+import { kubeletRenewalSteps } from "../../advice/control-plane-steps.ts";
 import { restartStep } from "../../advice/member-commands.ts";
-import { evidence } from "../../evidence.ts";
+import { evidence, hoursText } from "../../evidence.ts";
 import {
   daysLeft,
   daysText,
@@ -15,12 +16,15 @@ import {
   showCertificate,
 } from "../../facts/certificate-facts.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
+import { faultOf } from "../../facts/process-facts.ts";
 import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
 import { grade, judged } from "../../judge.ts";
 import type { CertificateView, Observation } from "../../observation.ts";
 
 /** The days left for each severity. They shrink in proportion for a certificate with less than the usual lifetime. */
 const LEAF = { info: 30, warning: 14, critical: 3, lifetime: 90 };
+/** The kubelet renews its own certificates when 10 to 30 % of their lifetime is left. */
+const KUBELET = { ...LEAF, lifetime: 365 };
 const CA = { info: 730, warning: 365, critical: 30, lifetime: 1825 };
 
 const COPY_ADMIN_CONF = {
@@ -37,9 +41,9 @@ export const expiryFindings: readonly Finding[] = [
     cause: "The certificates were not renewed. Those of kubeadm are valid for a year.",
     check: judged((observation) => {
       const all = certificatesIn(observation);
-      if (all.length === 0) return noCertificates(observation);
       const bad = all.filter(({ certificate }) => severityFor(observation, certificate) !== undefined);
-      return bad.length === 0 ? undefined : expiry(observation, bad);
+      const members = bad.length === 0 ? undefined : expiry(observation, bad);
+      return [all.length === 0 ? noCertificates(observation) : members, ...ofKubelet(observation)];
     }),
   },
   {
@@ -61,6 +65,7 @@ export const expiryFindings: readonly Finding[] = [
       return {
         severity,
         isForecast: daysLeft(observation, soonest) >= 0,
+        title: daysLeft(observation, soonest) < 0 ? "The CA has expired" : undefined,
         summary: `the CA ${soonest.subject}: ${left}`,
         evidence: [evidence(soonest.from, left, "at least 2 years left")],
         fix: rotation(observation, node.memberName, soonest.from),
@@ -70,8 +75,43 @@ export const expiryFindings: readonly Finding[] = [
   },
 ];
 
-function severityFor(observation: Observation, certificate: CertificateView): Severity | undefined {
-  const { lifetime, ...limits } = isCa(certificate) ? CA : LEAF;
+/** process.down reports a kubelet that has exited because of its certificate. */
+function ofKubelet(observation: Observation): Occurrence[] {
+  const kubelet = observation.processes?.find(({ certificates }) => certificates !== undefined);
+  if (kubelet === undefined || faultOf(observation, kubelet)?.kind === "credentials") return [];
+  return Object.entries(kubelet.certificates!).flatMap(([use, certificate]) => {
+    const [severity, left] = [
+      severityFor(observation, certificate, KUBELET),
+      daysLeft(observation, certificate),
+    ];
+    if (severity === undefined) return [];
+    const [isClient, hasExpired] = [use === "client", left < 0];
+    const effect = isClient
+      ? "the node cannot report to the API server"
+      : "kubectl logs and exec fail for its pods";
+    const approve = {
+      text: "approve the kubelet's pending request with `kubectl certificate approve NAME`. If there is none, read the kubelet's log.",
+      command: sh`kubectl get csr`,
+    };
+    return {
+      severity: isClient || severity === "info" ? severity : "warning",
+      isForecast: !hasExpired,
+      subject: kubelet.name,
+      title: "A certificate was not rotated",
+      summary: `the kubelet's ${use} certificate ${hasExpired ? `${daysText(left)}, so ${effect}` : `has ${daysText(left)}`}`,
+      evidence: [evidence(certificate.from, `valid until ${certificate.notAfter}`)],
+      fix: isClient && hasExpired ? kubeletRenewalSteps(observation, kubelet) : [approve],
+      verify: sh`cairn doctor`,
+    };
+  });
+}
+
+function severityFor(
+  observation: Observation,
+  certificate: CertificateView,
+  leaf = LEAF,
+): Severity | undefined {
+  const { lifetime, ...limits } = isCa(certificate) ? CA : leaf;
   return grade(
     daysLeft(observation, certificate) / Math.min(1, lifetimeDays(certificate) / lifetime),
     limits,
@@ -86,7 +126,7 @@ function expiry(observation: Observation, bad: readonly Owned[]): Occurrence {
     severity: severityFor(observation, worst)!,
     isForecast: left >= 0,
     ...(owners.length === 1 ? { subject: owners[0]! } : {}),
-    summary: `certificates ${left < 0 ? "have expired" : `expire in ${daysText(left).replace(" left", "")}`}: ${owners.join(", ")}`,
+    summary: `certificates ${left < 0 ? "have expired" : `expire in ${hoursText(24 * left)}`}: ${owners.join(", ")}`,
     evidence: bad.map(({ owner, certificate }) =>
       evidence(
         `certificate of ${owner} (${certificate.from})`,

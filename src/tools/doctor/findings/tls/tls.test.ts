@@ -1,5 +1,6 @@
 // Goal: findings about certificates and access report their faults, and nothing else. Method: a table of
 // small observations.
+
 import type { CertificateView, Observation } from "../../observation.ts";
 import { testFinding } from "../../testing/finding-cases.ts";
 import {
@@ -11,6 +12,7 @@ import {
   withMetrics,
   withNode,
 } from "../../testing/observe.ts";
+import { kubeletCertificate } from "../../testing/observe-around.ts";
 
 const WELL = healthy();
 const PLAIN = withMember(WELL, "all", { certificate: undefined, wantsUser: false });
@@ -102,6 +104,12 @@ testFinding("tls.ca-not-loaded", [
 
 testFinding("tls.client-cert", [
   ["when ours is let in", withMember(WELL, "all", { access: { withoutCertificate: "refused" } }), "fine"],
+  [
+    "when a client refuses the member all the time",
+    withLog(WELL, { "certificate-alert": 400 }),
+    "warning",
+    "refuses the certificate of a",
+  ],
   ["when another is refused all the time", withLog(WELL, { "certificate-refused": 400 }), "warning"],
   ["when nobody was asked", WELL, "missing"],
 ]);
@@ -128,4 +136,21 @@ testFinding("auth.denied", [
     { subject: "b" },
   ],
   ["without metrics", withMember(WELL, "all", { metrics: undefined }), "missing"],
+]);
+
+const kubelet = { name: "kubelet", role: "kubelet", settings: "", defects: [], state: "running" } as const;
+const kubeletUntil = (client: string, serving = "2027-10-01") => {
+  const certificates = { client: kubeletCertificate(client), serving: kubeletCertificate(serving) };
+  return { ...WELL, processes: [{ ...kubelet, certificates }] };
+};
+testFinding("tls.expired", [
+  [
+    "if the kubelet runs on an expired certificate",
+    kubeletUntil("2026-01-01"),
+    "critical",
+    "kubeconfig user",
+  ],
+  ["if its serving certificate has expired", kubeletUntil("2027-10-01", "2026-01-01"), "warning", "get csr"],
+  ["if its rotation is overdue", kubeletUntil("2026-12-30"), "warning", "days left"],
+  ["if its rotation is not due yet", kubeletUntil("2027-02-01"), "fine"],
 ]);

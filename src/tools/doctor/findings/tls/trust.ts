@@ -31,6 +31,18 @@ const UNKNOWN_CA = /unknown (certificate )?authority|unable to verify|self.signe
 const WRONG_NAME = /certificate is valid for|doesn't contain any IP SANs|not valid for any names/;
 /** Load balancers' health checks, port scans and the doctor itself also connect without a certificate. */
 const REFUSALS_MIN = 60;
+const REFUSALS = [
+  {
+    signature: "certificate-refused",
+    says: (name: string) => `${name} repeatedly refuses a client that presents no certificate`,
+    text: "give the client whose address the log names a certificate of this member's CA.",
+  },
+  {
+    signature: "certificate-alert",
+    says: (name: string) => `a client or peer repeatedly refuses the certificate of ${name}`,
+    text: "give the caller whose address the log names this member's CA, and let it use a name that the certificate has.",
+  },
+];
 /** These paths are fixed, because root must not sign a file that a member's flags have chosen. */
 const KUBEADM_PKI = "/etc/kubernetes/pki/etcd";
 const RENEW_KUBEADM = sh`cairn cert renew ${KUBEADM_PKI}/server.crt ${KUBEADM_PKI}/peer.crt`;
@@ -63,9 +75,10 @@ export const trustFindings: readonly Finding[] = [
   },
   {
     id: "tls.client-cert",
-    title: "A member refuses its clients' certificate",
+    title: "A TLS handshake fails over a certificate",
     symptom: "`remote error: tls: bad certificate`, or the connection is reset.",
-    cause: "The client has no certificate, or one of another CA: a wrong file in the API server or a tool.",
+    cause:
+      "The client has no certificate or one of another CA, or it does not trust the member's: a wrong file in the API server or a tool.",
     check: judged(refusedClients),
   },
   {
@@ -210,14 +223,16 @@ function refusedClients(observation: Observation): Judgement {
       verify,
     };
   }
-  const hit = logHit(observation, "certificate-refused");
+  const hits = REFUSALS.map((row) => ({ ...row, hit: logHit(observation, row.signature) }));
+  const { hit, says, text } = hits.find((one) => (one.hit?.count ?? 0) >= REFUSALS_MIN) ?? hits[0]!;
   if (hit !== undefined && hit.count >= REFUSALS_MIN) {
+    const summary = says(hit.name);
     return {
       severity: "warning",
       subject: hit.name,
-      summary: `${hit.name} refuses a client's certificate repeatedly`,
+      summary,
       evidence: [hit.evidence],
-      fix: [{ text: "give the client whose address the log names a certificate of this member's CA." }],
+      fix: [{ text }],
       verify,
     };
   }
