@@ -157,6 +157,8 @@ test("snapshots with an invalid, truncated or oversized message or a corrupt bod
   assert.equal(member.metric(`etcd_network_snapshot_receive_success{From="a"}`), "1");
   assert.equal(member.metric(`etcd_network_snapshot_receive_failures{From="a"}`), "2");
   assert.equal(member.metric(`etcd_network_snapshot_receive_inflights_total{From="a"}`), "0");
+  await post(snapshot, "huge");
+  assert.equal(member.metric("cairn_snapshots_without_space_total"), "1");
   member.removed.add(memberId(0xan));
   const removed = "failed to process raft message (cannot process message from removed member)\n";
   checks(await post(snapshot), 500, removed);

@@ -123,6 +123,11 @@ export class PeerMetrics {
     return this.#snapshots("receive", { From: this.#label(from) });
   }
 
+  snapshotDidNotFit(): void {
+    const help = "Snapshots of the leader that were refused because the disk had no space for them.";
+    this.#metrics.counter("cairn_snapshots_without_space_total", help, {}).add(1);
+  }
+
   #label(from: string): string {
     const isRemoved = /^[0-9a-f]{1,16}$/.test(from) && this.#isRemoved(memberId(BigInt(`0x${from}`)));
     if (!isRemoved && this.#senders.size < SENDERS_MAX) this.#senders.add(from);

@@ -267,6 +267,7 @@ export class SnapshotReceiver {
       const text = errorText(error);
       logger.warn("failed to save incoming database snapshot", { ...fields, error: text });
       series.failed.add(1);
+      if (/no space left|ENOSPC/.test(text)) metrics.snapshotDidNotFit();
       return { status: 500, text: `failed to save KV snapshot (${text})` };
     }
     const millis = performance.now() - started;

@@ -157,6 +157,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     }
     const whole = Buffer.concat(chunks);
     if (whole.toString("latin1").startsWith("corrupt")) throw new Error("snapshot is corrupt");
+    if (whole.toString("latin1").startsWith("huge")) throw new Error("no space left on the device");
     this.snapshots.push({ message, body: whole });
     this.event("snapshot", {});
   }
