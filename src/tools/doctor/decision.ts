@@ -1,12 +1,13 @@
 // The first sentences of a report, and the status behind the exit code. A cluster must never count as healthy if it has
 // a symptom, if its members were not seen, or if the user's request fails or was not tried.
 import type { Attempt } from "./attempt.ts";
+import type { Chains, Explanation, Problem } from "./causes/chains.ts";
+import { isFault } from "./causes/links.ts";
 import { isChosen, requestText } from "./complaint.ts";
-import { nameOf } from "./facts/cluster-facts.ts";
+import { nameOf, namesIn } from "./facts/cluster-facts.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { sqlDatastore } from "./facts/route-facts.ts";
 import type { Observation } from "./observation.ts";
-import { isMeasurement, type Problem } from "./order.ts";
 import { portionLabel } from "./report/bars.ts";
 import { sentence, warningOf } from "./report/text.ts";
 import type { Scene } from "./symptoms/effects.ts";
@@ -14,18 +15,26 @@ import type { Symptom } from "./symptoms/symptom.ts";
 
 /** "unknown": no fault was found, but too little was seen to rule one out. */
 export type Status = "healthy" | "warning" | "critical" | "unknown";
-export type Conclusion = { readonly status: Status; readonly verdict: string };
+export type Conclusion = {
+  readonly status: Status;
+  readonly verdict: string;
+  /** There is a symptom, and no finding explains it. */
+  readonly isUnexplained?: boolean;
+};
 
 const INCOMPLETE = "This report is incomplete: the doctor ran out of time.";
+/** Further causes are listed below the first entry. */
+const CAUSES_MAX = 3;
 
-/** `problems` are in the order of the report, followed by the advisories that count. */
-export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
+/** The problems of `chains` are followed by the advisories that count. */
+export function decide({ problems, explanations }: Chains, scene: Scene): Conclusion {
   const { observation, symptoms, complaint } = scene;
-  const faults = problems.filter(({ occurrence }) => occurrence.severity !== "info");
+  const faults = problems.filter(isFault);
+  const load = problems.find(({ isLatent }) => isLatent)?.occurrence.summary;
   const conclusion =
     faults.length === 0 && (symptoms.length === 0 || isOnlySilence(symptoms, observation))
-      ? withoutFault(observation)
-      : withFault(faults, scene);
+      ? withoutFault(observation, load)
+      : withFault(faults, explanations, scene);
   const { attempt } = observation;
   const { status, verdict } = attempt && !complaint ? withAttempt(conclusion, attempt) : conclusion;
   const unread = observation.gaps.flatMap(({ what, isNamed }) => (isNamed ? what : [])).join(", ");
@@ -34,10 +43,15 @@ export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
     unread &&
       `This report is incomplete: ${unread} could not be read. Correct that first, and run the doctor again.`,
   ];
-  return { status, verdict: [...caveats, verdict].filter(Boolean).join(" ") };
+  return { ...conclusion, status, verdict: [...caveats, verdict].filter(Boolean).join(" ") };
 }
 
-function withFault(faults: readonly Problem[], { observation, symptoms, complaint }: Scene): Conclusion {
+function withFault(
+  faults: readonly Problem[],
+  explanations: readonly Explanation[],
+  scene: Scene,
+): Conclusion {
+  const { observation, symptoms, complaint } = scene;
   const say = (text: string): string => sentence(text, namesIn(observation));
   const [[first], [symptom]] = [faults, symptoms];
   const isUnexplained = symptom !== undefined && faults.every(({ stage }) => stage === "risk");
@@ -45,25 +59,56 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
     faults.some(({ occurrence }) => occurrence.severity === "critical") ||
     (isUnexplained && symptom.kind !== "slow");
   const status = isCritical ? "critical" : "warning";
-  if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
-  const { finding, occurrence, isCause, isSign, delay } = first!;
+  if (isUnexplained)
+    return { status, isUnexplained, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
+  const { finding, occurrence, isCause, kind, stage } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
-  const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
+  const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint.summary : undefined;
   // Advice about a measurement that does not explain the symptom would send the reader the wrong way.
-  if (symptom !== undefined && isMeasurement(first!) && !faults.some((one) => one.isCause || one.delay))
-    return {
-      status,
-      verdict: `${say((asked ?? symptom).summary)} ${unexplained(symptom)} Also seen: ${summary}.`,
-    };
+  const isMeasurement =
+    stage === "slowness" && (kind === "resource" || kind === "sign") && !/^(api|eks)\./.test(finding.id);
+  if (symptom !== undefined && isMeasurement && !faults.some((one) => one.isCause || one.delay)) {
+    const verdict = `${say(asked ?? symptom.summary)} ${unexplained(symptom)} Also seen: ${summary}.`;
+    return { status, isUnexplained: true, verdict };
+  }
   // A step that needs a warning is not quoted in the verdict, where it would be read without the warning.
   const now = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
-  const next = isSign && isMeasurement(first!) ? ` The doctor cannot tell why.${now}` : now;
-  const felt = finding.id.startsWith("request.")
+  const next = kind === "sign" && isMeasurement ? ` The doctor cannot tell why.${now}` : now;
+  const felt = explanations.filter(
+    (one) => one.symptom === asked || one.kind === "quorum" || one.kind === "slow",
+  );
+  const own = felt.filter(({ causes }) => causes.includes(first!));
+  const main =
+    asked === undefined
+      ? (own.find((one) => one.causes.length > 1) ?? own[0])
+      : own.find((one) => one.symptom === asked);
+  const lead = finding.id.startsWith("request.")
     ? undefined
-    : (asked ?? (isCause ? delay?.symptom : undefined));
-  if (felt === undefined || summary.startsWith(felt.summary)) return { status, verdict: say(summary) + next };
-  const claim = isSign || observation.isCutShort ? "Also seen" : isCause ? "The cause" : "Repair this first";
-  return { status, verdict: `${say(felt.summary)} ${claim}: ${summary}.${next}` };
+    : (asked ?? (isCause ? main?.symptom : undefined));
+  const isOpen = kind === "sign" || observation.isCutShort;
+  const causes = isOpen || lead === undefined || main === undefined ? [first!] : main.causes;
+  const claim = isOpen
+    ? "Also seen"
+    : !isCause
+      ? "Repair this first"
+      : causes.length > 1
+        ? "The causes"
+        : "The cause";
+  const text =
+    lead === undefined || summary.startsWith(lead)
+      ? say(summary)
+      : `${say(lead)} ${claim}: ${listed(causes)}.`;
+  // Slow requests are news even beside a graver fault, if they have a cause of their own.
+  const slow = felt.find((one) => one.kind === "slow" && !one.causes.some((cause) => causes.includes(cause)));
+  const also = slow && !isOpen ? ` Besides, ${slow.symptom}, because ${listed(slow.causes)}.` : "";
+  return { status, verdict: text + next + also };
+}
+
+function listed(causes: readonly Problem[]): string {
+  return causes
+    .slice(0, CAUSES_MAX)
+    .map(({ occurrence }) => occurrence.summary)
+    .join("; and ");
 }
 
 /** Says what the request has shown, if it neither fails nor is slow. */
@@ -105,14 +150,17 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
   return silent.length === members.length && symptoms.every(({ subject = "" }) => silent.includes(subject));
 }
 
-function withoutFault(observation: Observation): Conclusion {
+/** `load` describes a load that delays no other request yet. */
+function withoutFault(observation: Observation, load: string | undefined): Conclusion {
   const { members } = observation;
   const unknown = (text: string): Conclusion => ({ status: "unknown", verdict: text });
   if (observation.isCutShort) return unknown("No fault was found so far.");
   const skipped = observation.gaps.find(({ isSkipped }) => isSkipped);
   const verdict = skipped
     ? `The cluster responds, but ${skipped.what} was not examined.`
-    : "No problem was found.";
+    : load
+      ? `The cluster keeps up for now, but its load is heavy: ${load}.`
+      : "No problem was found.";
   // One member's list is enough, because member.down reports each listed member that does not respond.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict: verdict + aloneText(observation) };
@@ -152,13 +200,4 @@ function isControlPlaneObserved({ kubernetes, eks }: Observation): boolean {
     const code = http["/readyz?verbose"]?.code ?? 0;
     return failedAt !== "auth" && (metrics !== undefined || code === 200 || code >= 500);
   });
-}
-
-/** The names of members and clusters, which keep their spelling at the start of a sentence. */
-export function namesIn(observation: Observation): string[] {
-  const listed = observation.members.flatMap((member) => [member, ...(member.memberList ?? [])]);
-  const local = nodesOf(observation).map(({ memberName }) => memberName);
-  const names = [...listed.map(({ name }) => name), ...local, observation.eks?.name ?? ""];
-  // A member that has never started has no name.
-  return [...new Set(names)].filter((name) => name !== "");
 }

@@ -1,4 +1,4 @@
-// Turns an observation into a diagnosis: runs the findings, puts them in order (order.ts),
+// Turns an observation into a diagnosis: runs the findings, links them to the symptoms (causes/),
 // and says what to do. Pure: the same observation gives the same diagnosis, also from an archive.
 
 import { errorText } from "../../base/error-text.ts";
@@ -7,43 +7,42 @@ import { sharesUrl } from "../host/cluster/peer.ts";
 import { withCheckedSteps } from "./advice/checked-steps.ts";
 import { forThisMachine } from "./advice/control-plane-steps.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
+import { type Chains, chainsOf, type Problem } from "./causes/chains.ts";
 import { complaintOf } from "./complaint.ts";
-import { type Conclusion, decide, namesIn } from "./decision.ts";
+import { type Conclusion, decide } from "./decision.ts";
 import { evidence, secondsText } from "./evidence.ts";
-import { nameOf } from "./facts/cluster-facts.ts";
+import { nameOf, namesIn } from "./facts/cluster-facts.ts";
 import { appliesTo } from "./facts/journal-facts.ts";
 import { nodeOf, nodesOf } from "./facts/node-facts.ts";
-import { type Finding, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
+import { type Finding, type Found, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
 import { releaseOf } from "./judge.ts";
 import { checkWithLogs } from "./logs/log-verdict.ts";
 import type { Gap, Observation } from "./observation.ts";
-import { type Found, inOrder, type Problem } from "./order.ts";
 import type { Symptom } from "./symptoms/symptom.ts";
 import { symptomsOf } from "./symptoms/symptoms.ts";
 
-export type Diagnosis = Conclusion & {
-  /** The symptoms of the doctor's own requests, the most severe first. */
-  readonly symptoms: readonly Symptom[];
-  /** What has to be repaired first comes first, and notes come last. */
-  readonly problems: readonly Problem[];
-  /** Words that reports must not capitalize. */
-  readonly names: readonly string[];
-  /** The newest changes on the members' machines, as clauses. */
-  readonly changes: readonly string[];
-  /** What the doctor has seen on its machine, beyond the evidence of the first problem, as clauses. */
-  readonly standsOut: readonly string[];
-  /** A sentence that says what the members run. It is absent if no member's release is known. */
-  readonly releases?: string;
-  /** Risks that are not faults of the running cluster; one entry for each finding. */
-  readonly advisories: readonly Problem[];
-  readonly gaps: readonly Gap[];
-  /** Says why the doctor has taken longer than usual. */
-  readonly waited?: string;
-  /** Findings without enough data for a verdict, and what was missing. */
-  readonly undecided: readonly { readonly id: string; readonly missing: readonly string[] }[];
-  /** The number of findings that found no problem; 0 if the status is unknown. */
-  readonly healthy: number;
-};
+export type Diagnosis = Conclusion &
+  Chains & {
+    /** The symptoms of the doctor's own requests, the most severe first. */
+    readonly symptoms: readonly Symptom[];
+    /** Words that reports must not capitalize. */
+    readonly names: readonly string[];
+    /** The newest changes on the members' machines, as clauses. */
+    readonly changes: readonly string[];
+    /** What the doctor has seen on its machine, beyond the evidence of the first problem, as clauses. */
+    readonly standsOut: readonly string[];
+    /** A sentence that says what the members run. It is absent if no member's release is known. */
+    readonly releases?: string;
+    /** Risks that are not faults of the running cluster; one entry for each finding. */
+    readonly advisories: readonly Problem[];
+    readonly gaps: readonly Gap[];
+    /** Says why the doctor has taken longer than usual. */
+    readonly waited?: string;
+    /** Findings without enough data for a verdict, and what was missing. */
+    readonly undecided: readonly { readonly id: string; readonly missing: readonly string[] }[];
+    /** The number of findings that found no problem; 0 if the status is unknown. */
+    readonly healthy: number;
+  };
 
 /** `isStrict`: advisories count for the verdict and the status, after all faults. */
 export function diagnose(
@@ -68,12 +67,13 @@ export function diagnose(
     else healthy++;
   }
   const scene = { observation, symptoms: symptomsOf(observation), complaint: complaintOf(observation) };
-  const [problems, advisories] = [inOrder(found, scene), inOrder(risks, scene)];
-  const decision = decide([...problems, ...(isStrict ? advisories : [])], scene);
+  const [{ problems, explanations }, advisories] = [chainsOf(found, scene), chainsOf(risks, scene).problems];
+  const decision = decide({ problems: [...problems, ...(isStrict ? advisories : [])], explanations }, scene);
   if (decision.status === "unknown") healthy = 0;
   return {
     ...decision,
     symptoms: scene.symptoms,
+    explanations,
     problems: problems.map((one, at) => (at === 0 ? withCommonError(observation, one) : one)),
     standsOut: (observation.seen ?? [])
       .filter(

@@ -2,6 +2,7 @@
 // id names its file or folder below findings/.
 import type { Shell } from "../../base/shell.ts";
 import type { Look, Observation } from "./observation.ts";
+import type { Part } from "./symptoms/symptom.ts";
 
 /** Worst first. */
 export const SEVERITIES = ["critical", "warning", "info"] as const;
@@ -11,6 +12,30 @@ export type Severity = (typeof SEVERITIES)[number];
 export function worstFirst<T extends { readonly severity: Severity | undefined }>(items: readonly T[]): T[] {
   return SEVERITIES.flatMap((each) => items.filter(({ severity }) => severity === each));
 }
+
+/** What a finding is about, from the bottom up. */
+// biome-ignore format: a list
+export const STAGES = ["host", "data", "membership", "etcd", "apiserver", "client", "request", "slowness", "risk"] as const;
+export type Stage = (typeof STAGES)[number];
+
+/** What a fault can cause: on one member, in etcd, and on the way from a client to the API server. */
+// biome-ignore format: a list
+export type Effect =
+  | "down" | "cut off" | "behind" | "absent" | "slow" | "busy" | "slow disk"
+  | "saturated disks" | "unreliable" | "no spare" | "no quorum" | "no leader" | "etcd outage" | "full" | "corruption"
+  | "future revision" | "change refused" | "learner" | "certificate"
+  | "API errors" | "API outage" | "missing objects" | "unreadable objects" | "webhook" | "queue"
+  | "kubeconfig" | "lookup" | "address" | "authentication" | "authorization";
+
+/** The part of a finding in the chains of causes. causes/roles.ts has the usual one of each finding. */
+export type Causality = {
+  readonly stage: Stage;
+  /** What it observes. It is an effect of any fault that can cause this, and a fault of its own otherwise. */
+  readonly shows?: Effect | undefined;
+  readonly causes?: readonly Effect[];
+  /** The parts of a request's time that it lengthens. */
+  readonly delays?: readonly Part[];
+};
 
 export type Finding = {
   /** `area.name`. Must not change, because tickets and scripts refer to it. */
@@ -37,6 +62,15 @@ export type Occurrence = {
   readonly severity: Severity;
   /** Name of the member, node or API server. Absent if the whole cluster is affected. */
   readonly subject?: string;
+  /** The members that it is about, if the subject is not the name of the only one. */
+  readonly members?: readonly string[];
+  /**
+   * The strength of the evidence, if it is not a measurement. "error": a member keeps logging it. "guess": something
+   * expected has not arrived, which other faults cause too.
+   */
+  readonly basis?: "error" | "guess" | undefined;
+  /** Where this occurrence differs from the usual role of its finding. */
+  readonly role?: Partial<Causality> | undefined;
   /** The fault is only predicted, so it cannot be the cause of a present one. */
   readonly isForecast?: boolean;
   /**
@@ -57,6 +91,8 @@ export type Occurrence = {
   /** The command that shows whether the fix worked. */
   readonly verify: Shell;
 };
+
+export type Found = { readonly finding: Finding; readonly occurrence: Occurrence };
 
 export type Evidence = {
   readonly what: string;
@@ -106,6 +142,8 @@ export type Step = {
   readonly onControlPlane?: boolean;
   /** The command interrupts service or, with `losesData`, deletes data. */
   readonly destructive?: boolean;
+  /** It takes a member out of service for a while, which the quorum must be able to bear. */
+  readonly needsSpare?: boolean;
   /** Only with `destructive`: keys, objects or a member's copy of them are discarded. */
   readonly losesData?: boolean;
   /**

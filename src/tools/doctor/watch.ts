@@ -1,8 +1,9 @@
 // `--watch`: diagnoses repeatedly, and prints a line only if something has changed. Runs until a signal ends
 // the process.
+
+import type { Problem } from "./causes/chains.ts";
+import { isFault } from "./causes/links.ts";
 import type { Diagnosis } from "./diagnose.ts";
-import type { Problem } from "./order.ts";
-import { isFault } from "./report/selection.ts";
 import { escaped, headingOf, sentence } from "./report/text.ts";
 
 type Known = ReadonlyMap<string, Problem>;

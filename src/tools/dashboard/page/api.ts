@@ -76,6 +76,8 @@ export type Verdict = {
     title: string;
     summary: string;
     cause: string;
+    /** A sentence that says what follows from it; "" if nothing does. */
+    effects: string;
     fix: readonly {
       text: string;
       command?: string;

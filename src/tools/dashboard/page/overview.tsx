@@ -164,7 +164,7 @@ function withCode(text: string) {
   return text.split("`").map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>));
 }
 
-function Finding({ severity, title, summary, cause, fix }: Verdict["problems"][number]) {
+function Finding({ severity, title, summary, cause, effects, fix }: Verdict["problems"][number]) {
   return (
     <details>
       <summary class="row finding">
@@ -174,6 +174,7 @@ function Finding({ severity, title, summary, cause, fix }: Verdict["problems"][n
       </summary>
       <div class="advice">
         <p>{withCode(cause)}</p>
+        {effects && <p>{effects}</p>}
         <ol>
           {fix.map(({ text, command, on, destructive, losesData, caution }) => (
             <li key={text}>

@@ -1,4 +1,6 @@
 // The doctor's verdict on a sample.
+
+import type { Problem } from "../../doctor/causes/chains.ts";
 import { diagnose } from "../../doctor/diagnose.ts";
 import { allFindings } from "../../doctor/findings/all.ts";
 import {
@@ -8,8 +10,8 @@ import {
   type Observation,
   type Target,
 } from "../../doctor/observation.ts";
-import type { Problem } from "../../doctor/order.ts";
 import { charts } from "../../doctor/report/bars.ts";
+import { effectsText } from "../../doctor/report/text.ts";
 import type { Verdict } from "../page/api.ts";
 
 export function verdictOf(target: Target, members: readonly MemberView[], load: LoadView): Verdict {
@@ -32,25 +34,16 @@ export function verdictOf(target: Target, members: readonly MemberView[], load: 
     passed: isSilent ? 0 : healthy,
     undecided: undecided.length,
     // Without any response, even the type of server is unknown.
-    problems: isSilent ? [] : withoutEffects(problems).map(row),
+    problems: isSilent ? [] : problems.filter(({ isEffect }) => !isEffect).map(row),
     charts: charts({ symptoms, problems }).filter(({ bars }) => bars.length > 0),
     advisories: advisories.map(row),
   };
 }
 
-/** A full database is one problem. Its size, its growth and the writes that each member rejects only repeat it. */
-function withoutEffects(problems: readonly Problem[]): readonly Problem[] {
-  if (!problems.some(({ finding }) => finding.id === "db.nospace")) return problems;
-  return problems.filter(
-    ({ finding: { id }, occurrence: { summary } }) =>
-      !["db.quota", "db.full-soon", "db.quota-default"].includes(id) &&
-      !(id === "load.grpc-errors" && summary.endsWith("ResourceExhausted")),
-  );
-}
-
 function row({
   finding: { title, cause },
   occurrence: { severity, summary, fix },
+  effects,
 }: Problem): Verdict["problems"][number] {
-  return { severity, title, summary, cause, fix };
+  return { severity, title, summary, cause, fix, effects: effectsText(effects) };
 }

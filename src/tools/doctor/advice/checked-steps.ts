@@ -6,6 +6,7 @@ import { clusterOf } from "../../host/cluster/rules.ts";
 import type { Caller } from "../../host/procedure/caller.ts";
 import { checkRestart, checkStop } from "../../host/procedure/checks.ts";
 import { startsMember, type Unmet, unmetFor, type Way } from "../../host/procedure/preconditions.ts";
+import { cluster } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
@@ -29,7 +30,21 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
     if (unmet === undefined || earlier.includes(undefined)) return [step];
     return [{ text: `resolve this first, or the next command refuses: ${unmet.message}.`, on }, step];
   });
-  return { ...occurrence, fix };
+  const at = fix.findIndex(({ needsSpare }) => needsSpare);
+  return { ...occurrence, fix: at < 0 ? fix : fix.toSpliced(at, 0, ...spareSteps(observation, fix[at]!.on)) };
+}
+
+/** Brings back the other members, if the quorum needs every one that is left. */
+function spareSteps(observation: Observation, on: string | undefined): Step[] {
+  const { voters, counting, spare } = cluster(observation);
+  const absent = voters.filter(({ id, name }) => name !== on && !counting.some((one) => one.id === id));
+  if (spare !== 0 || voters.length < 3 || absent.length === 0) return [];
+  const names = absent.map(({ name, id }) => name || id).join(", ");
+  return [
+    {
+      text: `bring ${names} back if you can, because the next step interrupts a member that the quorum needs now.`,
+    },
+  ];
 }
 
 export function switchSteps(observation: Observation, on: string, { preparation, words }: Way): Step[] {

@@ -133,7 +133,7 @@ export function moveDataStep(observation: Observation, on: string): Step {
   const directory = nodeOf(observation, on)?.dataDirectory ?? "its data directory";
   const [stop, start] = [supervise(observation, "stop", on), supervise(observation, "start", on)];
   const text = `to move ${on} to another disk, run \`${stop}\`, copy ${directory} to that disk with \`cp -a\`, mount the copy in its place, and run \`${start}\`.`;
-  return { text, on };
+  return { text, on, needsSpare: true };
 }
 
 export function startStep(

@@ -10,6 +10,7 @@ import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { countingMembers } from "../../host/cluster/readings.ts";
 import { votersOf } from "../../host/cluster/rules.ts";
 import type { MemberView, Observation } from "../observation.ts";
+import { nodesOf } from "./node-facts.ts";
 
 export type ClusterFacts = {
   readonly voters: readonly Listed[];
@@ -137,4 +138,13 @@ export function clientCommand(
 /** The conditions that keep a member from counting towards the quorum. */
 export function impairmentsOf({ metrics, conditions = conditionsIn(metrics?.last) }: MemberView): string[] {
   return conditions.filter((name) => !countsForQuorumWith([name]));
+}
+
+/** The names of members and clusters, which keep their spelling at the start of a sentence. */
+export function namesIn(observation: Observation): string[] {
+  const listed = observation.members.flatMap((member) => [member, ...(member.memberList ?? [])]);
+  const local = nodesOf(observation).map(({ memberName }) => memberName);
+  const names = [...listed.map(({ name }) => name), ...local, observation.eks?.name ?? ""];
+  // A member that has never started has no name.
+  return [...new Set(names)].filter((name) => name !== "");
 }

@@ -79,6 +79,7 @@ const CATALOG = {
 
   cairn_build_info: { labels: ["release"], only: "cairn" },
   cairn_device_full: { only: "cairn" },
+  cairn_snapshots_without_space_total: { only: "cairn", after: "a snapshot that did not fit" },
   cairn_member_condition: { labels: ["name"], only: "cairn" },
   cairn_member_degraded: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },

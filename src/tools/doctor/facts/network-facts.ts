@@ -99,9 +99,22 @@ export function mtuSuspects(observation: Observation): Suspect[] {
 export function areOthersSilent(observation: Observation): boolean {
   const local = localMember(observation);
   const others = observation.members.filter((member) => member !== local);
-  const isSilent = ({ reachable, network }: MemberView): boolean =>
-    !reachable && network !== undefined && network.roundTripMillis === undefined;
-  return local !== undefined && others.length > 1 && others.every(isSilent);
+  return local !== undefined && others.length > 1 && others.every(isSilentMachine);
+}
+
+/** Not even the kernel of the member's machine has answered a probe. */
+export function isSilentMachine({ reachable, network }: Partial<MemberView> = {}): boolean {
+  return !reachable && network !== undefined && network.roundTripMillis === undefined;
+}
+
+/**
+ * Says both of the things that it can mean if no other machine responds, since nothing on this one tells them apart.
+ * Undefined if one responds, or if the operator has said that they are gone.
+ */
+export function partitionOrOutage(observation: Observation): string | undefined {
+  if (!areOthersSilent(observation) || observation.decided?.gone.length) return undefined;
+  const others = observation.members.filter((one) => one !== localMember(observation)).map(nameOf);
+  return `${ownName(observation)}, where the doctor runs, reaches none of ${others.join(", ")}: either a network partition has cut it off, or those machines are off and the quorum is lost`;
 }
 
 /**

@@ -134,6 +134,7 @@ export function defragSteps(
   return ordered.map((member) => ({
     text: `defragment ${nameOf(member)}; it does not respond meanwhile${member === leader ? " (the leader, so last)" : ""}.`,
     command: etcdctl(observation, sh`--command-timeout=10m defrag`, member),
+    needsSpare: true,
     destructive: true,
   }));
 }

@@ -39,6 +39,8 @@ const SLOW_WRITE_SECONDS = 0.1;
 /** A wait for the CPU stands out if it is this many times that of the other members. */
 const CPU_WAIT_RATIO = 4;
 
+const BY_SILENCE = { basis: "guess", role: { shows: "down" } } as const;
+
 const cpuStarved: Finding = {
   id: "cpu.starved",
   title: "The member gets too little CPU time",
@@ -56,6 +58,8 @@ const cpuStarved: Finding = {
       const late =
         member !== undefined && measured.includes(member) ? lateResponses(observation, member) : [];
       const found = starved(name, [...local, ...late], node?.memberName === name);
+      // A member that waits for its leader's data does not complete a handshake either.
+      if (found && local.length === 0 && member?.reachable === false) return { ...found, ...BY_SILENCE };
       // A share of CPU time is not a duration, so only the member's response time shows how much the shortage matters.
       const isMild = found?.severity !== "critical" && member?.requests && !isStarved(observation, member);
       return found && isMild ? { ...found, measuredSeconds: 2 * cpuWaitSeconds(observation, member) } : found;
@@ -128,7 +132,7 @@ function localShortages(
     },
     {
       // Members have responded promptly with 46 % CPU steal, so no share is a fault by itself. If requests are slow,
-      // order.ts raises the severity.
+      // causes/chains.ts raises the severity.
       severity: grade(cpuSteal, isHarmed ? { info: 0.05, warning: 0.1, critical: 0.3 } : { info: 0.05 }),
       text: `the host takes ${percentText(cpuSteal)} of this machine's time`,
       evidence: evidence("CPU steal", percentText(cpuSteal), "below 5 %"),
@@ -231,6 +235,7 @@ function flood(observation: Observation, member: MemberView): Judgement {
   const span = overReadings(member);
   return {
     severity,
+    role: bytes < FLOOD.writtenBytes ? undefined : { causes: ["slow", "busy", "saturated disks"] },
     summary: `clients write ${what}${naming(written, writers)}`,
     evidence: [
       evidence(

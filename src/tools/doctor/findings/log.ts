@@ -2,6 +2,7 @@
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import { logStep, supervise } from "../advice/member-commands.ts";
+import { complaintOf } from "../complaint.ts";
 import { evidence } from "../evidence.ts";
 import type { Finding, Occurrence } from "../finding.ts";
 import { judged, NO_LOG } from "../judge.ts";
@@ -13,6 +14,8 @@ import type { Observation, Rejection } from "../observation.ts";
 const REJECTING_MILLIS = 10_000;
 /** A running member logs an error now and then. */
 const ERRORS_MIN = 10;
+const OF_NETWORK =
+  /time.{0,2}out|deadline|cancel|leader|peer|dial|connect|unreachable|no route|EOF|broken pipe|reset by/i;
 
 export const logFindings: readonly Finding[] = [
   {
@@ -32,6 +35,10 @@ export const logFindings: readonly Finding[] = [
       if (!isAlone && (!isCurrent || error.caller !== "")) return undefined;
       return quoting(observation, error, {
         severity: isAlone ? "warning" : "info",
+        // A warning is no error, and the error of a connection is what a fault of the network leaves in a log.
+        ...(isCurrent && error.text === log.commonError?.text && !OF_NETWORK.test(error.text)
+          ? { basis: "error" }
+          : { role: { causes: [] } }),
         summary: `the log of ${memberName} has an error that the doctor does not know: ${error.text}`,
         fix: [{ text: "search the issues of etcd and Kubernetes for the quoted message." }],
       });
@@ -48,6 +55,8 @@ export const logFindings: readonly Finding[] = [
       if (log.rejection === undefined) return undefined;
       return quoting(observation, log.rejection, {
         severity: isLogOnly || ageOf(observation, log.rejection) < REJECTING_MILLIS ? "warning" : "info",
+        // The doctor knows more about a request that the user has named.
+        role: complaintOf(observation) && { stage: "risk" },
         summary: `${memberName} keeps rejecting ${log.rejection.caller || "a client"}: ${log.rejection.text}`,
         fix: [
           {

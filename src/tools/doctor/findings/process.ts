@@ -71,7 +71,7 @@ function eachProcess(judge: (observation: Observation, process: ProcessView) => 
 }
 
 function down(observation: Observation, process: ProcessView): Occurrence | undefined {
-  const { name, role } = process;
+  const { role } = process;
   const fault = faultOf(observation, process);
   if (fault === undefined) return earlierKill(observation, process);
   // api.address reports a balancer whose address fails.
@@ -91,12 +91,19 @@ function down(observation: Observation, process: ProcessView): Occurrence | unde
     : "";
   return {
     severity: role === "apiserver" || (isSupervisor && isPodDown) ? "critical" : "warning",
-    subject: name,
+    ...aboutProcess(observation, process),
     summary: faultText(process, fault, result),
     evidence: processEvidence(observation, process, fault),
     fix: repairSteps(observation, process, fault),
     verify: sh`cairn doctor`,
   };
+}
+
+/** The other programs start or contain this machine's member, but kube-apiserver only depends on it. */
+function aboutProcess({ node }: Observation, { name }: ProcessView): Partial<Occurrence> {
+  return name === "kube-apiserver"
+    ? { subject: name, role: { stage: "apiserver", causes: ["API outage", "API errors"] } }
+    : { subject: name, members: node ? [node.memberName] : [] };
 }
 
 export function faultText({ name }: ProcessView, { says, quote }: ProcessFault, result = ""): string {
@@ -254,7 +261,7 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
   const where = limitsFile(process);
   const found = (summary: string, proof: Evidence, text: string): Occurrence => ({
     severity: !isFelt ? "info" : isApiReached(observation) ? "warning" : "critical",
-    subject: name,
+    ...(isApiReached(observation) ? { subject: name } : aboutProcess(observation, process)),
     summary,
     evidence: [proof, ...(isFelt ? loggedError(process) : [])],
     fix: [{ text }],

@@ -1,5 +1,5 @@
-// Findings about the user's own request. They say only what its error proves, and must never guess a cause. order.ts
-// leaves them out if a measured fault produces that error.
+// Findings about the user's own request. They say only what its error proves, and must never guess a cause. They
+// are left out if a measured fault produces that error.
 import { recordedWords, sh } from "../../../base/shell.ts";
 import { type Complaint, complaintOf, requestText } from "../complaint.ts";
 import { HOP_LABELS } from "../errors/row.ts";

@@ -177,6 +177,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
       "free space on the volume, but delete nothing in the data directory.",
     ),
   },
+  "snapshot-no-space": { texts: /(incoming database|to install a) snapshot.{0,400}(no space left|ENOSPC)/ },
   "disk-read-only": {
     texts: /read-only file system|EROFS/,
     isAboutFile: true,

@@ -1,7 +1,7 @@
 // The parts of a slow request as rows of a bar chart, for the terminal, Markdown and the dashboard.
 
+import type { Problem } from "../causes/chains.ts";
 import { secondsText } from "../evidence.ts";
-import type { Problem } from "../order.ts";
 import { type Part, type Portion, type Symptom, totalSeconds } from "../symptoms/symptom.ts";
 
 type Judged = { readonly symptoms: readonly Symptom[]; readonly problems: readonly Problem[] };

@@ -1,10 +1,11 @@
 // The diagnosis as JSON, for programs. docs/doctor.md documents the format. Within one `format`, fields are
 // only added.
 import { nameOf } from "../../host/cluster/peer.ts";
+import type { Problem } from "../causes/chains.ts";
 import type { Diagnosis } from "../diagnose.ts";
+import type { Found } from "../finding.ts";
 import { releaseOf } from "../judge.ts";
 import type { Observation } from "../observation.ts";
-import type { Problem } from "../order.ts";
 import { selectFindings } from "./selection.ts";
 
 export const REPORT_FORMAT = 2;
@@ -16,12 +17,14 @@ export function jsonReport(
   const { verdict, status, changes, standsOut, symptoms, problems, advisories, gaps, ...checks } = diagnosis;
   const { first, listed } = selectFindings(diagnosis);
   const plain = (one: Problem): unknown => {
-    const { finding, occurrence, stage, isCause, delay } = one;
+    const { finding, stage, isCause, isEffect, delay } = one;
+    const { role: _, basis = "measurement", ...occurrence } = one.occurrence;
     const { id, title, cause } = finding;
     const isShown = one === first || listed.includes(one);
     const share = delay && Math.round(100 * delay.share) / 100;
-    return { id, title, cause, stage, isCause, isShown, against: [], ...occurrence, share };
+    return { id, title, cause, stage, isCause, isEffect, isShown, basis, against: [], ...occurrence, share };
   };
+  const named = ({ finding: { id }, occurrence: { subject } }: Found) => ({ id, subject });
   const report = {
     format: REPORT_FORMAT,
     takenAt,
@@ -39,6 +42,11 @@ export function jsonReport(
     changes,
     standsOut,
     symptoms: symptoms.map(({ kind, subject, summary, portions }) => ({ kind, subject, summary, portions })),
+    explanations: diagnosis.explanations.map(({ symptom, causes }) => ({
+      symptom,
+      causes: causes.map(named),
+      effects: [...new Set(causes.flatMap(({ effects }) => effects))].map(named),
+    })),
     findings: problems.map(plain),
     advisories: advisories.map(plain),
     couldNotLook: gaps,

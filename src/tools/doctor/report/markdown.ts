@@ -1,11 +1,11 @@
 // The diagnosis as Markdown, for tickets: the same content as with --all, with commands in code blocks.
 
+import type { Problem } from "../causes/chains.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";
-import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
+import { effectsText, escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
 
 export function markdownReport(diagnosis: Diagnosis, { takenAt }: Observation): string {
   const { verdict, changes, standsOut, symptoms, problems, advisories, names, gaps, waited, releases } =
@@ -30,7 +30,7 @@ export function markdownReport(diagnosis: Diagnosis, { takenAt }: Observation): 
   return `${parts.join("\n\n")}\n`;
 }
 
-function section({ finding, occurrence }: Problem, names: readonly string[]): string {
+function section({ finding, occurrence, effects }: Problem, names: readonly string[]): string {
   const { severity, summary, evidence, against = [], fix, verify } = occurrence;
   const rows = evidence.map(
     ({ what, value, threshold = "", span }) => `| ${what} | ${value} | ${threshold} | ${span} |`,
@@ -45,7 +45,7 @@ function section({ finding, occurrence }: Problem, names: readonly string[]): st
   });
   return [
     `### ${headingOf({ finding, occurrence }, names)} (${severity}, \`${finding.id}\`)`,
-    sentence(summary, names),
+    `${sentence(summary, names)} ${effectsText(effects)}`.trimEnd(),
     ["| Evidence | Value | Expected | When |", "|---|---|---|---|", ...rows].join("\n"),
     ...(against.length > 0 ? [`Against it: ${against.join("; ")}.`] : []),
     steps.join("\n"),

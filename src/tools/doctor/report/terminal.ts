@@ -3,14 +3,15 @@
 // a step, or a step without those before it. Only uses colours if the caller enables them.
 import { countOf } from "../../../base/count-of.ts";
 import { replaceWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
+import type { Problem } from "../causes/chains.ts";
+import { isFault } from "../causes/links.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import type { Severity } from "../finding.ts";
 import type { Gap, Target } from "../observation.ts";
-import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { isFault, presentSteps, type Selection, selectFindings } from "./selection.ts";
-import { escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
+import { presentSteps, type Selection, selectFindings } from "./selection.ts";
+import { effectsText, escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
   readonly width: number;
@@ -168,13 +169,19 @@ function gapLines(page: Page, gaps: readonly Gap[], countMax = Infinity): string
  * No advice, because it depends on the state after the first repair. A summary that is too long yields to the title.
  * In a report without a fault, it may take three lines.
  */
-function listedLines({ width, diagnosis: { names } }: Page, problem: Problem, isAlone: boolean): string {
+function listedLines(
+  { width, diagnosis: { names, verdict } }: Page,
+  problem: Problem,
+  isAlone: boolean,
+): string {
   const { finding, occurrence } = problem;
   const past = occurrence.isPast && !isFault(problem) ? "Over now: " : "";
   const entry = (text: string, lines: number): string =>
     `  ${MARKS[isAlone ? "info" : occurrence.severity]} ${clipped(past + text, width - finding.id.length - 3, "    ", lines).trimStart()} (${finding.id})`;
   const summary = entry(sentence(occurrence.summary, names), Infinity);
-  return summary.split("\n").length <= (isAlone ? 3 : 1) ? summary : entry(headingOf(problem, names), 1);
+  // The title of a load does not name its client.
+  const isWhole = summary.split("\n").length <= (isAlone || problem.kind === "load" ? 3 : 1);
+  return isWhole && !verdict.includes(occurrence.summary) ? summary : entry(headingOf(problem, names), 1);
 }
 
 function symptomLines(page: Page, shown: ReturnType<typeof charts>): string {
@@ -202,6 +209,8 @@ function problemLines(page: Page, problem: Problem, room: Room): string {
     const text = `${what}: ${value.replace(STACK_TRACE, "")}${limit} (${span})`;
     lines.push(clipped(text, width, "    ", room.lines));
   }
+  if (problem.effects.length > 0 && room.rows > 4)
+    lines.push(wrapText(effectsText(problem.effects), width, "    "));
   const steps = fix.slice(0, room.steps);
   const isWhole = steps.length === fix.length;
   // The caveats are shown only before a step that cannot be undone.

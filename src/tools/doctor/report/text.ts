@@ -1,8 +1,8 @@
 // Formats sentences and paragraphs of reports.
 import { printable } from "../../../base/printable.ts";
+import type { Found, Step } from "../finding.ts";
 
-import type { Step } from "../finding.ts";
-import type { Found } from "../order.ts";
+const EFFECTS_MAX = 3;
 
 /** Every line begins with `indent`. A word that is longer than the width gets its own line. */
 export function wrapText(text: string, width: number, indent = ""): string {
@@ -41,6 +41,12 @@ export function headingOf({ finding, occurrence: { subject } }: Found, names: re
   if (names.includes(subject) && /^(A|The) member /.test(finding.title))
     return finding.title.replace(/^\w+ member/, () => `Member ${subject}`);
   return `${finding.title}${isMember ? " on" : ":"} ${isMember ? machineOf(subject) : subject}`;
+}
+
+/** The rest of a chain: "It leads to: a member does not answer; the cluster has lost its quorum." */
+export function effectsText(effects: readonly Found[]): string {
+  const titles = new Set(effects.map(({ finding: { title } }) => title[0]!.toLowerCase() + title.slice(1)));
+  return titles.size === 0 ? "" : `It leads to: ${[...titles].slice(0, EFFECTS_MAX).join("; ")}.`;
 }
 
 const PROGRAM = /^(etcd|(kube(adm|ctl|let)|systemd|cairn|containerd|crio|dockerd|haproxy|keepalived|nginx)$)/;

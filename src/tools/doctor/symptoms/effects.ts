@@ -2,9 +2,10 @@
 // exists at the same time as a symptom.
 
 import type { Complaint } from "../complaint.ts";
-import { cluster, nameOf } from "../facts/cluster-facts.ts";
+import { cluster, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import { answers } from "../facts/path-facts.ts";
 import type { Occurrence } from "../finding.ts";
+import { isCairn } from "../judge.ts";
 import type { Observation } from "../observation.ts";
 import { API_SERVER } from "./api-symptoms.ts";
 import { ETCD_PARTS, type Part, type Portion, type Symptom, totalSeconds } from "./symptom.ts";
@@ -24,6 +25,8 @@ export type Delay = {
   readonly share: number;
   /** The user's request is slow or times out, and goes to the same kind of server. */
   readonly isOnUsersPath: boolean;
+  /** The request would not wait for this member if the quorum had another one to choose. */
+  readonly isAvoidable: boolean;
 };
 
 /** A finding with a smaller share is not linked to the delay. */
@@ -43,14 +46,13 @@ export function fitsComplaint(occurrence: Occurrence, { complaint }: Scene): boo
   return isLargeEnough(occurrence, (complaint?.attempt.millis ?? 0) / 1000);
 }
 
-/** Returns the longest delay in `parts`, or undefined if they take only a small share of every slow request. */
-export function delayBy(
+/** The slow requests of which `parts` take a notable share, the longest delay first. */
+export function delaysBy(
   parts: readonly Part[] | undefined = [],
   occurrence: Occurrence,
   { observation, symptoms, complaint }: Scene,
-): Delay | undefined {
-  const { subject, isPast, isForecast } = occurrence;
-  if (isPast || isForecast) return undefined;
+): Delay[] {
+  const { subject } = occurrence;
   // A client's load spreads to all members.
   const isOwn = (one: Portion): boolean =>
     parts.includes(one.part) &&
@@ -69,9 +71,20 @@ export function delayBy(
   const { outcome = "fails", error = "", program } = complaint?.attempt ?? {};
   // The URL in any error of kubectl may have a parameter "timeout=".
   const isLate = outcome !== "fails" || /time.{0,2}out(?!=)|deadline|too ?many/i.test(error);
-  const isOnPath = ({ symptom }: Pick<Delay, "symptom">): boolean =>
+  const isOnPath = (symptom: Symptom): boolean =>
     error.includes("etcdserver") || (symptom.subject === API_SERVER) !== (program === "etcdctl");
-  return delays[0] && { ...delays[0], isOnUsersPath: isLate && delays.some(isOnPath) };
+  const { leader, up } = cluster(observation);
+  const own = up.find((one) => nameOf(one) === subject);
+  // Every request waits for its own member and for the leader, but not for the disk of a member of Cairn.
+  const isAvoidable = (symptom: Symptom): boolean =>
+    own !== undefined &&
+    !parts.includes("cpu") &&
+    ((parts.includes("fsync") && isCairn(own)) || (own !== leader && symptom.subject !== subject));
+  return delays.map((one) => ({
+    ...one,
+    isOnUsersPath: isLate && isOnPath(one.symptom),
+    isAvoidable: isAvoidable(one.symptom),
+  }));
 }
 
 /**
@@ -110,22 +123,31 @@ export function makesTimeOut(
 }
 
 /**
- * True if etcd is failing (this machine's member, all members, or the quorum), and the occurrence is not about a member
- * that works.
+ * True if etcd is failing (this machine's member, all members, or the quorum), and the members that a fault is about,
+ * if any, have a part in that.
  */
-export function isEtcdDown({ subject = "" }: Occurrence, { observation, symptoms }: Scene): boolean {
-  const failing = symptoms.flatMap((one) =>
-    one.aspects.includes("outage") && !one.aspects.includes("space") ? (one.subject ?? []) : [],
-  );
-  const members = observation.members.map(nameOf);
-  const here = observation.node?.memberName;
-  const { up, quorum } = cluster(observation);
-  if (members.length === 0 || (members.includes(subject) && !failing.includes(subject))) return false;
-  const isHereDown = observation.node?.isRunning === false || failing.includes(here ?? "");
-  return (
-    up.length < quorum ||
-    members.every((name) => failing.includes(name)) ||
-    (isHereDown && !areOtherMembers(observation, subject, here))
+export function isEtcdDown(about: readonly string[], scene: Scene): boolean {
+  const { members, node } = scene.observation;
+  const { up, quorum } = cluster(scene.observation);
+  const isAbout = (test: (name: string) => boolean): boolean => about.length === 0 || about.some(test);
+  if (members.length === 0) return false;
+  if (up.length < quorum || members.every((one) => isFailing(scene, nameOf(one))))
+    return isAbout((name) => isOut(scene, name));
+  const isHereDown = node !== undefined && (node.isRunning === false || isFailing(scene, node.memberName));
+  return isHereDown && isAbout((name) => name === node.memberName);
+}
+
+/** True if the member does not serve, unless that is only because too many others do not respond. */
+export function isOut(scene: Scene, name: string): boolean {
+  const member = scene.observation.members.find((one) => nameOf(one) === name);
+  if (!member?.reachable || impairmentsOf(member).length > 0) return true;
+  const { up, quorum } = cluster(scene.observation);
+  return up.length >= quorum && isFailing(scene, name);
+}
+
+function isFailing({ symptoms }: Scene, name: string): boolean {
+  return symptoms.some(
+    ({ subject, aspects }) => subject === name && aspects.includes("outage") && !aspects.includes("space"),
   );
 }
 

@@ -119,8 +119,10 @@ function neededBy(
   member: MemberView,
   measure: (one: MemberView) => number,
 ): MemberView[] {
-  const { up, leader = member, quorum } = cluster(observation);
-  const followers = up.filter((one) => one !== leader).sort((a, b) => measure(a) - measure(b));
+  const { up, counting, leader = member, quorum } = cluster(observation);
+  const followers = (counting.length >= quorum ? counting : up)
+    .filter((one) => one !== leader)
+    .sort((a, b) => measure(a) - measure(b));
   return [member, leader, ...followers.slice(0, quorum - 1)];
 }
 

@@ -109,7 +109,10 @@ test("what is broken comes before slowness, and is not called its cause", () => 
   const observation = withMetrics(SLOW_DISK, "c", { process_open_fds: 65_000 });
   assert.equal(first(observation), "fd.limit c");
   const text = terminalReport(judged(observation), { width: 200, colours: false, all: false });
-  assert.match(text, /^c has .*Also found\n {2}✖ The disk of a .*\(disk\.fsync-slow\)/s);
+  assert.match(
+    text,
+    /^c has .* Besides, writes to a take 600 ms, because the disk of a .*Also found\n {2}✖ The disk is slow on a .*\(disk\.fsync-slow\)/s,
+  );
 });
 
 const SLUGGISH = { ping: took(200), serializable: took(1500), linearizable: SILENT };

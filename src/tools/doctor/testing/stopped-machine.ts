@@ -1,8 +1,9 @@
 // Runs the whole doctor on a machine whose files are in a directory.
+
+import type { Problem } from "../causes/chains.ts";
 import { diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
 import { look } from "../look.ts";
-import type { Problem } from "../order.ts";
 import { findOnMachine } from "../target.ts";
 import { asking, lookOptions } from "./defaults.ts";
 

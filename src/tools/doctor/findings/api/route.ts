@@ -139,6 +139,7 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
   if (slow === undefined) return undefined;
   return {
     severity: "warning",
+    role: { stage: "slowness", delays: ["kubeconfig"] },
     summary: `a request with ${slow.path} takes ${secondsText(slow.millis! / 1000)}, and with ${used!.path} only ${secondsText(used!.millis! / 1000)}`,
     evidence: addresses(slow, used!),
     fix: [

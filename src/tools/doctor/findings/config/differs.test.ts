@@ -8,7 +8,9 @@ const smaller = withStatus(withStatus(WELL, "all", { dbSizeQuota: 8 * GIB, dbSiz
   dbSizeQuota: 2 * GIB,
 });
 const flagged = withMember(WELL, "all", { flags: { "election-timeout": "5000" } });
-const obstacles = [{ reason: "volume", flag: "data-dir", text: "--data-dir=/new is not in any volume of etcd.yaml" }] as const;
+const obstacles = [
+  { reason: "volume", flag: "data-dir", text: "--data-dir=/new is not in any volume of etcd.yaml" },
+] as const;
 
 testFinding("config.differs", [
   [

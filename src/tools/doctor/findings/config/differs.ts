@@ -9,7 +9,7 @@ import { bytesText, evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
 import { quotaOf, spaceOf } from "../../facts/space-facts.ts";
-import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
+import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { releaseOf, uptimeSeconds, verdictOf } from "../../judge.ts";
 import { type MemberView, type NodeView, type Observation, SHARED_FLAGS } from "../../observation.ts";
 
@@ -30,7 +30,7 @@ type Property = {
   readonly judge?: (members: readonly MemberView[], observation: Observation) => Judged;
   readonly fix: string;
 };
-type Judged = { readonly severity: Severity; readonly summary?: string; readonly fix?: readonly Step[] };
+type Judged = Pick<Occurrence, "severity"> & Partial<Occurrence>;
 
 const PROPERTIES: readonly Property[] = [
   {
@@ -165,6 +165,7 @@ function quotas(members: readonly MemberView[], observation: Observation): Judge
   const effect = isCause ? "has raised the NOSPACE alarm" : "will be full first";
   return {
     severity: isCause ? "critical" : "warning",
+    role: { causes: isCause ? ["full"] : [] },
     summary: `${nameOf(sorted[0]!)} has a smaller quota than other members, ${bytesText(small)} against ${bytesText(large)}, and ${effect}`,
     fix: [
       ...lower.map((member) => quotaStep(observation, nameOf(member), large)),
@@ -197,6 +198,7 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
     severity: "critical",
     subject: on,
     title: "A path is not mounted into the pod",
+    role: { causes: ["missing objects"] },
     summary: `${on} runs ${isData ? "on an empty directory inside its container" : "without a file of the host"}, because ${fault.text}`,
     evidence: [evidence("on the machine", fault.text)],
     fix: [

@@ -368,7 +368,7 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const liveBytes = observation.keys?.prefixes.reduce((sum, one) => sum + (one.liveBytes ?? 0), 0) ?? 0;
   const { quota = Infinity, isMemoryBound } = fullest(observation) ?? {};
   const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
-  const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}` };
+  const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}`, needsSpare: true };
   const room = [
     ...(quota < 8 * GIB && !isMemoryBound ? [raise] : []),
     reduceStep(observation),

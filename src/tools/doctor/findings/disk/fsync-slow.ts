@@ -5,12 +5,16 @@ import { moveDataStep } from "../../advice/member-commands.ts";
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
+import { nodeOf } from "../../facts/node-facts.ts";
 import { type Slow, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
-import type { Finding } from "../../finding.ts";
+import type { Effect, Finding } from "../../finding.ts";
 import { eachMember } from "../../judge.ts";
+import type { MemberView, Observation } from "../../observation.ts";
+import { cpuWaitSeconds } from "../../symptoms/member-time.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 export const FSYNC_LIMITS = { info: 10, warning: 50, critical: 100 };
+const THROTTLED_SHARE = 0.25;
 
 const LONGER_TIMEOUTS = {
   text: "until then, longer timeouts keep the leader: --heartbeat-interval=500 --election-timeout=5000, or more, the same on all members.",
@@ -31,6 +35,7 @@ export const diskFsyncSlow: Finding = {
       severity,
       subject: name,
       measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
+      role: { shows: mayShow(observation, member, slow) },
       summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
       evidence: [
         evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
@@ -54,6 +59,29 @@ export const diskFsyncSlow: Finding = {
     };
   }),
 };
+
+/**
+ * What else a long fsync may show. A member times its disk itself, so that time includes its wait for a CPU. All members
+ * store the same writes, so no load explains one disk that is much slower than another.
+ */
+function mayShow(
+  observation: Observation,
+  member: MemberView,
+  { fastest, median }: Slow,
+): Effect | undefined {
+  const cpu = cpuWaitSeconds(observation, member);
+  const isCpu = median <= 3 * cpu;
+  const isRare = fastest * 1000 <= FSYNC_LIMITS.info;
+  const faster = observation.members.filter(
+    ({ metrics }) =>
+      median * 1000 > 2 * FSYNC_LIMITS.info && 3 * (slowTimes(metrics, FSYNC)?.median ?? Infinity) < median,
+  );
+  if (faster.length === 0) return isRare || isCpu ? "slow" : "saturated disks";
+  const isStarvedAlone =
+    (nodeOf(observation, nameOf(member))?.cgroup?.cpuThrottled ?? 0) > THROTTLED_SHARE ||
+    (isCpu && faster.every((one) => 3 * cpuWaitSeconds(observation, one) < cpu));
+  return !isStarvedAlone ? undefined : isRare ? "slow" : "slow disk";
+}
 
 /** Buckets double in size, so a percentile can be twice the real time. The mean is exact, but hides rare slow fsyncs. */
 function durationText({ mean, seconds }: Slow): string {

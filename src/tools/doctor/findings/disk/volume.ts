@@ -9,7 +9,7 @@ import {
   startStep,
 } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
-import { nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../facts/node-facts.ts";
 import { slowLimits, slowTimes } from "../../facts/slow-times.ts";
@@ -24,6 +24,7 @@ const COLD = "cairn_cold_read_wait_seconds";
 const INODES_CRITICAL = 0.01;
 /** A smaller share of a volume is not worth freeing, and may be only the blocks that are reserved for root. */
 const NOTABLE_SHARE = 0.1;
+const LOG_BYTES = 64 * 1024 ** 2;
 const NO_VOLUME = "the volumes of the members: run the doctor on their machines";
 
 const UNSUITABLE: readonly (readonly [type: RegExp, severity: Severity, why: string])[] = [
@@ -91,7 +92,9 @@ export const volumeFindings: readonly Finding[] = [
     cause: "Logs, images, old snapshots or the database's own history fill the member's volume.",
     check: (observation) => {
       const remote = observation.members.filter(
-        (one) => nodeOf(observation, nameOf(one)) === undefined && isFullDevice(one),
+        (one) =>
+          nodeOf(observation, nameOf(one)) === undefined &&
+          (isFullDevice(one) || refusesSnapshots(observation, one)),
       );
       // A member of Cairn reports a full disk itself. For etcd, only an observation of its machine shows it.
       const unseen = observation.members
@@ -103,7 +106,7 @@ export const volumeFindings: readonly Finding[] = [
         );
       return verdictOf([
         observation.node && fullHere(observation, observation.node),
-        ...remote.map(nameOf).map(fullElsewhere),
+        ...remote.map(fullElsewhere),
         unseen.length === 0 ? undefined : `free space on ${unseen.join(", ")}: run the doctor there`,
       ]);
     },
@@ -240,11 +243,19 @@ function isFullDevice({ metrics, status }: MemberView): boolean {
   );
 }
 
-function fullElsewhere(name: string): Occurrence {
+/** The counter stays when the member has caught up. */
+function refusesSnapshots(observation: Observation, member: MemberView): boolean {
+  const refused = gauge(member.metrics, "cairn_snapshots_without_space_total") ?? 0;
+  return refused > 0 && !cluster(observation).counting.includes(member);
+}
+
+function fullElsewhere(member: MemberView): Occurrence {
+  const name = nameOf(member);
   return {
     severity: "critical",
     subject: name,
-    summary: `the disk of ${name} is full`,
+    basis: "error",
+    summary: `the disk of ${name} ${isFullDevice(member) ? "is full" : "has no space for the leader's snapshot"}`,
     evidence: [evidence("free space, as reported by the member", "none", "> 20 %")],
     fix: [doctorStep(name), { text: "or enlarge its volume: the member resumes by itself.", on: name }],
     verify: sh`df -h`,
@@ -256,6 +267,11 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
   const refused = logHit(observation, "disk-full")?.count ?? 0;
   const member = memberHere(observation);
   const isDown = member?.reachable === false;
+  // The log keeps the error after the space was freed, so it is a fault only while the member does not serve.
+  const isStuck = refused > 0 && member !== undefined && !cluster(observation).counting.includes(member);
+  // A snapshot that does not fit is deleted again, which leaves the volume with free space.
+  const snapshot =
+    isStuck && logHit(observation, "snapshot-no-space")?.count ? snapshotBytes(observation) : 0;
   const free = filesystem?.bytes ? filesystem.bytesFree / filesystem.bytes : undefined;
   const bySpace = free === undefined ? undefined : grade(free, { info: 0.2, warning: 0.1, critical: 0.05 });
   // Linux returns ENOSPC both for a lack of blocks and for a lack of inodes. disk.inodes reports the latter.
@@ -265,7 +281,7 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
     filesystem.inodesFree / filesystem.inodes < INODES_CRITICAL
   )
     return undefined;
-  const severity = (member && isFullDevice(member)) || (refused > 0 && isDown) ? "critical" : bySpace;
+  const severity = (member && isFullDevice(member)) || isStuck ? "critical" : bySpace;
   if (severity === undefined) return undefined;
   const proof = memberBytes ? [evidence(`files of ${name}`, bytesText(memberBytes))] : [];
   if (free !== undefined) {
@@ -277,16 +293,27 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
     severity,
     subject: name,
     title: severity === "critical" ? undefined : "The disk has little free space",
-    summary: bySpace
-      ? `the volume of ${dataDirectory} has ${percentText(free!)} left`
-      : `${name} had no space on its disk for its next file`,
+    basis: isStuck ? "error" : undefined,
+    summary: snapshot
+      ? `the volume of ${dataDirectory} on ${name} has no space for the leader's snapshot of ${bytesText(snapshot)}`
+      : bySpace
+        ? `the volume of ${dataDirectory} on ${name} has ${percentText(free!)} left`
+        : `${name} had no space on its disk for its next file`,
     evidence: proof,
-    fix: [...roomSteps(observation, node), ...(isDown ? [startStep(observation, name)] : [])],
+    fix: [
+      ...roomSteps(observation, node, snapshot),
+      ...(isDown && !node.isRunning ? [startStep(observation, name)] : []),
+    ],
     verify: sh`df -h ${dataDirectory}`,
   };
 }
 
-function roomSteps(observation: Observation, node: NodeView): Step[] {
+function snapshotBytes(observation: Observation): number {
+  return cluster(observation).leader?.status?.dbSize ?? 0;
+}
+
+/** `snapshot` is the size of one that does not fit, or 0. */
+function roomSteps(observation: Observation, node: NodeView, snapshot: number): Step[] {
   const { memberName: on, dataDirectory, filesystem, memberBytes = 0 } = node;
   const { mountPoint: of = dataDirectory, bytes = Infinity, bytesFree = 0 } = filesystem ?? {};
   const member = memberHere(observation);
@@ -294,6 +321,10 @@ function roomSteps(observation: Observation, node: NodeView): Step[] {
     (member?.status?.dbSize ?? 0) > NOTABLE_SHARE * bytes
       ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member)]
       : [];
+  // The member keeps its old data until the snapshot is complete, and its log needs room beside both.
+  const needed = 2 * snapshot + LOG_BYTES;
+  const grow = `enlarge the volume of ${of} until ${bytesText(needed)} are free. ${on} then catches up by itself.`;
+  if (snapshot > 0 && bytes - memberBytes < needed) return [{ text: grow, on }];
   const enlarge = `enlarge the volume of ${of}: the data of ${on} fills it.`;
   if (memberBytes > 0 && bytes - bytesFree - memberBytes < Math.min(memberBytes, NOTABLE_SHARE * bytes))
     return [...shrink, { text: shrink.length > 0 ? `if it stays full, ${enlarge}` : enlarge, on }];

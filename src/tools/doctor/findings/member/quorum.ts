@@ -21,7 +21,7 @@ import {
 import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
-import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
+import { isBehindBadPath, isSilentMachine, ownName, partitionOrOutage } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, uptimeSeconds } from "../../judge.ts";
@@ -289,11 +289,13 @@ function quorumLost(observation: Observation): Judgement {
   const down = downVoters(facts);
   const lost = down.filter((name) => hasLostData(observation, name));
   const unstarted = voters.some(({ name }) => name === "") ? "; one was added and has never started" : "";
+  const doubt = partitionOrOutage(observation);
   const summary =
     voters.length - lost.length < quorum
       ? `${lost.join(", ")} have lost their data, and the other members are not a majority`
       : up.length < quorum
-        ? `the quorum is lost: only ${up.length} of ${voters.length} members answer, and ${quorum} are needed (down: ${down.join(", ")})${unstarted}`
+        ? (doubt ??
+          `the quorum is lost: only ${up.length} of ${voters.length} members answer, and ${quorum} are needed (down: ${down.join(", ")})${unstarted}`)
         : `${up.length} of ${voters.length} members answer, but none has a leader`;
   const checkPeers: Step[] = [
     { text: "check that every member reaches the peer port of every other (usually 2380)." },
@@ -301,9 +303,10 @@ function quorumLost(observation: Observation): Judgement {
   ];
   // From a machine that is cut off, all other machines seem to be down.
   const text = `check that the machines of ${down.join(", ")} are on. If they are, repair the network of ${ownName(observation)}, where the doctor runs, and restart nothing.`;
-  const checkOwn = areOthersSilent(observation) && !observation.decided?.gone.length ? [{ text }] : [];
+  const checkOwn = doubt ? [{ text }] : [];
   return {
     severity: "critical",
+    title: doubt && "This machine is cut off, or the quorum is lost",
     summary,
     evidence: [
       evidence("members that answer", `${up.length}`, `at least ${quorum}`),
@@ -422,7 +425,7 @@ function memberDown(
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
-    summary: `${name} does not answer${cluster(observation).spare === 0 && !isLearner ? ", and no other member may fail now" : ""}`,
+    summary: `${name} does not answer${isSilentMachine(view) ? " (its machine is off, or cut off by the network)" : ""}${cluster(observation).spare === 0 && !isLearner ? ", and no other member may fail now" : ""}`,
     evidence: [
       evidence(clientUrls.join(", "), error),
       ...(cutOff ? [evidence("members that cannot reach it either", cutOff)] : []),

@@ -8,6 +8,7 @@ import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-comm
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { isJournal } from "../../facts/journal-facts.ts";
+import { partitionOrOutage } from "../../facts/network-facts.ts";
 import { candidatesOf, isKilledByProbe, nodesOf } from "../../facts/node-facts.ts";
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
@@ -27,6 +28,8 @@ const MISLEADING: readonly (ReasonId | undefined)[] = ["file", "refused"];
 /** Flags that etcd dropped without a successor. Any other unknown flag may be a misspelling of one that is needed. */
 const OBSOLETE_FLAG =
   /not defined: -+(enable-v2|experimental-enable-v2v3|proxy(?:-[a-z]+)*|debug|log-package-levels)$/;
+const CHECK_MACHINES =
+  "check that the other machines are on. If they are, repair the network of this one, and restart nothing.";
 /** The summary is cut off here. The evidence has the whole text. */
 const SUMMARY_CHARACTERS_MAX = 300;
 
@@ -153,7 +156,7 @@ function withoutData(observation: Observation): Occurrence | undefined {
   };
 }
 
-/** A cause and a mere symptom are separate findings, because order.ts ranks them differently. */
+/** A cause and a mere symptom are separate findings, because they have different roles in causes/roles.ts. */
 function failedStart(observation: Observation, wanted: "cause" | "symptom"): Judgement {
   const { node } = observation;
   if (node === undefined) return NO_LOG;
@@ -184,6 +187,7 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
     return undefined;
   const name = node.memberName;
   const isStarted = isSymptom || (node.isRunning && fault.reason === "damaged");
+  const doubt = fault.reason === "waiting" ? partitionOrOutage(observation) : undefined;
   const state = isUp ? "runs, but" : isStarted ? "does not serve:" : "does not start:";
   return {
     severity: isUp && fault.reason === "manifest-twice" ? "warning" : "critical",
@@ -193,13 +197,13 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
       : isStarted && !isSymptom
         ? "A member does not serve"
         : undefined,
-    summary: `${name} ${state} ${says} (${shortened(withoutAdvice(fault.text))})`,
+    summary: doubt ?? `${name} ${state} ${says} (${shortened(withoutAdvice(fault.text))})`,
     evidence: faults.map(({ text, quote, reason }) =>
       quote === undefined
         ? evidence("on the machine", withoutAdvice(text))
         : evidence("exit reason", reason === "waiting" ? text : quote, undefined, "last run"),
     ),
-    fix: steps(observation, node, fault),
+    fix: steps(observation, node, doubt ? { ...fault, remedy: CHECK_MACHINES } : fault),
     verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
 }

@@ -29,6 +29,7 @@ export const linkFindings: readonly Finding[] = [
       all.filter(isBroken).map(({ a, b, fromA, fromB }) => ({
         severity: "warning",
         subject: pairName({ a, b }),
+        ...aboutLinks(observation, [a, b]),
         summary: `${pairName({ a, b })} both run, but cannot reach each other`,
         evidence: [
           evidence(
@@ -73,6 +74,12 @@ function judgeLinks(
   };
 }
 
+/** Unless a probe has found a blocked path between `ends`, only the silence of these members suggests one. */
+function aboutLinks(observation: Observation, members: readonly MemberView[], ends = members) {
+  const basis = peerEvidence(observation, ends).length === 0 ? ("guess" as const) : undefined;
+  return { members: members.map(nameOf), basis };
+}
+
 /** The firewall rule can be at either end, and is likelier at `to`. */
 function reconnectSteps(observation: Observation, from: MemberView, to: MemberView): Step[] {
   const test = reachStep(observation, from, to);
@@ -96,6 +103,7 @@ function oneWay(observation: Observation, from: MemberView, to: MemberView): Occ
   return {
     severity: "critical",
     subject: caller,
+    ...aboutLinks(observation, [from, to]),
     summary: `${caller} does not reach ${callee}, but ${callee} reaches ${caller}`,
     evidence: [
       evidence(`connection from ${caller} to ${callee}`, "down", "up", overReadings(from)),
@@ -120,6 +128,7 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
   return {
     severity: "critical",
     ...(isServing && cut.length === 1 ? { subject: names(cut) } : {}),
+    ...aboutLinks(observation, isServing ? cut : parts.flat(), parts.flat()),
     summary: isServing
       ? `${names(cut)} cannot reach the other members, although all run`
       : `the members cannot reach each other, and no group has the quorum of ${quorum}`,

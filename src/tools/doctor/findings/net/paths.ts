@@ -80,7 +80,18 @@ function isNetworkFault(path: FailedPath, observation: Observation): boolean {
       [fromA, fromB].includes("down"),
   );
   if (isReported || isCertificateFault(path)) return false;
-  return answers(observation, path.to) || path.failure.layer === "name" || endsHere(path.failure);
+  return answers(observation, path.to) || path.failure.layer === "name" || isDropped(observation, path);
+}
+
+/**
+ * A member that does not answer may be switched off. Its path is blocked if this machine's kernel says so, if a firewall
+ * rule here names it, or if its machine responds at another port.
+ */
+function isDropped({ seen = [], members }: Observation, { to, url, failure }: FailedPath): boolean {
+  const rules = seen.flatMap(({ at, lines }) => (at === "firewall rules that drop packets" ? lines : []));
+  const isNamed = rules.some((rule) => rule.split(/[\s,/]/).includes(hostOf(url)));
+  const isOn = members.some((one) => nameOf(one) === to && one.network?.roundTripMillis !== undefined);
+  return endsHere(failure) || (failure.isSilent === true && (isNamed || isOn));
 }
 
 /** `ifServing` is the severity while both members serve, over connections that were made earlier. */
@@ -105,6 +116,12 @@ function blockedPeers(
     severity: isServing ? ifServing : "critical",
     isForecast: isServing,
     subject: first.from,
+    members: [
+      first.from,
+      ...blocked.flatMap((path) =>
+        isDropped(observation, path) && !answers(observation, path.to) ? path.to : [],
+      ),
+    ],
     summary: `${first.from} cannot reach the peer port of ${names.join(", ")}: ${pathReason(first)}`,
     evidence: blocked.map(pathEvidence),
     fix: [

@@ -1,13 +1,17 @@
 // Findings about a network that connects the members, but badly: packet loss, an MTU black hole and long round trips.
+
+import { countOf } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
+import { examineStep } from "../../advice/member-commands.ts";
 import {
   largePacketsCommand,
   lossCommand,
   roundTripCommand,
   setMtuCommand,
 } from "../../advice/network-steps.ts";
-import { evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
+import { bytesText, evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { writeRate } from "../../facts/load-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import {
   connectionsWith,
@@ -38,8 +42,13 @@ import type { MemberView, Observation } from "../../observation.ts";
 const ENTRIES_MIN = 10;
 /** IPv6 needs this MTU, and a network with a smaller one has another fault. */
 const MTU_MIN = 1280;
-/** The leader keeps this many entries after a snapshot. */
-const BEHIND_MAX = 5000;
+const SNAPSHOT_FAILURES = "etcd_network_snapshot_send_failures";
+/** At this rate, the 5,000 entries that the leader keeps after a snapshot last for less than two minutes. */
+const BUSY_WRITES_PER_SECOND = 50;
+const OUTRUN_STEPS = [
+  { text: "if one snapshot follows another, lower the write load until the member has caught up." },
+  { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },
+];
 /** A member does not start with an election timeout above ten times this. */
 const HEARTBEAT_MILLIS_MAX = 5000;
 const ROUND_TRIP_SECONDS = { warning: 0.05, critical: 0.15 };
@@ -82,7 +91,8 @@ export const networkQualityFindings: readonly Finding[] = [
     id: "snapshot.loop",
     title: "A member does not catch up",
     symptom: "One member stays behind, and the log says `snapshotting taking too long to transfer`.",
-    cause: "The database is too large for the link: when a snapshot has arrived, the log has moved on.",
+    cause:
+      "Its disk has no space for a snapshot, or the link is so slow that the log has moved on when one arrives.",
     check: judged(snapshotLoops),
   },
 ];
@@ -185,6 +195,7 @@ function starvedFollowers(observation: Observation): Judgement | Judgement[] {
   return starved.map((member) => ({
     severity: "critical",
     subject: nameOf(member),
+    basis: "guess",
     summary: `${nameOf(member)} gets heartbeats from ${nameOf(leader)}, but none of the entries`,
     evidence: [
       evidence("entries that the leader committed", String(written), undefined, overReadings(leader)),
@@ -266,6 +277,12 @@ function longRoundTrips(observation: Observation): Judgement | Judgement[] {
     const command = roundTripCommand(peerUrlOf(observation, to) ?? to.endpoint);
     return {
       severity: severityOf(link),
+      // Only the kernel's figure is free of the time in which the members are busy.
+      ...(source !== "the kernel" && {
+        basis: "guess",
+        role: { shows: "slow" },
+        members: [a, b].map(nameOf),
+      }),
       // A request goes to the leader, and from there to a quorum.
       measuredSeconds: 2 * meanSeconds,
       ...(subject === undefined ? {} : { subject }),
@@ -327,31 +344,39 @@ function shortTimeouts(observation: Observation): Judgement {
 }
 
 function snapshotLoops(observation: Observation): Judgement | Judgement[] {
-  const { leader } = cluster(observation);
+  const { leader, counting } = cluster(observation);
   if (observation.members.length < 2) return undefined;
   if (leader?.metrics === undefined) return "no metrics of the leader";
   const slowLog = logHit(observation, "snapshot-slow");
   return observation.members.map((member): Judgement => {
-    if (member === leader || member.status === undefined) return undefined;
-    const to = { To: member.id };
-    const behind = (leader.status?.raftIndex ?? 0) - member.status.raftAppliedIndex;
+    const [name, to] = [nameOf(member), { To: member.id }];
     const running = gauge(leader.metrics, "etcd_network_snapshot_send_inflights_total", to) ?? 0;
-    const failures = gauge(leader.metrics, "etcd_network_snapshot_send_failures", to) ?? 0;
-    const isFailing = (increase(leader.metrics, "etcd_network_snapshot_send_failures", to) ?? 0) > 0;
-    if (behind <= BEHIND_MAX || (running === 0 && failures === 0)) return undefined;
+    const failures = gauge(leader.metrics, SNAPSHOT_FAILURES, to) ?? 0;
+    const isFailing = (increase(leader.metrics, SNAPSHOT_FAILURES, to) ?? 0) > 0;
+    // etcd serves no client until it has its snapshot, and the count of failures outlives the member's process.
+    const isWaiting = running > 0 || isFailing || (failures > 0 && member.reachable);
+    if (!isWaiting || counting.includes(member)) return undefined;
+    const behind = member.status && (leader.status?.raftIndex ?? 0) - member.status.raftAppliedIndex;
+    // A member that has refused a snapshot has logged why, whereas a slow transfer only needs time.
+    const isRefused = (isFailing || failures > 1) && !slowLog?.count;
+    const isBusy = (writeRate(observation.members) ?? 0) > BUSY_WRITES_PER_SECOND;
     return {
       severity: isFailing || failures > 1 ? "critical" : "warning",
-      subject: nameOf(member),
-      summary: `${nameOf(member)} is ${behind} entries behind and is being sent a snapshot`,
+      subject: name,
+      summary: `${name} is behind, and ${isRefused ? `fails to take the leader's snapshot (${countOf(failures, "attempt")})` : "is being sent a snapshot"}`,
       evidence: [
-        evidence("entries behind the leader", String(behind), "below 1000"),
+        ...(behind === undefined ? [] : [evidence("entries behind the leader", String(behind))]),
         evidence("failed transfers to it", String(failures), "0", "since the leader started"),
         ...(slowLog?.count ? [slowLog.evidence] : []),
       ],
       fix: [
-        { text: "lower the write load until the member has caught up." },
-        { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },
-        { text: "if it still does not catch up, fix the link, or keep the database small." },
+        isRefused
+          ? {
+              ...examineStep(observation, name),
+              text: `find out on ${name} why: most often its disk has no space for a snapshot of ${bytesText(leader.status?.dbSize ?? 0)}.`,
+            }
+          : { text: `wait until ${name} has received it, and restart no member until then.` },
+        ...(isBusy && !isRefused ? OUTRUN_STEPS : []),
       ],
       verify: etcdctl(observation, sh`endpoint status --cluster -w table   # RAFT APPLIED INDEX`),
     };

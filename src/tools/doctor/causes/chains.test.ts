@@ -4,15 +4,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
-import { diagnose } from "./diagnose.ts";
-import { allFindings } from "./findings/all.ts";
-import { logView } from "./logs/log-view.ts";
-import type { NodeView, Observation } from "./observation.ts";
-import { ORDER } from "./order.ts";
-import { selectFindings } from "./report/selection.ts";
-import { ATTEMPTS, checkReport } from "./testing/attempts.ts";
-import { reportOf } from "./testing/finding-cases.ts";
+import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
+import { diagnose } from "../diagnose.ts";
+import { allFindings } from "../findings/all.ts";
+import { logView } from "../logs/log-view.ts";
+import type { NodeView, Observation } from "../observation.ts";
+
+import { selectFindings } from "../report/selection.ts";
+import { ATTEMPTS, checkReport } from "../testing/attempts.ts";
+import { reportOf } from "../testing/finding-cases.ts";
 import {
   healthy,
   IDS,
@@ -24,7 +24,8 @@ import {
   withNode,
   withStatus,
   withTimes,
-} from "./testing/observe.ts";
+} from "../testing/observe.ts";
+import { ROLES } from "./roles.ts";
 
 const FINDINGS = allFindings();
 const WELL = withNode(withKubernetes(healthy()));
@@ -42,7 +43,9 @@ const nospace: Fault = (one) =>
 const learner: Fault = (one) => withListed(one, "b", { isLearner: true });
 const volume: Fault = (one) =>
   withNode(one, {
-    obstacles: [{ reason: "volume", flag: "data-dir", text: "--data-dir=/new is not in any volume of etcd.yaml" }],
+    obstacles: [
+      { reason: "volume", flag: "data-dir", text: "--data-dir=/new is not in any volume of etcd.yaml" },
+    ],
   });
 const ADDED = { id: "d4", name: "", peerUrls: ["https://10.0.0.4:2380"], clientUrls: [], isLearner: true };
 const own = { path: "/root/.kube/config", server: "https://10.0.0.10:6443" };
@@ -135,7 +138,7 @@ test("any mix of faults gives a report that keeps the rules", () => {
 test("the table lists only findings that exist", () => {
   const ids = FINDINGS.map(({ id }) => id);
   assert.deepEqual(
-    ORDER.flatMap((row) => row.ids.split(" ")).filter((id) => !ids.includes(id)),
+    ROLES.flatMap((row) => row.ids.split(" ")).filter((id) => !ids.includes(id)),
     [],
   );
 });

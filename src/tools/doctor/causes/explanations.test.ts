@@ -1,0 +1,170 @@
+// Goal: the report names each fault that a symptom needs, no guess that an error refutes, and no advice without its
+// premise. Method: faults are added to a healthy node, alone and in company.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnose } from "../diagnose.ts";
+import type { Finding } from "../finding.ts";
+import { allFindings } from "../findings/all.ts";
+import { logView } from "../logs/log-view.ts";
+import type { Observation, Timed } from "../observation.ts";
+import { reportOf } from "../testing/finding-cases.ts";
+import {
+  healthy,
+  IDS,
+  TAKEN_AT,
+  withDown,
+  withMember,
+  withMetrics,
+  withNode,
+  withStatus,
+  withTimes,
+} from "../testing/observe.ts";
+
+const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
+const MIB = 1024 ** 2;
+const took = (millis: number): Timed => ({ millis: Array(20).fill(millis) });
+const requests = { ping: took(1), serializable: took(1), linearizable: took(2), large: took(5) };
+/** b leads, and the doctor runs on a. */
+const well = (kind: "etcd" | "cairn"): Observation =>
+  withNode(withMember(healthy(kind), "all", { requests }));
+const judged = (observation: Observation, findings = allFindings()) => diagnose(observation, findings);
+
+const timedWrites = (from: Observation, which: "a" | "b", seconds: number): Observation =>
+  withMetrics(from, which, {
+    'etcd_server_request_duration_seconds_sum{success="true",type="Put"}': [0, 50 * seconds],
+    'etcd_server_request_duration_seconds_count{success="true",type="Put"}': [0, 50],
+  });
+const slowDisk = (from: Observation, which: "a" | "b"): Observation =>
+  timedWrites(withTimes(from, which, FSYNC, 0.4), "b", 0.42);
+const largeReads = (from: Observation): Observation => ({
+  ...withMetrics(from, "a", {
+    etcd_network_client_grpc_sent_bytes_total: [0, 300 * MIB],
+    etcd_mvcc_range_total: [0, 20],
+  }),
+  load: { listed: { name: "/lab/objects/", share: 1 }, readers: { name: "10.0.0.9", share: 1 } },
+});
+
+function logging(from: Observation, msg: string, error: string): Observation {
+  const line = JSON.stringify({ level: "warn", ts: TAKEN_AT, msg, error });
+  return withNode(from, { isRunning: true, log: logView(Array(12).fill(line), Date.parse(TAKEN_AT), true) });
+}
+
+/** The leader's snapshots fail at a, whose connection with the leader breaks each time. */
+function refusingSnapshots(kind: "etcd" | "cairn"): Observation {
+  const behind = withStatus(withStatus(well(kind), "all", { dbSize: 170 * MIB }), "a", {
+    raftAppliedIndex: 9,
+  });
+  return withMetrics(withMetrics(behind, "a", { etcd_server_proposals_applied_total: 9 }), "b", {
+    [`etcd_network_snapshot_send_failures{To="${IDS.a}"}`]: [3, 9],
+    [`etcd_network_disconnected_peers_total{Local="${IDS.b}",Remote="${IDS.a}"}`]: [3, 9],
+    etcd_server_proposals_applied_total: 1_000_000,
+  });
+}
+
+test("a member that is down and a slow disk are both named if writes are slow only because of both", () => {
+  for (const kind of ["etcd", "cairn"] as const) {
+    const { verdict } = judged(withDown(slowDisk(well(kind), "a"), "c"));
+    assert.match(
+      verdict,
+      /^Writes to b take 420 ms\. The causes: c does not answer.*; and the disk of a takes/,
+    );
+  }
+});
+
+test("a member that is down does not explain why writes wait for the disk of an etcd leader", () => {
+  const { verdict } = judged(withDown(slowDisk(well("etcd"), "b"), "c"));
+  assert.match(verdict, /^c does not answer.* Besides, writes to b take 420 ms, because the disk of b takes/);
+});
+
+test("a step that stops a member is preceded by bringing back the one that is down", () => {
+  const stepsOf = (observation: Observation): string =>
+    JSON.stringify(judged(observation).problems.find(({ finding }) => finding.id === "disk.fsync-slow"));
+  assert.match(
+    stepsOf(withDown(slowDisk(well("etcd"), "a"), "c")),
+    /bring c back.*to move a to another disk/,
+  );
+  assert.doesNotMatch(stepsOf(slowDisk(well("etcd"), "a")), /bring/);
+});
+
+test("a snapshot that does not fit is a full disk, although the volume has free space", () => {
+  const full = logging(
+    refusingSnapshots("etcd"),
+    "failed to save incoming database snapshot",
+    "no space left on device",
+  );
+  const filesystem = { ...full.node!.filesystem!, bytes: 150 * MIB, bytesFree: 80 * MIB };
+  const text = reportOf(withNode(full, { ...full.node, filesystem }));
+  assert.match(
+    text,
+    /^The volume of \S+ on a has no space for the leader's snapshot of 170 MiB\. Now: enlarge/,
+  );
+  assert.doesNotMatch(text, /write load|firewall|packets/);
+});
+
+test("the same error is no fault once the member has caught up", () => {
+  const observation = logging(
+    well("etcd"),
+    "failed to save incoming database snapshot",
+    "no space left on device",
+  );
+  assert.equal(judged(observation).status, "healthy");
+});
+
+test("from another machine, the reader is sent to the member that refuses snapshots, unless Cairn says why", () => {
+  const remote = (observation: Observation): string => reportOf(withNode(observation, { memberName: "c" }));
+  const text = remote(refusingSnapshots("etcd"));
+  assert.match(text, /^a is behind, and fails to take the leader's snapshot.*Now: find out on a why/);
+  assert.doesNotMatch(text, /write load|firewall/);
+  const counted = withMetrics(refusingSnapshots("cairn"), "a", { cairn_snapshots_without_space_total: 4 });
+  assert.match(remote(counted), /^The disk of a has no space for the leader's snapshot/);
+});
+
+test("a guess from silence is not the cause while the member repeats an error, unless that is of its connections", () => {
+  const silent = withMetrics(well("etcd"), "b", {
+    [`etcd_network_disconnected_peers_total{Local="${IDS.b}",Remote="${IDS.a}"}`]: [3, 9],
+  });
+  const ids = (observation: Observation): string[] =>
+    judged(observation).problems.flatMap(({ finding, occurrence }) =>
+      occurrence.severity === "info" ? [] : finding.id,
+    );
+  assert.deepEqual(ids(silent), ["net.asymmetric"]);
+  assert.deepEqual(ids(logging(silent, "failed to store", "bad block")), ["log.repeated-error"]);
+  assert.deepEqual(ids(logging(silent, "failed to send", "dial tcp: i/o timeout")), ["net.asymmetric"]);
+});
+
+test("a load that delays nobody is named with its client, and the exit code stays 0", () => {
+  const { status, verdict } = judged(largeReads(well("cairn")));
+  assert.equal(status, "healthy");
+  assert.match(verdict, /load is heavy: reads from a return .*\/lab\/objects\/.*10\.0\.0\.9/);
+});
+
+test("no load explains a disk that is much slower than those of the other members", () => {
+  const flood = withMetrics(slowDisk(well("etcd"), "b"), "all", {
+    etcd_disk_wal_write_bytes_total: [0, 60 * MIB],
+  });
+  assert.match(judged(flood).verdict, /The causes: clients write .*; and the disk of b takes/);
+  const shared = withTimes(flood, "all", FSYNC, 0.4);
+  assert.doesNotMatch(reportOf(shared), /disk of|disk is slow/);
+});
+
+test("the chains do not depend on the wording of any finding", () => {
+  const mute = (finding: Finding): Finding => ({
+    ...finding,
+    title: "x",
+    check: (observation) => ({
+      occurrences: finding
+        .check(observation)
+        .occurrences.map((one) => ({ ...one, summary: "x", title: "x", evidence: [], fix: [] })),
+    }),
+  });
+  const shape = (observation: Observation, findings: readonly Finding[]): string[] =>
+    judged(observation, findings).problems.map(
+      ({ finding, isCause, isEffect }) => `${finding.id} ${isCause} ${isEffect}`,
+    );
+  for (const observation of [
+    withDown(slowDisk(largeReads(well("etcd")), "a"), "c"),
+    refusingSnapshots("cairn"),
+  ])
+    assert.deepEqual(shape(observation, allFindings().map(mute)), shape(observation, allFindings()));
+});

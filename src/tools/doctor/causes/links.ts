@@ -1,0 +1,106 @@
+// One link of a chain: an occurrence with its role, what it causes in this observation, and which other occurrences
+// that explains.
+import { namesIn } from "../facts/cluster-facts.ts";
+import type { Effect, Found, Occurrence } from "../finding.ts";
+import { API_SERVER } from "../symptoms/api-symptoms.ts";
+import { type Delay, delaysBy, isEtcdDown, isOut, makesTimeOut, type Scene } from "../symptoms/effects.ts";
+import { LEADS_TO, lists, OF_ONE_MEMBER, ROLES, type Role } from "./roles.ts";
+
+export type Link = Found & {
+  readonly role: Role;
+  /** The role's place in the table, which orders the faults of one stage. */
+  readonly place: number;
+  readonly members: readonly string[];
+  readonly delays: readonly Delay[];
+  readonly timesOut: boolean;
+  readonly reach: ReadonlySet<Effect>;
+  readonly isLatent: boolean;
+};
+
+const RISK: Role = { stage: "risk", ids: "" };
+/** A measurement that explains at least this share of a delay is a fault, even if it is below the limits of its finding. */
+const SHARE_OF_A_FAULT = 0.5;
+
+/** Whether a load, a slow resource or an unknown error is a fault depends on what else is wrong. */
+export function linksOf(found: readonly Found[], scene: Scene): Link[] {
+  const { symptoms, complaint, observation } = scene;
+  const links = found.map((one) => linkOf(one, scene));
+  const isBorne = ({ role }: Link): boolean => role.kind === "load" || role.shows === "busy";
+  const isFelt =
+    symptoms.length > 0 ||
+    complaint !== undefined ||
+    !observation.members.some(({ requests }) => requests !== undefined) ||
+    links.some((one) => !isBorne(one) && isFault(one) && one.role.stage === "slowness");
+  const rated = (one: Link, severity: Occurrence["severity"]): Link =>
+    linkOf({ ...one, occurrence: { ...one.occurrence, severity } }, scene);
+  return links.map((one) => {
+    const { severity, basis } = one.occurrence;
+    if (severity === "warning" && isBorne(one) && !isFelt)
+      return { ...rated(one, "info"), isLatent: one.role.kind === "load" };
+    if (severity !== "info") return one;
+    const raised = rated(one, "warning");
+    const refutesGuess =
+      basis === "error" &&
+      links.some((other) => !isCertain(other) && other.role.stage !== "slowness" && explains(raised, other));
+    return refutesGuess || one.delays.some(({ share }) => share >= SHARE_OF_A_FAULT) ? raised : one;
+  });
+}
+
+function linkOf({ finding, occurrence }: Found, scene: Scene): Link {
+  const { severity, subject = "", isPast, isForecast } = occurrence;
+  const row = ROLES.find(
+    ({ ids, onlyCritical }) => lists(ids, finding.id) && (!onlyCritical || severity === "critical"),
+  );
+  const role =
+    isPast || isForecast
+      ? { ...RISK, ...(row?.stage === "risk" && row) }
+      : { ...(row ?? RISK), ...occurrence.role };
+  const { members = namesIn(scene.observation).includes(subject) ? [subject] : [] } = occurrence;
+  const timesOut = role.kind !== "sign" && makesTimeOut(role.delays, occurrence, scene);
+  // A fault of one member has effects on the cluster only if that member fails now.
+  const holds = (effect: Effect): boolean => {
+    if (effect === "etcd outage") return timesOut || isEtcdDown(members, scene);
+    if (effect === "API outage")
+      return scene.symptoms.some((one) => one.kind === "failed" && one.subject === API_SERVER);
+    if (effect !== "no quorum" && effect !== "no spare") return true;
+    return members.length === 0 || members.some((name) => isOut(scene, name));
+  };
+  const reach = new Set<Effect>(
+    [...(role.causes ?? []), ...(timesOut ? ["down" as const] : [])].filter(holds),
+  );
+  for (const effect of reach) for (const next of LEADS_TO[effect]?.filter(holds) ?? []) reach.add(next);
+  const place =
+    row && role.stage === row.stage
+      ? ROLES.indexOf(row) + row.ids.indexOf(finding.id) / row.ids.length
+      : ROLES.length;
+  const delays = delaysBy(role.delays, occurrence, scene);
+  return { finding, occurrence, role, place, members, delays, timesOut, reach, isLatent: false };
+}
+
+export function isFault({ occurrence }: Found): boolean {
+  return occurrence.severity !== "info";
+}
+
+export function isCertain({ occurrence }: Found): boolean {
+  return occurrence.basis !== "guess";
+}
+
+export function shareMember(a: Link, b: Link): boolean {
+  return a.members.some((name) => b.members.includes(name));
+}
+
+export function explains(cause: Link, effect: Link): boolean {
+  const { shows } = effect.role;
+  if (shows === undefined || !cause.reach.has(shows) || cause.role.kind === "sign") return false;
+  if (cause.finding.id === effect.finding.id || !isFault(cause) || !isFault(effect)) return false;
+  if (!OF_ONE_MEMBER.includes(shows)) return true;
+  // A fault that was observed directly, such as a blocked port, needs no other explanation.
+  if (effect.role.stage === "host" && isCertain(effect)) return false;
+  // A load slows down all members, but it does not stop one.
+  return shareMember(cause, effect) || (cause.role.kind === "load" && (shows === "slow" || shows === "busy"));
+}
+
+export function covers(whole: Link, part: Link): boolean {
+  if (!lists(whole.role.covers, part.finding.id) || !isFault(whole) || !isFault(part)) return false;
+  return whole.members.length === 0 || shareMember(whole, part);
+}
