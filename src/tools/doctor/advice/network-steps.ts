@@ -23,16 +23,14 @@ export function reachStep(observation: Observation, from: MemberView, to: Member
   };
 }
 
-const NFT_DELETIONS = sh`awk '$1 == "table" {t = $2 " " $3} $1 == "chain" {c = $2} /policy drop/ {print "#", t, c, $0} /(drop|reject).* handle/ {print "nft delete rule", t, c, "handle", $NF, "#" $0}'`;
+/** The second grep leaves out the chains that drop nothing, of which kube-proxy makes one for each service. */
+const NFT_DROPS = sh`nft -a list ruleset | grep -wE 'table|chain|drop|reject' | grep -B1 -wE 'table|drop|reject'`;
 
-/**
- * `on` is the doctor's machine unless it is given. The command only lists the firewall rules, because most of them must
- * stay.
- */
+/** `on` defaults to the doctor's machine. The command only lists the rules, because most of them must stay. */
 export function firewallStep(traffic: string, on?: string): Step {
   return {
-    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}, and if so, delete it. This prints the nft or iptables command for each rule that drops packets.`,
-    command: sh`nft -a list ruleset | ${[NFT_DELETIONS]}; iptables -S 2>/dev/null | sed -nE '/DROP|REJECT/{s/^-A/iptables -D/;p}'`,
+    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}, and if so, delete it with \`iptables -D RULE\` or \`nft delete rule FAMILY TABLE CHAIN handle N\`.`,
+    command: sh`${[NFT_DROPS]}; iptables -S 2>/dev/null | grep -E 'DROP|REJECT'`,
     look: { at: "firewall rules that drop packets" },
     actsOnLook: true,
     ...(on && { on }),

@@ -331,7 +331,7 @@ function roomSteps(observation: Observation, node: NodeView, snapshot: number): 
   return [
     {
       text: "see what fills the volume, largest last.",
-      command: sh`du -xh --max-depth=3 ${of} | sort -h | tail -20`,
+      command: sh`du -xah --max-depth=3 ${of} | sort -h | tail -20`,
       look: { at: "largest paths", of },
       on,
     },
