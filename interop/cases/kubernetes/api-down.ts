@@ -106,10 +106,11 @@ const wipedMember: Fault = async (nodes, operator) => {
 const fullDisk: Fault = async (nodes, operator) => {
   await exhaustDisk(nodes);
   await diagnose(operator, "cp3", /disk\.full/);
-  const [search, ...start] = page("cp3", "A disk is full");
+  const [usage, search] = page("cp3", "A disk is full");
+  match((await operator.try(usage!)).output, / 100% /, "how full the disk is");
   match((await operator.try(search!)).output, /\/var\/filler/, "what fills the disk");
   await nodes.freeDisk("cp3");
-  await operator.run(start);
+  await operator.run(page("cp3", "A disk is full", 1));
 };
 
 const lostQuorum: Fault = async (nodes, operator) => {
