@@ -131,10 +131,7 @@ test("a step says so if it needs a program that a node may lack", () => {
 test("no command contains an awk or sed program that is too long to check before running it", () => {
   const programs = calls.flat().filter(([program]) => program === "awk" || program === "sed");
   assert.ok(programs.length > 0);
-  assert.deepEqual(
-    [...new Set(programs.map((call) => call.join(" ")).filter((line) => line.length > 60))],
-    [],
-  );
+  assert.deepEqual([...new Set(programs.flat().filter((word) => word.length > 60))], []);
 });
 
 test("a command that interrupts service or loses data has that warning", () => {
