@@ -6,6 +6,7 @@ import { closeSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs
 import { hostname } from "node:os";
 import type { TestContext } from "node:test";
 import { Code, errors } from "../../base/errors.ts";
+import { sh } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
@@ -15,6 +16,7 @@ import { Maintenance } from "../../client/services/maintenance.ts";
 import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { type Cairn, startCairn } from "../../testkit/index.ts";
+import { withLocalMember } from "../host/procedure/procedure.ts";
 import { ROOT } from "./main.ts";
 
 const test = testWith(linuxOnly("cairn member"));
@@ -86,6 +88,18 @@ test("a command that leaves its whole job to the operator fails, but its dry run
   const { code, text } = await member(`${words} --apply`);
   assert.match(text, /new was not started.*--start-command.*^Next, on new: start the member/ms);
   assert.equal(code, 1);
+});
+
+test("a member without a supervisor is not advised a start that would refuse", async () => {
+  const advised: string[] = [];
+  const run = withLocalMember("other", async ({ here }) => {
+    advised.push(here(sh`member start --apply`).command.split(" --data-dir")[0]!);
+  });
+  const tree = () => commandTree({ ...ROOT, commands: [{ use: "advise", short: "", run }] });
+  const words = ["member", "advise", `--data-dir=${temporaryDirectory()}`];
+  for (const flags of [[], ["--stop-command=true", "--start-command=true"]])
+    await execute(tree(), [...words, ...flags], { out() {}, err() {} });
+  assert.deepEqual(advised, ["cairn member start", "cairn member start --apply"]);
 });
 
 test("no command starts a member whose settings would remove the others", async () => {

@@ -12,37 +12,39 @@ import type { Step } from "../finding.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 
 export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;
+const BY_HAND = "It has no supervisor, so do that yourself once this command has found it safe.";
 
-/** The command that starts, stops or restarts a member, or shows its log. */
-export function supervise(
-  observation: Observation,
-  verb: "start" | "stop" | "restart" | "logs",
-  name: string,
-  gone: readonly string[] = [],
-): Shell {
+type Verb = "start" | "stop" | "restart";
+
+/** The command that shows a member's log. It is empty if nothing says where that log is. */
+export function showLog(observation: Observation, name: string): Shell {
   const seen = nodeOf(observation, name)?.supervisor;
-  const { kind, logs, own } = seen ?? observation.target.supervisor;
-  // A member that is started by hand has no standard location for its log.
-  if (verb === "logs" && seen === undefined && kind === "unknown") return sh``;
-  if (verb === "logs")
-    return logs === POD_LOG ? POD_LOG : recordedWords(logs.replaceAll("{name}", () => sh`${name}`));
-  if (own !== undefined)
-    return own[verb]
-      .split(" && ", 2)
-      .map(recordedWords)
-      .reduce((first, then) => sh`${[first]} && ${[then]}`);
-  return cairnCommand(observation, name, sh`member ${verb}${[goneFlag(gone)]} --apply`);
+  const { kind, logs } = seen ?? observation.target.supervisor;
+  if (seen === undefined && kind === "unknown") return sh``;
+  return logs === POD_LOG ? POD_LOG : recordedWords(logs.replaceAll("{name}", () => sh`${name}`));
 }
 
-/** A distribution that manages etcd itself has commands of its own, which have no verb. */
 function superviseStep(
   observation: Observation,
-  verb: "start" | "stop" | "restart",
+  verb: Verb,
   on: string,
-  gone: readonly string[] = [],
-): Omit<Step, "text"> {
-  const { own } = nodeOf(observation, on)?.supervisor ?? observation.target.supervisor;
-  return { command: supervise(observation, verb, on, gone), on, ...(own === undefined && { verb }) };
+  text: string,
+  gone?: string[],
+): Step {
+  const node = nodeOf(observation, on);
+  const { own } = node?.supervisor ?? observation.target.supervisor;
+  // A distribution that manages etcd itself has commands of its own, which have no verb.
+  if (own !== undefined) {
+    const commands = own[verb].split(" && ", 2).map(recordedWords);
+    return { text, command: commands.reduce((first, then) => sh`${[first]} && ${[then]}`), on };
+  }
+  const words = sh`member ${verb}${[goneFlag(gone)]}`;
+  const isBeside = observation.node?.neighbours?.some(({ name }) => name === on);
+  if (verb === "stop" || !isBareNode(node ?? (isBeside ? observation.node : undefined)))
+    return { text, command: cairnCommand(observation, on, sh`${[words]} --apply`), on, verb };
+  // No command can start a member that has no supervisor, but a dry run still checks that a start is safe.
+  const command = cairnCommand(observation, on, words);
+  return { text: `${text} ${BY_HAND}`, command, on, verb, isDryRun: true };
 }
 
 /** Returns the --gone flag with a leading space, or "" if no member is gone. */
@@ -104,7 +106,7 @@ export function logStep(
   name: string,
   text = `read what ${name} says in its log.`,
 ): Step {
-  const command = supervise(observation, "logs", name);
+  const command = showLog(observation, name);
   if (command) return { text, command, on: name };
   if (nodeOf(observation, name)?.supervisor)
     return { text: `${text} It logs to its standard error.`, on: name };
@@ -131,7 +133,7 @@ export function examineStep(observation: Observation, name: string): Step {
 /** A member that starts on an empty disk has lost its data, so no advice to change a disk may omit the copy. */
 export function moveDataStep(observation: Observation, on: string): Step {
   const directory = nodeOf(observation, on)?.dataDirectory ?? "its data directory";
-  const [stop, start] = [supervise(observation, "stop", on), supervise(observation, "start", on)];
+  const [stop, start] = [stopStep, startStep].map((step) => step(observation, on).command);
   const text = `to move ${on} to another disk, run \`${stop}\`, copy ${directory} to that disk with \`cp -a\`, mount the copy in its place, and run \`${start}\`.`;
   return { text, on, needsSpare: true };
 }
@@ -143,7 +145,7 @@ export function startStep(
   gone = observation.decided?.gone ?? [],
 ): Step {
   const others = gone.filter((one) => one !== name);
-  return { text, ...superviseStep(observation, "start", name, others) };
+  return superviseStep(observation, "start", name, text, others);
 }
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
@@ -157,7 +159,7 @@ export function repairDirectoryStep(observation: Observation, name: string, text
 }
 
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {
-  return { text, ...superviseStep(observation, "stop", name), destructive: true };
+  return { ...superviseStep(observation, "stop", name, text), destructive: true };
 }
 
 /** `save` writes a snapshot to the file that is appended to it. */
@@ -184,7 +186,7 @@ export function stopAndStartSteps(observation: Observation, name: string, text =
 
 /** Restarts a member that serves requests. The command refuses unless the other members are healthy. */
 export function restartStep(observation: Observation, name: string, text = `restart ${name}.`): Step {
-  return { text, ...superviseStep(observation, "restart", name), destructive: true };
+  return { ...superviseStep(observation, "restart", name, text), destructive: true };
 }
 
 /** A command that shows one metric of a member. */

@@ -1,8 +1,8 @@
 // Findings that only a log can show.
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
-import { logStep, supervise } from "../advice/member-commands.ts";
 import { complaintOf } from "../complaint.ts";
+import { logStep, showLog } from "../advice/member-commands.ts";
 import { evidence } from "../evidence.ts";
 import type { Finding, Occurrence } from "../finding.ts";
 import { judged, NO_LOG } from "../judge.ts";
@@ -89,6 +89,6 @@ function quoting(
     ...texts,
     subject,
     evidence: [proof],
-    verify: supervise(observation, "logs", subject) || sh`cairn doctor`,
+    verify: showLog(observation, subject) || sh`cairn doctor`,
   };
 }

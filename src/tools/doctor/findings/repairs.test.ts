@@ -28,6 +28,8 @@ const K3S = { own: { start: "", stop: "", restart: "systemctl restart k3s" } };
 const EXPIRED = serving({ notAfter: "2026-12-19T00:00:00.000Z" });
 const FOREIGN = failing("certificate signed by unknown authority");
 const KILLED = withNode(withDown(WELL, "a"), { cgroup: { ...withNode(WELL).node!.cgroup!, oomKills: 1 } });
+const BARE = withNode(withDown(WELL, "b"), { supervisor: { kind: "unknown", logs: "" } });
+const BESIDE = withNode(BARE, { ...BARE.node, neighbours: [{ name: "b", dataDirectory: "/data/b" }] });
 const SLOW = withMetrics(WELL, "all", {
   etcd_server_slow_apply_total: [0, 200],
   etcd_server_heartbeat_send_failures_total: [0, 40],
@@ -43,6 +45,8 @@ for (const [id, observation, steps] of [
   ["writes.flood", writing("/registry/example.com/reports/"), /^-: kubectl get reports.example.com /],
   ["member.down", failing("the handshake stalled"), /^b: cairn doctor$/],
   ["writes.flood", withMetrics(withMetrics(WELL, "a", puts(40, 9)), "c", puts(9, 90)), /^c: cairn doctor/],
+  ["member.down", BESIDE, /^b: cairn member start --name=b --data-dir=\/data\/b$/m],
+  ["member.down", BARE, /^b: cairn member start --apply --name=b$/m],
   ["mem.oom", KILLED, /^a: cairn member start/m],
   ["disk.fsync-stall", SLOW, /member stop.*cp -a.*member start/],
   ["load.heartbeat-late", SLOW, /^a: cairn doctor$/],

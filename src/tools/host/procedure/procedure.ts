@@ -201,10 +201,16 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     command: sh`cairn ${[text, ...more]}`,
     verb: subcommandOf(text.split(" ")),
   });
+  /** Without a supervisor, --apply would refuse. The dry run makes the same checks, and then asks for the start. */
+  const possible = (text: Shell, node: string): Shell => {
+    const isOnThisMachine = node === local.name || neighbours.some(({ name }) => name === node);
+    const isByHand = local.service === undefined && isOnThisMachine;
+    return isByHand && text === "member start --apply" ? sh`member start` : text;
+  };
   const here = (text: Shell): Next =>
     line(
       local.name,
-      text,
+      possible(text, local.name),
       ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
     );
   return {
@@ -236,7 +242,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     there: (node, text) =>
       line(
         otherNode(node),
-        text,
+        possible(text, node),
         ...(isBare ? selectingFlags(node, neighbours) : []),
         ...words((name) => name === "user"),
       ),
