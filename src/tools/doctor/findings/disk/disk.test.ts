@@ -166,6 +166,8 @@ test("disk.fsync-slow states the exact time of a disk that is always slow, and a
     [`${FSYNC}_sum`]: [0, 5],
   });
   assert.equal(summaryOf(rarely), "the disk of b takes up to 243 ms for an fsync");
+  const figureOf = (seen: Observation) => diskFsyncSlow.check(seen).occurrences[0]?.evidence[0]?.value;
+  assert.deepEqual([always, rarely].map(figureOf), ["150 ms", "243 ms"], "the evidence has the same figure");
 });
 
 test("a volume without inodes is not called full", () => {

@@ -31,15 +31,14 @@ export const diskFsyncSlow: Finding = {
     const severity = slowSeverity(slow, FSYNC_LIMITS);
     if (severity === undefined) return undefined;
     const name = nameOf(member);
+    const [what, time] = figureOf(slow);
     return {
       severity,
       subject: name,
       measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
       role: { shows: mayShow(observation, member, slow) },
-      summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
-      evidence: [
-        evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
-      ],
+      summary: `the disk of ${name} takes ${what === "mean" ? "" : "up to "}${time} for an fsync`,
+      evidence: [evidence(`WAL fsync (${what})`, time, "< 10 ms", slow.span)],
       fix: [
         {
           text: "see what else uses the disk, with pidstat (package sysstat).",
@@ -84,6 +83,6 @@ function mayShow(
 }
 
 /** Buckets double in size, so a percentile can be twice the real time. The mean is exact, but hides rare slow fsyncs. */
-function durationText({ mean, seconds }: Slow): string {
-  return mean !== undefined && mean >= seconds / 2 ? secondsText(mean) : `up to ${secondsText(seconds)}`;
+function figureOf({ mean = 0, seconds, what }: Slow): [string, string] {
+  return mean >= seconds / 2 ? ["mean", secondsText(mean)] : [`${what}, estimated`, secondsText(seconds)];
 }
