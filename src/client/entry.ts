@@ -4,6 +4,9 @@ import { type Event, EventType, type KeyValue } from "../wire/generated/mvccpb.t
 // A byte order mark is part of a value.
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** console.log calls this method. Events have none: adding it to a plain object slows a watch by about a tenth. */
+const INSPECT: unique symbol = Symbol.for("nodejs.util.inspect.custom");
+
 /** A key with its value, as it was at one revision. */
 export class Entry {
   /** The key as UTF-8 text. Invalid sequences become U+FFFD: use `keyBytes` for keys that are not text. */
@@ -49,6 +52,26 @@ export class Entry {
     const { key, createRevision, modRevision, version } = this;
     return { key, value: this.text(), createRevision, modRevision, version, lease: `${this.lease}` };
   }
+
+  /** @internal */
+  [INSPECT](_depth: number, options: object, inspect: (value: unknown, options: object) => string): string {
+    const { key, keyBytes, value, ...others } = this;
+    const text = this.text();
+    // The type is shown too, so that nobody takes `value` for a string.
+    const typed = { [INSPECT]: () => `Uint8Array(${value.length}) ${inspect(text, options)}` };
+    const shown = {
+      key,
+      ...(!isText(key) && { keyBytes: Buffer.from(keyBytes) }),
+      value: isText(text) ? typed : Buffer.from(value),
+      ...others,
+    };
+    return `Entry ${inspect(shown, { ...options, depth: 1 })}`;
+  }
+}
+
+/** The decoder replaces invalid sequences with U+FFFD. */
+function isText(decoded: string): boolean {
+  return !decoded.includes("\ufffd");
 }
 
 /** Entries in a list, and the revision at which all of them were read. */
