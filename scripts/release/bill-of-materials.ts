@@ -1,7 +1,8 @@
 // The bill of materials, in CycloneDX 1.6: each file of the release, and the third-party software inside it. There is
 // no manual list: the bundlers, Node and apt report what they included.
 import { execFileSync } from "node:child_process";
-import { join } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
 import { cacheDir } from "../../test/framework/paths.ts";
 import { packagesIn } from "../build/licenses.ts";
@@ -73,4 +74,25 @@ export function billOfMaterials(artifacts: readonly Artifact[], folder: string):
     ],
   };
   return `${JSON.stringify(bill, undefined, 1)}\n`;
+}
+
+type Bill = {
+  readonly components: readonly (Component & { "bom-ref": string; hashes?: { content: string }[] })[];
+  readonly dependencies: readonly { readonly ref: string; readonly dependsOn: readonly string[] }[];
+};
+
+/** The artifacts of the bill at `path` that are still beside it, unchanged. None if there is no readable bill. */
+export function artifactsIn(path: string): Artifact[] {
+  let bill: Bill;
+  try {
+    bill = JSON.parse(readFileSync(path, "utf8"));
+  } catch {
+    return [];
+  }
+  const byReference = new Map(bill.components.map(({ "bom-ref": reference, ...one }) => [reference, one]));
+  return bill.dependencies.flatMap(({ ref: file, dependsOn }) => {
+    const [own, checksum] = [join(dirname(path), file), byReference.get(file)?.hashes?.[0]?.content];
+    if (checksum === undefined || !existsSync(own) || sha256Of(own) !== checksum) return [];
+    return [{ file, contains: dependsOn.map((purl) => byReference.get(purl)!) }];
+  });
 }

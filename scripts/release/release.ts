@@ -1,5 +1,5 @@
 // `npm run release`: builds every file that users install, with a bill of materials and checksums (decision 125).
-// It publishes nothing, and may delete only files that an earlier release wrote.
+// It publishes nothing, and deletes no file of another part or version, because a project may depend on that file.
 import * as fs from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
@@ -9,7 +9,13 @@ import { cacheDir, projectRoot } from "../../test/framework/paths.ts";
 import { buildExecutables } from "../executable/build.ts";
 import { ARCHITECTURES, canBuild, nodeDir } from "../executable/node-binary.ts";
 import { sha256Of, writeArchive } from "./archive.ts";
-import { type Artifact, billOfMaterials, nodeComponents, npmComponents } from "./bill-of-materials.ts";
+import {
+  type Artifact,
+  artifactsIn,
+  billOfMaterials,
+  nodeComponents,
+  npmComponents,
+} from "./bill-of-materials.ts";
 import { isDebian, writeDebianBase } from "./debian-base.ts";
 import { copyDocuments } from "./documents.ts";
 import { IMAGE_NAME, writeImage } from "./image.ts";
@@ -19,6 +25,7 @@ import { compareWithPublishedNode, MIRROR_VARIABLE } from "./published-node.ts";
 const PARTS = ["executable", "image", "npm", "chart"];
 const NAME = `cairn-${CAIRN_VERSION}`;
 const SUMS = "SHA256SUMS";
+const BILL = `${NAME}.cdx.json`;
 const USAGE = `npm run release -- [PART...] [options]   builds the named parts, or all, and publishes nothing
 
   executable   ${NAME}-linux-ARCH.tar.gz, with the documents; needs Linux
@@ -27,9 +34,9 @@ const USAGE = `npm run release -- [PART...] [options]   builds the named parts, 
   chart        ${NAME}.tgz, for Helm; needs GNU tar
 
   --arch ARCH  only this one of ${ARCHITECTURES.join(" and ")}
-  --out DIR    where the files go (release). Those of the last run are replaced, and all others stay
+  --out DIR    where the files go (release). Those that are built again are replaced, and all others stay
 
-Each run also writes ${NAME}.cdx.json, the bill of materials, and ${SUMS}. The executable's Node is compared
+Each run also writes ${BILL}, the bill of materials, and ${SUMS}. The executable's Node is compared
 with the published one, at nodejs.org or $${MIRROR_VARIABLE}. If that cannot be reached, the last lines say so.`;
 
 /** `work` is for temporary files, and `out` gets the results. */
@@ -85,23 +92,26 @@ async function build(parts: readonly string[], architectures: readonly string[],
     made.push(packServer(join(work, "server"), out), packClient(join(work, "client"), out));
   }
   if (parts.includes("chart")) made.push(packChart(folders));
-  fs.writeFileSync(join(out, `${NAME}.cdx.json`), billOfMaterials(made, out));
+  return made;
 }
 
-/** Moves the checksum file last, so that its presence shows that the release directory is complete. */
-function replaceRelease(from: string, target: string): void {
-  const names = fs.readdirSync(from).sort();
-  const sums = names.map((name) => `${sha256Of(join(from, name))}  ${name}\n`).join("");
-  const before = fs.existsSync(join(target, SUMS)) ? fs.readFileSync(join(target, SUMS), "utf8") : "";
-  for (const name of [SUMS, ...(before.match(/(?<= {2})cairn[\w.-]+$/gm) ?? [])])
-    fs.rmSync(join(target, name), { force: true });
-  for (const name of names) fs.renameSync(join(from, name), join(target, name));
-  fs.writeFileSync(join(target, SUMS), sums);
+/** Writes the checksum file last, so that its presence shows that the release directory is complete. */
+function updateRelease(made: readonly Artifact[], from: string, target: string): void {
+  const isNew = (name: string): boolean => made.some(({ file }) => file === name);
+  const kept = artifactsIn(join(target, BILL)).filter(({ file }) => !isNew(file));
+  fs.rmSync(join(target, SUMS), { force: true });
+  for (const { file } of made) fs.renameSync(join(from, file), join(target, file));
+  const artifacts = [...made, ...kept].sort((a, b) => (a.file < b.file ? -1 : 1));
+  fs.writeFileSync(join(target, BILL), billOfMaterials(artifacts, target));
+  const names = [...artifacts.map(({ file }) => file), BILL].sort();
+  const sums = names.map((name) => `${sha256Of(join(target, name))}  ${name}\n`);
+  fs.writeFileSync(join(target, SUMS), sums.join(""));
   console.log(`\n${relative(process.env["INIT_CWD"] ?? ".", target) || "."}/`);
-  for (const name of [...names, SUMS])
-    console.log(
-      `  ${name.padEnd(40)} ${(fs.statSync(join(target, name)).size / 1e6).toFixed(2).padStart(6)} MB`,
-    );
+  for (const name of [...names, SUMS]) {
+    const megabytes = (fs.statSync(join(target, name)).size / 1e6).toFixed(2);
+    const note = kept.some(({ file }) => file === name) ? "  from an earlier run" : "";
+    console.log(`  ${name.padEnd(40)} ${megabytes.padStart(6)} MB${note}`);
+  }
 }
 
 const needsLinux = (parts: readonly string[]): boolean =>
@@ -134,8 +144,7 @@ async function main(): Promise<void> {
   try {
     const out = join(work, "out");
     fs.mkdirSync(out);
-    await build(parts, architectures, { work, out });
-    replaceRelease(out, target);
+    updateRelease(await build(parts, architectures, { work, out }), out, target);
   } finally {
     fs.rmSync(work, { recursive: true, force: true });
   }

@@ -147,11 +147,9 @@ async function reproducible(): Promise<void> {
   await buildRelease(out);
   equal(sums(), first, "the checksums of a second run");
   await buildRelease(out, "chart");
-  equal(
-    fs.readdirSync(out).sort(),
-    ["SHA256SUMS", `${NAME}.cdx.json`, `${NAME}.tgz`, "notes.txt"],
-    "files left",
-  );
+  equal(sums(), first, "the checksums after one part was built again");
+  await checkFiles(out, ["amd64", "arm64"]);
+  check(fs.existsSync(join(out, "notes.txt")), "a file of the user was deleted");
 }
 
 export const suite: Suite = {
