@@ -12,7 +12,7 @@ export interface Example {
   readonly code: string;
 }
 
-const PAGES = ["README.md", "docs/client.md", "docs/testing.md", "docs/from-etcd3.md"];
+const PAGES = ["README.md", "docs/client.md", "docs/testing.md", "docs/embed.md", "docs/from-etcd3.md"];
 const SOURCES = ["src/client", "src/testkit", "src/server/embed"];
 const IMPORT = /^import (?:[^;"]+ from )?"[^"]+";.*\n/gm;
 

@@ -254,6 +254,7 @@ export const suite: Suite = {
     "README.md",
     "docs/client.md",
     "docs/testing.md",
+    "docs/embed.md",
     "docs/from-etcd3.md",
   ],
 };
