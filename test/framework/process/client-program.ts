@@ -44,7 +44,8 @@ async function buildIfChanged({ folder, parent = "interop/clients", build }: Cli
   return target;
 }
 
-function stampOf(sources: string, build: string): string {
+/** A hash of `build`, and of the files below `sources`. */
+export function stampOf(sources: string, build: string): string {
   const hash = createHash("sha256").update(build);
   for (const name of readdirSync(sources, { recursive: true, encoding: "utf8" }).sort()) {
     const path = join(sources, name);
