@@ -28,7 +28,38 @@ function gitHubAnchor(heading) {
     .replaceAll(" ", "-");
 }
 
-function extendMarkdown({ renderer: { rules }, utils: { escapeHtml } }) {
+/** In characters: the width of a phone, the least in which sentences are readable, and the padding of a cell. */
+const PHONE = { width: 42, column: 14, padding: 3 };
+
+function widthOf(cells) {
+  const longest = (texts) => Math.max(...texts.map(({ length }) => length));
+  const word = longest(cells.flatMap((cell) => cell.split(" ")));
+  return Math.max(word, Math.min(longest(cells), PHONE.column)) + PHONE.padding;
+}
+
+/** Marks the tables that are too wide for a phone, and gives their cells the headings that style.css shows there. */
+function markWideTables({ tokens }) {
+  let [table, columns, at] = [undefined, [], 0];
+  for (const [i, token] of tokens.entries()) {
+    if (token.type === "table_open") [table, columns] = [token, []];
+    else if (token.type === "tr_open") at = 0;
+    else if (token.type === "th_open" || token.type === "td_open") {
+      const text = tokens[i + 1].children.map(({ content }) => content).join("");
+      if (token.type === "th_open") columns.push([]);
+      else token.attrSet("data-heading", columns[at][0]);
+      columns[at++].push(text);
+    } else if (
+      token.type === "table_close" &&
+      columns.reduce((sum, one) => sum + widthOf(one), 0) > PHONE.width
+    )
+      table.attrSet("class", "wide");
+  }
+}
+
+function extendMarkdown({ core, renderer: { rules }, utils: { escapeHtml } }) {
+  core.ruler.push("wide-tables", markWideTables);
+  // VitePress' own rule drops the attributes.
+  rules.table_open = (tokens, i) => `<table tabindex="0" class="${tokens[i].attrGet("class") ?? ""}">\n`;
   // Without v-pre, Vue would evaluate the {{ }} of a Helm or Prometheus template.
   rules.code_inline = (tokens, i) => `<code v-pre>${escapeHtml(tokens[i].content)}</code>`;
   const { fence } = rules;

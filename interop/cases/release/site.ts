@@ -110,6 +110,20 @@ async function checkPages(page: Page, home: string): Promise<void> {
   await page.locator(".tsd-page-title").waitFor();
 }
 
+/** A reader on a phone does not notice a column that is off the screen. */
+async function checkTables(page: Page, home: string, folder: string): Promise<void> {
+  await page.setViewportSize({ width: 390, height: 844 });
+  const names = readdirSync(join(folder, "docs")).filter((name) => name.endsWith(".html"));
+  const cutOff: string[] = [];
+  for (const path of ["index.html", ...names.map((name) => `docs/${name}`)]) {
+    await page.goto(home + path);
+    const headings = await page.evaluate<string[]>(`[...document.querySelectorAll(".vp-doc table")]
+      .filter((table) => table.scrollWidth > table.clientWidth).map((table) => table.rows[0].textContent)`);
+    cutOff.push(...headings.map((heading) => `${path}: ${heading}`));
+  }
+  equal(cutOff, [], "tables that are wider than a phone");
+}
+
 export const suite: Suite = {
   schedule: "weekly/release",
   needs: [CHROMIUM],
@@ -125,6 +139,8 @@ export const cases: readonly Case[] = [
       const argv = [join(projectRoot, "dist/scripts/build/docs.js"), "--base", BASE, join(root, BASE)];
       await mustRun([process.execPath, ...argv], { timeoutMs: LIMIT_MILLIS });
       checkLinks(root);
+      const again = await mustRun([process.execPath, ...argv], { timeoutMs: LIMIT_MILLIS });
+      check(!again.includes("building"), `an unchanged site was built again: ${again}`);
       const server = await serveFolder(root);
       const home = new URL(BASE, server.url).href;
       try {
@@ -134,6 +150,7 @@ export const cases: readonly Case[] = [
           await page.emulateMedia({ reducedMotion: "reduce" });
           await checkPages(page, home);
           await checkSearches(page, home);
+          await checkTables(page, home, join(root, BASE));
         });
       } finally {
         await server.close();
