@@ -95,7 +95,8 @@ test("a member without a supervisor is not advised a start that would refuse", a
   const run = withLocalMember("other", async ({ here }) => {
     advised.push(here(sh`member start --apply`).command.split(" --data-dir")[0]!);
   });
-  const tree = () => commandTree({ ...ROOT, commands: [{ use: "advise", short: "", run }] });
+  const group = { ...ROOT.commands![0]!, commands: [{ use: "advise", short: "", run }] };
+  const tree = () => commandTree({ ...ROOT, commands: [group] });
   const words = ["member", "advise", `--data-dir=${temporaryDirectory()}`];
   for (const flags of [[], ["--stop-command=true", "--start-command=true"]])
     await execute(tree(), [...words, ...flags], { out() {}, err() {} });
