@@ -98,8 +98,9 @@ function withFault(
     lead === undefined || summary.startsWith(lead)
       ? say(summary)
       : `${say(lead)} ${claim}: ${listed(causes)}.`;
+  const isNamed = (cause: Problem): boolean => causes.some((one) => one.finding.id === cause.finding.id);
   // Slow requests are news even beside a graver fault, if they have a cause of their own.
-  const slow = felt.find((one) => one.kind === "slow" && !one.causes.some((cause) => causes.includes(cause)));
+  const slow = felt.find((one) => one.kind === "slow" && !one.causes.some(isNamed));
   const also = slow && !isOpen ? ` Besides, ${slow.symptom}, because ${listed(slow.causes)}.` : "";
   return { status, verdict: text + next + also };
 }

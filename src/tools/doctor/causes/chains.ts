@@ -51,7 +51,8 @@ export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   const links = all.filter(({ role }) => !hasHappened(role.warnsOf)).sort(byRepairOrder);
   const roots = rootsOf(links);
   const sourcesOf = (one: Link): Link[] => roots.filter((other) => explains(other, one));
-  const isCovered = (one: Link): boolean => links.some((other) => covers(other, one));
+  const isCovered = (one: Link): boolean =>
+    links.slice(0, links.indexOf(one)).some((other) => covers(other, one));
   // An effect keeps its place if its entry includes all of its causes, as the plan for a lost quorum does.
   const standsForCauses = (one: Link): boolean => sourcesOf(one).every((cause) => covers(one, cause));
   const isEffect = (one: Link): boolean =>

@@ -77,6 +77,11 @@ test("a member that is down does not explain why writes wait for the disk of an 
   assert.match(verdict, /^c does not answer.* Besides, writes to b take 420 ms, because the disk of b takes/);
 });
 
+test("a disk that is too slow for many fsyncs between the readings is named", () => {
+  const observation = withTimes(well("cairn"), "a", FSYNC, 0.9, 5);
+  assert.match(judged(observation).verdict, /disk of a takes 900 ms/);
+});
+
 test("a step that stops a member is preceded by bringing back the one that is down", () => {
   const stepsOf = (observation: Observation): string =>
     JSON.stringify(judged(observation).problems.find(({ finding }) => finding.id === "disk.fsync-slow"));

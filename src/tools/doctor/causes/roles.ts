@@ -12,7 +12,7 @@ export type Role = Causality & {
    * "sign": it shows that something is wrong, but not why, so it explains no other finding.
    */
   readonly kind?: "load" | "resource" | "sign";
-  /** The findings that say nothing new beside it, because its summary and its repair include them. */
+  /** The later findings that say nothing new beside it, because its summary and its repair include them. */
   readonly covers?: string;
   /** The finding of which it warns. The warning is void once that has come true. */
   readonly warnsOf?: string;
@@ -89,8 +89,7 @@ export const ROLES: readonly Role[] = [
   { stage: "slowness", ids: "read.big lease.storm", kind: "load", causes: ["slow", "busy"], delays: IN_ETCD },
   { stage: "slowness", ids: "auth.tokens", kind: "load", causes: ["slow", "busy"], delays: ["cpu"] },
   { stage: "slowness", ids: "db.defrag-running", kind: "resource", causes: ["slow"], delays: ["waiting", "apply"] },
-  { stage: "slowness", ids: "disk.fsync-stall", kind: "resource", shows: "slow disk", causes: ["slow"], delays: ["fsync"], covers: "disk.fsync-slow" },
-  { stage: "slowness", ids: "disk.fsync-slow journal.slow", kind: "resource", shows: "slow disk", causes: ["slow"], delays: ["fsync"] },
+  { stage: "slowness", ids: "disk.fsync-stall disk.fsync-slow journal.slow", kind: "resource", shows: "slow disk", causes: ["slow"], delays: ["fsync"], covers: "disk.fsync-stall disk.fsync-slow" },
   { stage: "slowness", ids: "net.mtu net.loss net.rtt", kind: "resource", causes: ["slow"], delays: ["network"] },
   { stage: "slowness", ids: "cpu.starved", kind: "resource", shows: "busy", causes: ["slow", "slow disk"], delays: ["cpu"] },
   { stage: "slowness", ids: "disk.cold-reads db.compaction-slow", kind: "resource", causes: ["slow"], delays: ["apply"] },

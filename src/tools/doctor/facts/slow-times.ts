@@ -9,6 +9,8 @@ import type { Metric } from "./metric-catalog.ts";
 import { type Labels, meanOf, quantile } from "./metrics-view.ts";
 
 const COUNT_MIN = 10;
+/** Operations that take this long are too few for that, although they may follow each other without a pause. */
+const FEW = { seconds: 0.25, count: 3 };
 const MANY = 100;
 
 export type Slow = {
@@ -30,18 +32,20 @@ export function slowTimes(
   name: Metric,
   labels: Labels = {},
 ): Slow | undefined {
-  const p99 = quantile(metrics, name, 0.99, labels, COUNT_MIN);
+  const mean = meanOf(metrics, name, labels);
+  const countMin = (mean ?? 0) >= FEW.seconds ? FEW.count : COUNT_MIN;
+  const p99 = quantile(metrics, name, 0.99, labels, countMin);
   if (p99 === undefined) return undefined;
   const { count, since } = p99;
   const isNow = since === "readings";
-  const value = count >= MANY ? p99 : quantile(metrics, name, 0.9, labels, COUNT_MIN)!;
+  const value = count >= MANY ? p99 : quantile(metrics, name, 0.9, labels, countMin)!;
   const over = isNow ? `over ${Math.round(metrics!.seconds)} s` : "since the member started";
   return {
     seconds: value.value,
     what: count >= MANY ? "p99" : "p90",
-    median: quantile(metrics, name, 0.5, labels, COUNT_MIN)!.value,
-    mean: meanOf(metrics, name, labels),
-    fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
+    median: quantile(metrics, name, 0.5, labels, countMin)!.value,
+    mean,
+    fastest: quantile(metrics, name, 0.1, labels, countMin)!.value,
     count,
     isNow: isNow || metrics!.isSaved === true,
     span: `${countOf(count, "sample")} ${over}`,

@@ -1,8 +1,8 @@
 // Findings that only a log can show.
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
-import { complaintOf } from "../complaint.ts";
 import { logStep, showLog } from "../advice/member-commands.ts";
+import { complaintOf } from "../complaint.ts";
 import { evidence } from "../evidence.ts";
 import type { Finding, Occurrence } from "../finding.ts";
 import { judged, NO_LOG } from "../judge.ts";
