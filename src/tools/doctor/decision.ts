@@ -74,35 +74,38 @@ function withFault(
   // A step that needs a warning is not quoted in the verdict, where it would be read without the warning.
   const now = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
   const next = kind === "sign" && isMeasurement ? ` The doctor cannot tell why.${now}` : now;
-  const felt = explanations.filter(
-    (one) => one.symptom === asked || one.kind === "quorum" || one.kind === "slow",
-  );
-  const own = felt.filter(({ causes }) => causes.includes(first!));
-  const main =
-    asked === undefined
-      ? (own.find((one) => one.causes.length > 1) ?? own[0])
-      : own.find((one) => one.symptom === asked);
-  const lead = finding.id.startsWith("request.")
-    ? undefined
-    : (asked ?? (isCause ? main?.symptom : undefined));
-  const isOpen = kind === "sign" || observation.isCutShort;
-  const causes = isOpen || lead === undefined || main === undefined ? [first!] : main.causes;
+  const isOpen = kind === "sign" || observation.isCutShort === true;
+  const own = isCause && !isOpen ? explanationOf(first!, explanations, asked !== undefined) : undefined;
+  const { symptom: lead = asked, causes = [first!] } = own ?? {};
   const claim = isOpen
     ? "Also seen"
     : !isCause
       ? "Repair this first"
-      : causes.length > 1
-        ? "The causes"
-        : "The cause";
-  const text =
-    lead === undefined || summary.startsWith(lead)
-      ? say(summary)
-      : `${say(lead)} ${claim}: ${listed(causes)}.`;
-  const isNamed = (cause: Problem): boolean => causes.some((one) => one.finding.id === cause.finding.id);
-  // Slow requests are news even beside a graver fault, if they have a cause of their own.
-  const slow = felt.find((one) => one.kind === "slow" && !one.causes.some(isNamed));
-  const also = slow && !isOpen ? ` Besides, ${slow.symptom}, because ${listed(slow.causes)}.` : "";
-  return { status, verdict: text + next + also };
+      : `The cause${causes.length > 1 ? "s" : ""}`;
+  const isAlone = lead === undefined || finding.id.startsWith("request.") || summary.startsWith(lead);
+  const text = isAlone ? say(summary) : `${say(lead)} ${claim}: ${listed(causes)}.`;
+  return { status, verdict: text + next + (isOpen ? "" : besides(causes, explanations)) };
+}
+
+/** The symptom that this fault explains: the user's request if one was named, or else the one that needs most faults. */
+function explanationOf(
+  fault: Problem,
+  all: readonly Explanation[],
+  isAsked: boolean,
+): Explanation | undefined {
+  const kinds = isAsked ? ["request"] : ["quorum", "slow"];
+  const own = all.filter(({ kind, causes }) => kinds.includes(kind) && causes.includes(fault));
+  return own.find(({ causes }) => causes.length > 1) ?? own[0];
+}
+
+/** A request that fails or is slow is news even beside a graver fault, if it has a cause of its own. */
+function besides(named: readonly Problem[], explanations: readonly Explanation[]): string {
+  const isNew = ({ finding, kind }: Problem): boolean =>
+    kind !== "sign" && named.every((one) => one.finding.id !== finding.id);
+  const other = explanations.find(
+    ({ kind, causes }) => ["request", "slow"].includes(kind) && causes.every(isNew),
+  );
+  return other === undefined ? "" : ` Besides, ${other.symptom}, because ${listed(other.causes)}.`;
 }
 
 function listed(causes: readonly Problem[]): string {
