@@ -140,35 +140,41 @@ export class ControlPlane {
     ]);
   }
 
-  create(path: string, object: object): Promise<void> {
+  create(path: string, object: object): Promise<unknown> {
     return this.#apiLoad(
       { method: "POST", path, body: JSON.stringify(object), total: 1 },
       "kubernetes-super-admin",
     );
   }
 
-  /** Starts a client in the hub. It sends its requests to the member on `machine`, or to the API server. */
-  load(machine: Machine, load: Load): Promise<void> {
+  /** Starts a client in the hub. It sends its requests to the member on `machine`, or to the API server. Resolves with its process id. */
+  load(machine: Machine, load: Load): Promise<number> {
     if (load.method !== "put" && load.method !== "range")
       return this.#apiLoad(load, "system:serviceaccount:default:operator");
     return this.hub.start("load", { ...load, ...this.#etcdClient, endpoint: machine.url });
   }
 
   /** Starts light writes to the local member, like those of an API server. A failed write is reported as Infinity. */
-  startWrites(machine: Machine, onWrite: (millis: number) => void): Promise<void> {
+  startWrites(machine: Machine, onWrite: (millis: number) => void, changes?: Partial<Load>): Promise<number> {
     const load = {
       method: "put",
       path: `/registry/example.com/widgets/${machine.name}/{key}`,
       body: "{data}",
     };
     const pace = { bytes: 2000, keys: 50, clients: 4, perSecond: 5, isTimed: true };
-    const settings = { ...load, ...pace, ...this.#etcdClient, endpoint: "https://127.0.0.1:2379" };
+    const settings = {
+      ...load,
+      ...pace,
+      ...changes,
+      ...this.#etcdClient,
+      endpoint: "https://127.0.0.1:2379",
+    };
     return this.hub.start("load", settings, machine, (line) => {
       if (line !== "ready") onWrite(line === "failed" ? Infinity : Number(line));
     });
   }
 
-  #apiLoad(load: Load, user: string): Promise<void> {
+  #apiLoad(load: Load, user: string): Promise<number> {
     const machine = this.#apiMachine!;
     const identity = { token: this.#token(user), agent: `${user.split(":").at(-1)}/v1` };
     const server = { endpoint: `https://${machine.address}:6443`, ca: `${machine.home}${PKI}/ca.crt` };

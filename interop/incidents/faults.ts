@@ -86,30 +86,37 @@ const slowMember = (machine: string): Truths => [...SLOWNESS, ...on(machine, "me
 /** `incident fsync` takes the name of the file with the delay from --data-dir. */
 const [DISK, FSYNC_DELAY_FILE] = ["/run/disk", "/run/disk.fsync-delay"];
 
+/** Lets `delayFsyncs` slow down the machine's member from its next start on. */
+export async function interceptFsyncs(machine: Machine): Promise<void> {
+  const delaying = ["setpriv", "--no-new-privs", await realPeer("incident"), "fsync"];
+  // The command is passed in a variable, so that only the member itself looks like etcd.
+  machine.wrap = (argv) => [
+    "env",
+    `MEMBER=${shellWords(argv)}`,
+    ...delaying,
+    "sh",
+    "-c",
+    'eval exec "$MEMBER"',
+    "--data-dir",
+    DISK,
+  ];
+}
+
+export function delayFsyncs({ box }: Machine, millis: number): void {
+  box.write(FSYNC_DELAY_FILE, String(millis));
+}
+
 const disk: Variant = {
   effects: (machine) => [...slowMember(machine), ...on(machine, "disk.commit-slow")],
-  async prepare(machine) {
-    const delaying = ["setpriv", "--no-new-privs", await realPeer("incident"), "fsync"];
-    // The command is passed in a variable, so that only the member itself looks like etcd.
-    machine.wrap = (argv) => [
-      "env",
-      `MEMBER=${shellWords(argv)}`,
-      ...delaying,
-      "sh",
-      "-c",
-      'eval exec "$MEMBER"',
-      "--data-dir",
-      DISK,
-    ];
-  },
+  prepare: interceptFsyncs,
   ...{ causes: ["disk.fsync-slow", "disk.fsync-stall"], isOnMachine: true },
   byHand: {
     action: /\b(move|replace|give|put|use)\b.*\b(disk|volume|SSD)/i,
-    undo: ({ machine }) => machine.box.write(FSYNC_DELAY_FILE, "0"),
+    undo: ({ machine }) => delayFsyncs(machine, 0),
   },
   async inject({ machine, scale }) {
     const millis = scale(60, 1500);
-    machine.box.write(FSYNC_DELAY_FILE, String(millis));
+    delayFsyncs(machine, millis);
     return `fsync takes ${millis} ms`;
   },
 };

@@ -27,9 +27,23 @@ export class Hub {
     return name.split("/").reduce((parent, each) => parent.child(each), this.#cgroup.create());
   }
 
-  /** Starts a command of interop/go/incident, on a machine or beside them. */
-  async start(command: string, settings: object, on?: Node, onLine?: (line: string) => void): Promise<void> {
-    await this.spawn([...(on?.box.enter ?? []), await realPeer("incident"), command], settings, onLine);
+  /** Limits the CPU time of all cgroups together, as a small host would. */
+  limitCpu(millicores: number): void {
+    this.#cgroup.create().limitCpu(millicores);
+  }
+
+  /** Starts a command of interop/go/incident, on a machine or beside them. Resolves with its process id. */
+  async start(
+    command: string,
+    settings: object,
+    on?: Node,
+    onLine?: (line: string) => void,
+  ): Promise<number> {
+    return await this.spawn(
+      [...(on?.box.enter ?? []), await realPeer("incident"), command],
+      settings,
+      onLine,
+    );
   }
 
   /** Starts a program that exits when its input closes. Resolves with its process id at its first line of output. */

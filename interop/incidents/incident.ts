@@ -19,7 +19,7 @@ const HEALTHY_MILLIS = 1000;
 const FAULT_MILLIS = 6000;
 const SETTLE_MILLIS = 15_000;
 /** Gives a machine a /sys that shows its own interfaces. */
-const OWN_SYS = `mkdir /run/cgroup; mount -n --rbind /sys/fs/cgroup /run/cgroup
+export const OWN_SYS = `mkdir /run/cgroup; mount -n --rbind /sys/fs/cgroup /run/cgroup
 mount -n -t sysfs -o ro sysfs /sys; mount -n --move /run/cgroup /sys/fs/cgroup`;
 
 /** Machines are indexes of ROLES, because the election decides which machine leads. */

@@ -30,12 +30,12 @@ type Finding = Readonly<Record<"id" | "severity" | "summary", string>> & {
 type Run = (command: string) => Promise<{ readonly code?: number | null; readonly output: string }>;
 
 /** No installation of these campaigns is hardened, tuned, or protected against the return of etcd. */
-const OF_EVERY_INSTALLATION = [
+export const OF_EVERY_INSTALLATION = [
   ...["data.checks-off", "db.quota-default", "db.compaction-missing", "backup.same-disk"],
   ...["ver.advisory", "ver.support", "ver.node-internals", "member.program-at-risk", "config.etcd-returns"],
 ];
 /** All machines share the host's CPUs. These findings are true while it has less than this idle share. */
-const BUSY_HOST = { idleShare: 0.1, truths: ["cpu.starved", "load.heartbeat-late"] } as const;
+export const BUSY_HOST = { idleShare: 0.1, truths: ["cpu.starved", "load.heartbeat-late"] } as const;
 /** The litter that holds the data of another history. */
 export const FOREIGN_FILES = { earlier: "snapshot-1.db", stranger: "latest.db" } as const;
 /** A report may shorten a summary, but not to fewer letters than this. */
@@ -76,7 +76,7 @@ export async function readReports(
 ): Promise<Readings> {
   const end = complaint === undefined ? "" : ` -- ${complaint}`;
   const read = async (program: string): Promise<Reading> => {
-    const start = cpuTimes();
+    const hasBeenBusy = watchHost();
     const [{ code, output }, { output: text }] = await Promise.all([
       run(`${program} doctor --output json${end}`),
       run(`${program} doctor${end}`),
@@ -84,8 +84,7 @@ export async function readReports(
     const json = /^\{.*\}$/ms.exec(output)?.[0] ?? "";
     check(json !== "", `${program} doctor has printed no report: ${output}`);
     const lines = text.trimEnd().split("\n").length;
-    const { idle, all } = cpuTimes();
-    const wasHostBusy = idle - start.idle < BUSY_HOST.idleShare * (all - start.all);
+    const wasHostBusy = hasBeenBusy();
     const falseFindings = falseFindingsOf(json, text, [...truths, ...(wasHostBusy ? BUSY_HOST.truths : [])]);
     return { code, json, text, lines, wasHostBusy, falseFindings };
   };
@@ -94,6 +93,15 @@ export async function readReports(
     before === undefined ? undefined : read(`${before}/cairn`),
   ]);
   return { now, before: old };
+}
+
+/** Returns a function that says whether the host has been busy since this call. */
+export function watchHost(): () => boolean {
+  const start = cpuTimes();
+  return () => {
+    const { idle, all } = cpuTimes();
+    return idle - start.idle < BUSY_HOST.idleShare * (all - start.all);
+  };
 }
 
 function cpuTimes(): { idle: number; all: number } {

@@ -17,6 +17,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
   ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
   ["accidents", "interop/incidents/data/run", "the doctor's repairs of data and membership"],
+  ["runbook", "interop/incidents/runbook/run", "the doctor, on the commonest faults, old and in pairs"],
   ["kubernetes", "interop/kubernetes-conformance/run", "Kubernetes' conformance suite, on real workers"],
   ["request-path", "interop/incidents/path/run", "the doctor, on generated faults in front of etcd"],
 ];

@@ -131,8 +131,12 @@ export const CAMPAIGNS: readonly Campaign[] = [
   {
     schedule: "weekly/incidents",
     covers: DOCTOR,
-    needs: [...needs.PACKET_SWITCH, needs.CGROUPS],
-    steps: [seeded("incidents --each --minutes 35"), seeded("accidents --minutes 35")],
+    needs: [...needs.PACKET_SWITCH, needs.CGROUPS, ...needs.VOLUMES_AND_FIREWALL],
+    steps: [
+      seeded("incidents --each --minutes 35"),
+      seeded("accidents --minutes 35"),
+      seeded("runbook --minutes 40"),
+    ],
     sample: seeded("incidents --match ^disk --seeds 1"),
   },
   {

@@ -111,6 +111,8 @@ export const REAL_DISKS = [
 ];
 /** For the rig of interop/networks. */
 export const PACKET_SWITCH = [...NETWORK, device("/dev/net/tun"), ...programs("setpriv", "nsenter")];
+/** For the machines of interop/incidents/runbook. */
+export const VOLUMES_AND_FIREWALL = [LOOP_DEVICES, ...programs("mkfs.ext4", "nft")];
 export const GUEST = [
   ...[AMD64, ROOT, debianPackage("linux-image-cloud-amd64")],
   ...programs("qemu-system-x86_64", "mkfs.ext4"),
