@@ -47,6 +47,8 @@ export type CommandSpec = {
   /** What to say about an unknown flag or subcommand, by its name, if it belongs to another command. */
   readonly hints?: Readonly<Record<string, string>>;
   readonly flagsInUseLine?: boolean;
+  /** Everything after this many arguments is an argument too, because the flags there belong to another program. */
+  readonly flagsEndAfter?: number;
   readonly commands?: readonly CommandSpec[];
   readonly run?: (invocation: Invocation) => void | Promise<void>;
 };

@@ -48,11 +48,11 @@ export class FlagSet {
   }
 
   /** Parses the command's arguments. Returns the error message for the first invalid one. */
-  parse(args: readonly string[]): string | undefined {
+  parse(args: readonly string[], flagsEndAfter = Number.POSITIVE_INFINITY): string | undefined {
     const queue = [...args];
     while (queue.length > 0) {
       const argument = queue.shift()!;
-      if (!argument.startsWith("-") || argument.length === 1) {
+      if (!argument.startsWith("-") || argument.length === 1 || this.args.length >= flagsEndAfter) {
         this.args.push(argument);
         continue;
       }
