@@ -77,7 +77,7 @@ async function isolation(): Promise<void> {
   const canary = join(dir, "canary");
   writeFileSync(canary, "");
   try {
-    const started = await lab("start", "restore-backup");
+    const started = await lab("start", "restore-from-survivor");
     check(started.code === 0 && !started.stdout.includes("not isolated"), started.stdout + started.stderr);
     const forbidden = [
       `test -e ${canary}`,

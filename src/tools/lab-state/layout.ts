@@ -73,6 +73,10 @@ export function paths(directory: string): {
   readonly destroyed: string;
   /** The files of kube-apiserver. Absent without --kube-apiserver. */
   readonly kubernetes: string;
+  /** Exists while the lab's clients are paused. */
+  readonly paused: string;
+  /** Exists until the learner has caused the fault of a lesson that begins with a healthy cluster. */
+  readonly unbroken: string;
 } {
   const at = (name: string): string => join(directory, name);
   return {
@@ -86,6 +90,8 @@ export function paths(directory: string): {
     hints: at("hints"),
     destroyed: at("ledger.destroyed"),
     kubernetes: at("kubernetes"),
+    paused: at("paused"),
+    unbroken: at("unbroken"),
   };
 }
 
@@ -96,7 +102,18 @@ export function clientSocket(directory: string, name: string): string {
 
 export type NodePaths = Readonly<
   Record<
-    "root" | "home" | "bin" | "data" | "flags" | "log" | "pki" | "backup" | "kubeconfig" | "unitSocket",
+    | "root"
+    | "home"
+    | "bin"
+    | "data"
+    | "flags"
+    | "log"
+    | "pki"
+    | "backup"
+    | "kubeconfig"
+    | "unitSocket"
+    | "used"
+    | "waking",
     string
   >
 >;
@@ -113,8 +130,14 @@ function pathsBelow(root: string): NodePaths {
     backup: `${root}/var/backups/snapshot.db`,
     kubeconfig: `${root}/etc/kubernetes/admin.conf`,
     unitSocket: `${root}/run/unit`,
+    // The first is written by each command, and the second makes it wait until the lab's clients are running.
+    used: `${root}/run/lab-used`,
+    waking: `${root}/run/lab-waking`,
   };
 }
+
+/** Where kubeadm keeps etcd's certificates. A lab with an API server and TLS has copies there. */
+export const KUBEADM_PKI = "/etc/kubernetes/pki/etcd";
 
 /** A member's files as its isolated node sees them. */
 export const NODE_PATHS: NodePaths = pathsBelow("");

@@ -19,7 +19,7 @@ const CAIRN = builtFile("bin/cairn");
 
 /** Returns the exit code, a space, and the output. */
 function run(directory: string, ...args: string[]): string {
-  const argv = [CAIRN, "lab", ...args, "--dir", directory];
+  const argv = [CAIRN, "lab", "--dir", directory, ...args];
   const { status, stdout, stderr } = spawnSync(process.execPath, argv, { encoding: "utf8" });
   return `${status} ${stdout}${stderr}`;
 }
@@ -36,6 +36,8 @@ test("a lab is healed only when its fault is gone and every acknowledged write i
   assert.match(run(directory, "hint"), /^0 How to diagnose/);
   assert.match(run(directory, "hint"), /^0 How to fix/);
   assert.match(run(directory, "shell", "m2", "echo $ETCDCTL_ENDPOINTS; exit 3"), /^3 http:[^,]+$/);
+  assert.equal(run(directory, "shell", "m1", "echo", "--prefix", "-h", "--dir"), "0 --prefix -h --dir\n");
+  assert.match(run(directory, "break"), /^1 .*has already happened/);
   assert.match(run(directory, "repair", "network"), /^1 .*not the cause/);
   assert.match(run(directory, "solve"), /^0 .*The cluster is healed\./s);
   assert.match(run(directory, "member", "restart", "m2"), /^0 m2 is serving requests/);

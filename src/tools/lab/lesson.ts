@@ -5,15 +5,37 @@ import type { Flags } from "../lab-state/member-flags.ts";
 import type { Lab } from "./engine/lab.ts";
 import type { Repair } from "./engine/repairs.ts";
 
-export type Lesson = {
+/** One command of a lesson, with what its output must show. A test runs it as it is printed. */
+export type Step = {
+  readonly text: string;
+  /** The node on which the command runs; without one, the learner's machine. */
+  readonly on?: string;
+  readonly command: string;
+  readonly shows?: string;
+  readonly lacks?: string;
+};
+
+export type Line = string | Step;
+
+export type Text = {
+  /** The symptoms. */
+  readonly see: string;
+  /** What `start` asks the learner to do. By default, that is to run the doctor. */
+  readonly begin?: readonly Step[];
+  readonly diagnose: readonly Line[];
+  readonly fix: readonly Line[];
+  readonly verify: string | readonly Step[];
+};
+
+/** What a text may depend on. Without `hasFirewall`, the lab's proxies imitate the rules of a firewall. */
+export type Setting = Readonly<Record<"isEtcd" | "hasApiServer" | "hasFirewall", boolean>>;
+
+export type Lesson = Fault & (Text | { readonly text: (setting: Setting) => Text });
+
+type Fault = {
   /** The argument of `cairn lab start`. */
   readonly name: string;
   readonly title: string;
-  /** The symptoms. */
-  readonly see: string;
-  readonly diagnose: readonly string[];
-  readonly fix: readonly string[];
-  readonly verify: string;
   readonly takeaway: string;
   /** Findings of `cairn doctor` that identify the cause. Empty if the cluster is healthy; `solve` must then find it. */
   readonly expected: readonly string[];
@@ -22,6 +44,11 @@ export type Lesson = {
   readonly flags?: Flags;
   /** Returns why this machine cannot reproduce the fault, or undefined. Called before the cluster starts. */
   readonly impossible?: (etcd: string) => string | undefined;
+  /**
+   * For a lesson that begins with a healthy cluster: does what the text asks the learner to do first. The fault is then
+   * caused by `cairn lab break`.
+   */
+  readonly prelude?: (lab: Lab) => Promise<void>;
   readonly inject: (lab: Lab) => Promise<void>;
   /** An additional condition. The three members must always be healthy. */
   readonly isHealed?: (lab: Lab) => Promise<boolean>;
@@ -40,6 +67,12 @@ export type Lesson = {
   readonly needsIsolation?: boolean;
   /** True if the fault is a packet filter. The nodes are then isolated, and connected without proxies. */
   readonly filtersPackets?: boolean;
+  /** True if the fault is in a node's firewall. The nodes are then connected without proxies, if this machine can do that. */
+  readonly usesFirewall?: boolean;
+  /** The only member that the API server uses, as under kubeadm. By default it uses all. */
+  readonly apiServerVia?: string;
+  /** True if the lesson's clients take all the CPU time that they can get. */
+  readonly isHeavy?: boolean;
   /** True if the fault needs `--kube-apiserver`. */
   readonly needsApiServer?: boolean;
   /** The members that the ordinary client uses; all by default. */

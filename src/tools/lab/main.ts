@@ -5,7 +5,7 @@ import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { Exit, ExitError } from "../../cli/exit.ts";
 import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
-import { bool, int, lazily, string } from "../../cli/specs.ts";
+import { bool, duration, int, lazily, string } from "../../cli/specs.ts";
 import { MEMBER_NAMES } from "../lab-state/layout.ts";
 import type { RepairCause } from "./engine/repairs.ts";
 
@@ -42,8 +42,9 @@ const LONG = `
 Runs a cluster of three members on this machine with one injected fault. You find and fix the fault,
 and the lab checks the result. It touches nothing outside of its directory, and does not need root.
 
-  cairn lab list                 list the faults
-  cairn lab start quorum-lost    start a cluster with this fault
+  cairn lab list                 list the lessons
+  cairn lab start disk-full      start the first lesson of the course
+  cairn lab hint                 show the next steps
   cairn lab shell m2             open a shell on the node of member m2
   cairn doctor                   on the node: diagnose the fault and print the fix
   cairn lab dashboard            on the host: look at the cluster in a browser
@@ -118,7 +119,9 @@ const LAB: CommandSpec = {
   long: LONG,
   persistentFlags: [string("dir", "the lab's directory (default: in the system's temporary directory)")],
   commands: [
-    command("list", "Lists the faults", ({ list }) => list, { flags: [SERVER, API_SERVER] }),
+    command("list", "Lists the lessons, beginning with a course of five", ({ list }) => list, {
+      flags: [SERVER, API_SERVER],
+    }),
     command("start NAME", "Starts a cluster with a fault", ({ start }) => start, {
       ...NAME,
       choices: lessons,
@@ -126,6 +129,11 @@ const LAB: CommandSpec = {
     }),
     command("status", "Shows the members, and whether a client's writes succeed", ({ status }) => status),
     command("dashboard", "Serves the cluster's dashboard on localhost", ({ dashboard }) => dashboard),
+    command(
+      "break",
+      "Causes the fault of a lesson that begins with a healthy cluster",
+      ({ breakCluster }) => breakCluster,
+    ),
     command("hint", "Prints the next hint", ({ hint }) => hint),
     command(
       "repair CAUSE",
@@ -145,9 +153,9 @@ ${REPAIR_CAUSES.join(", ")}.`,
     command("stop", "Stops the lab and deletes its directory", ({ stop }) => stop),
     command(
       "shell NAME [COMMAND]",
-      "Opens a shell on a member's node, or runs a quoted command there",
+      "Opens a shell on a member's node, or runs a command there as ssh does",
       ({ shell }) => shell,
-      { args: args.atLeast(1), choices: MEMBER_NAMES },
+      { args: args.atLeast(1), choices: MEMBER_NAMES, flagsEndAfter: 2 },
     ),
     MEMBER,
     DATABASE,
@@ -160,7 +168,16 @@ observations are saved in ./lab-missed.`,
       args: args.atLeast(0),
       choices: lessons,
       choicesRepeat: true,
-      flags: [bool("all", "run every lesson"), SERVER, API_SERVER, SHARED, SEED, outputFlag()],
+      commonFlags: ["all", "etcd", "kube-apiserver"],
+      flags: [
+        bool("all", "run every lesson"),
+        SERVER,
+        API_SERVER,
+        SHARED,
+        SEED,
+        duration("wait", "leave each lab alone for this long before the diagnosis", 0),
+        outputFlag(),
+      ],
     }),
     command("supervise", "Runs a lab's processes", ({ supervise }) => supervise, {
       hidden: true,

@@ -1,26 +1,30 @@
 // Shared by `start` and `run`: prepares a lab with a lesson's fault, and checks whether the fault is
 // repaired.
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
+import { didYouMean, similarNames } from "../../base/similar-names.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import { MEMBER_NAMES, paths } from "../lab-state/layout.ts";
-import { startApiServer } from "./engine/api-server.ts";
+import { isApiServing, startApiServer } from "./engine/api-server.ts";
+import { labCommand } from "./engine/environment.ts";
+import { wake } from "./engine/idle.ts";
 import { Lab } from "./engine/lab.ts";
 import { acknowledged, ledgerKey, missingWrites } from "./engine/ledger.ts";
 import { whyNoPacketFilter } from "./engine/packet-filter.ts";
 import { degradedMembers } from "./engine/readiness.ts";
 import type { Lesson } from "./lesson.ts";
-import { LESSONS } from "./lessons/all.ts";
+import { COURSE, LESSONS } from "./lessons/all.ts";
 
 /** What a cluster may still overcome without the operator, once the fault is repaired. */
-type Obstacle = "fault" | "unavailable" | "degraded";
+type Obstacle = "fault" | "unavailable" | "degraded" | "api";
 
 /** How long to wait for each obstacle to go away, in milliseconds. */
 type Timeouts = Readonly<Record<Obstacle, number>>;
 
-export const AFTER_REPAIR: Timeouts = { fault: 60_000, unavailable: 60_000, degraded: 60_000 };
+export const AFTER_REPAIR: Timeouts = { fault: 60_000, unavailable: 60_000, degraded: 60_000, api: 60_000 };
 const POLL_MILLIS = 200;
+const SUGGESTIONS_MAX = 3;
 
 export type PlayOptions = {
   readonly directory: string;
@@ -35,9 +39,22 @@ export type PlayOptions = {
 
 export function lessonNamed(name: string): Lesson {
   const lesson = LESSONS.find((each) => each.name === name);
-  if (lesson === undefined)
-    fail(Exit.BadArgs, `there is no lesson ${JSON.stringify(name)}; cairn lab list shows all lessons`);
-  return lesson;
+  if (lesson !== undefined) return lesson;
+  const advice = [didYouMean(lessonsLike(name)) ?? [], "cairn lab list shows all lessons."].flat();
+  return fail(Exit.BadArgs, `there is no lesson ${JSON.stringify(name)}. ${advice.join(" ")}`);
+}
+
+/** A learner may also remember only some words of a name or a title, such as "quota". */
+function lessonsLike(typed: string): string[] {
+  const words = typed.toLowerCase().split(/[-_ ]/);
+  const described = LESSONS.filter(({ name, title }) => {
+    const own = `${name} ${title}`.toLowerCase().split(/[- ,']/);
+    return words.every((word) => own.includes(word));
+  });
+  const namesOf = (lessons: readonly Lesson[]): string[] => lessons.map(({ name }) => name);
+  return described.length > 0
+    ? namesOf(described).slice(0, SUGGESTIONS_MAX)
+    : similarNames(typed, namesOf(LESSONS));
 }
 
 export function whyImpossible(
@@ -53,6 +70,13 @@ export function nodeOf(lesson: Lesson): string {
   return lesson.node ?? "m1";
 }
 
+/** Causes the fault, also in a lesson that leaves this to the learner. */
+export async function causeFault(lab: Lab, lesson: Lesson): Promise<void> {
+  await lesson.prelude?.(lab);
+  await lesson.inject(lab);
+  rmSync(paths(lab.directory).unbroken, { force: true });
+}
+
 /** Applies the lesson's own solution, and waits until the cluster is healthy. */
 export async function solveLesson(lab: Lab, lesson: Lesson): Promise<void> {
   await (lesson.solve ?? lesson.byHand?.do)?.(lab);
@@ -66,20 +90,23 @@ export async function prepare(lesson: Lesson, options: PlayOptions): Promise<Lab
   if (why !== undefined) throw new Error(`${lesson.name} cannot be reproduced on this machine: ${why}`);
   for (const program of [options.etcd, options.apiServer])
     if (program !== "" && !existsSync(program)) throw new Error(`${program} does not exist`);
-  const { tls = false, flags = {} } = lesson;
+  // Under Kubernetes, the course has certificates, as a runbook's commands expect.
+  const { tls = options.apiServer !== "" && COURSE.includes(lesson), flags = {} } = lesson;
+  const hasFirewall =
+    lesson.usesFirewall === true && (options.whyShared ?? whyNoPacketFilter()) === undefined;
   const lab = await Lab.start({
     ...options,
     lesson: lesson.name,
     tls,
     flags,
     isIsolated: options.whyShared === undefined,
-    isRouted: lesson.filtersPackets === true,
+    isRouted: lesson.filtersPackets === true || hasFirewall,
   });
   await lab.work("client", { kind: "ledger", via: lesson.clientVia ?? [] });
   await lab.moreWrites();
   if (options.apiServer === "") return lab;
   try {
-    await startApiServer(lab);
+    await startApiServer(lab, lesson.apiServerVia === undefined ? MEMBER_NAMES : [lesson.apiServerVia]);
   } catch (error) {
     await Lab.stop(lab.directory);
     throw error;
@@ -122,6 +149,9 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
     writes: 0,
     destroyed: 0,
   });
+  if (existsSync(paths(lab.directory).unbroken))
+    return no(`the fault is still to come; take a backup, and run: ${labCommand(lab.directory)} break`);
+  await wake(lab.directory);
   const stopped = (await lab.members()).filter(({ isRunning }) => !isRunning).map(({ name }) => name);
   if (stopped.length > 0) return no(`${membersAre(stopped)} not running`);
   try {
@@ -135,6 +165,7 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
     if ((await lesson.isHealed?.(lab)) === false) return no("the fault is still present", "fault");
     const degraded = await degradedMembers(lab);
     if (degraded.length > 0) return no(`${membersAre(degraded)} still degraded`, "degraded");
+    if (!(await isApiServing(lab))) return no("kube-apiserver is not ready", "api");
     return await judgeWrites(lab);
   } catch (error) {
     return no(`a request failed: ${errorText(error)}`, "unavailable");

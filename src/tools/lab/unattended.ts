@@ -4,7 +4,9 @@ import { copyFileSync, mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
+import { bytesBelow } from "../lab-state/files.ts";
 import { MEMBER_NAMES, memberPaths } from "../lab-state/layout.ts";
+import { markUsed, wake } from "./engine/idle.ts";
 import { Lab } from "./engine/lab.ts";
 import {
   collectedFile,
@@ -19,6 +21,7 @@ import type { Lesson } from "./lesson.ts";
 import {
   AFTER_REPAIR,
   awaitHealth,
+  causeFault,
   checkHealth,
   type Health,
   nodeOf,
@@ -51,21 +54,30 @@ export type Outcome = {
   readonly destroyed: number;
   readonly commands: readonly string[];
   readonly byHand?: string;
+  /** After a wait: the size of the lab's directory, and its growth in the last sixth of the wait. */
+  readonly disk?: { readonly bytes: number; readonly grownBytes: number };
   /** The top-ranked cause of each doctor run, until the correct diagnosis, with the seconds since the fault. */
   readonly looks: readonly string[];
   /** The doctor's observations of a fault that it missed or did not heal, for `cairn doctor --from`. */
   readonly seen?: string;
 };
 
-/** `keepIn` is the directory for the doctor's observations of a missed fault; "" to keep nothing. */
-export async function runUnattended(lesson: Lesson, options: PlayOptions, keepIn: string): Promise<Outcome> {
+export type RunOptions = PlayOptions & {
+  /** The directory for the doctor's observations of a missed fault; "" to keep nothing. */
+  readonly keepIn: string;
+  /** How long the lab is left alone between the fault and the diagnosis. */
+  readonly waitMillis: number;
+};
+
+export async function runUnattended(lesson: Lesson, options: RunOptions): Promise<Outcome> {
+  const { keepIn, waitMillis } = options;
   const trial = new Trial(lesson);
   const why = whyImpossible(lesson, options);
   if (why !== undefined) return trial.outcome("impossible", why);
   const failed = (error: unknown): Outcome => trial.outcome("failed", errorText(error));
   try {
     const lab = await prepare(lesson, options);
-    const outcome = await attempt(lab, lesson, trial).catch(failed);
+    const outcome = await attempt(lab, lesson, trial, waitMillis).catch(failed);
     if (outcome.result === "passed" || keepIn === "") return outcome;
     return { ...outcome, seen: await keepSeen(lab, nodeOf(lesson), join(keepIn, `${lesson.name}.json.gz`)) };
   } catch (error) {
@@ -75,10 +87,11 @@ export async function runUnattended(lesson: Lesson, options: PlayOptions, keepIn
   }
 }
 
-async function attempt(lab: Lab, lesson: Lesson, trial: Trial): Promise<Outcome> {
+async function attempt(lab: Lab, lesson: Lesson, trial: Trial, waitMillis: number): Promise<Outcome> {
   trial.started();
-  await lesson.inject(lab);
+  await causeFault(lab, lesson);
   trial.injected();
+  if (waitMillis > 0) await trial.wait(lab, waitMillis);
   if (lesson.expected.length === 0) return await trial.solve(lab);
   const first = await trial.diagnose(lab);
   return await trial.repair(lab, first);
@@ -99,6 +112,7 @@ class Trial {
   #seconds = { start: 0, inject: 0, diagnose: 0, heal: 0 };
   #finding: string | undefined;
   #byHand: string | undefined;
+  #disk: Outcome["disk"];
   #health: Health = { isHealed: false, why: "nothing was tried", writes: 0, destroyed: 0 };
 
   constructor(lesson: Lesson) {
@@ -111,6 +125,18 @@ class Trial {
 
   injected(): void {
     this.#seconds.inject = this.#lap();
+  }
+
+  /** Leaves the lab alone, as a learner does who reads or takes a break. */
+  async wait({ directory }: Lab, millis: number): Promise<void> {
+    markUsed(directory);
+    await pause((millis * 5) / 6);
+    const before = bytesBelow(directory);
+    await pause(millis / 6);
+    const bytes = bytesBelow(directory);
+    this.#disk = { bytes, grownBytes: bytes - before };
+    await wake(directory);
+    this.#lap();
   }
 
   /** Repeats the diagnosis until an expected finding is ranked first. */
@@ -243,6 +269,7 @@ class Trial {
       destroyed: this.#health.destroyed,
       commands: this.#commands,
       looks: this.#looks,
+      ...(this.#disk === undefined ? {} : { disk: this.#disk }),
       ...(this.#byHand === undefined ? {} : { byHand: this.#byHand }),
     };
   }

@@ -15,8 +15,8 @@ const ID = "kube-apiserver";
 const START_MILLIS = 120_000;
 const LOG_LINES = 5;
 
-/** Resolves when the API server is ready. */
-export async function startApiServer(lab: Lab): Promise<void> {
+/** Resolves when the API server is ready. It is a client of the members that it `uses`. */
+export async function startApiServer(lab: Lab, uses: readonly string[]): Promise<void> {
   const host = lab.state.isIsolated ? ROUTER : "127.0.0.1";
   const [port, webhookPort] = (await freePorts(2)) as [number, number];
   const { kubernetes } = paths(lab.directory);
@@ -33,18 +33,36 @@ ${tokens.operator},system:serviceaccount:default:operator,2,system:serviceaccoun
   await lab.ask({
     op: "run",
     id: ID,
-    command: [lab.state.apiServer, `--bind-address=${host}`, ...flagsOf(lab, port)],
+    command: [lab.state.apiServer, `--bind-address=${host}`, ...flagsOf(lab, port, uses)],
+    uses,
   });
   await waitReady(lab, async () => {
     await lab.ask({ op: "api", request: { method: "GET", path: "/readyz" } });
     return true;
   });
   for (const name of MEMBER_NAMES) {
+    await lab.ask({ op: "api", request: { method: "POST", path: "/api/v1/nodes", body: readyNode(name) } });
     // By this file the doctor recognizes a control-plane node, and checks both etcd and the API server.
     const { kubeconfig } = memberPaths(lab.directory, name);
     mkdirSync(dirname(kubeconfig), { recursive: true });
     replaceFile(kubeconfig, kubeconfigText(server, issuer.pem, tokens.admin));
   }
+}
+
+/** No kubelet and no controller runs, so the status stays as it is. */
+function readyNode(name: string): object {
+  const labels = { "node-role.kubernetes.io/control-plane": "" };
+  return { metadata: { name, labels }, status: { conditions: [{ type: "Ready", status: "True" }] } };
+}
+
+/** True if the lab has no API server, or if it is ready and reads from the cluster. */
+export async function isApiServing(lab: Lab): Promise<boolean> {
+  if (lab.state.apiServer === "") return true;
+  const get = (path: string): Promise<unknown> => lab.ask({ op: "api", request: { method: "GET", path } });
+  return await Promise.all([get("/readyz"), get("/api/v1/nodes?timeout=3s")]).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Throws, with the last lines of its log, if the API server exits or is not ready in time. */
@@ -64,15 +82,17 @@ async function waitReady(lab: Lab, isReady: () => Promise<boolean>): Promise<voi
   }
 }
 
-function flagsOf(lab: Lab, port: number): string[] {
+function flagsOf(lab: Lab, port: number, uses: readonly string[]): string[] {
   const { kubernetes, pki } = paths(lab.directory);
   const file = (name: string): string => join(kubernetes, name);
   const tls = lab.state.tls
     ? [`--etcd-cafile=${pki}/ca.crt`, `--etcd-certfile=${pki}/client.crt`, `--etcd-keyfile=${pki}/client.key`]
     : [];
   return [
-    `--etcd-servers=${MEMBER_NAMES.map((name) => lab.endpoint(name)).join(",")}`,
+    `--etcd-servers=${uses.map((name) => lab.endpoint(name)).join(",")}`,
     ...tls,
+    // Its compaction would repair some faults after five minutes.
+    "--etcd-compaction-interval=0",
     ...["--advertise-address=127.0.0.1", `--secure-port=${port}`],
     ...[`--tls-cert-file=${file("server.crt")}`, `--tls-private-key-file=${file("server.key")}`],
     ...[`--token-auth-file=${file("tokens")}`, "--authorization-mode=AlwaysAllow"],

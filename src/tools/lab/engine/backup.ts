@@ -38,8 +38,9 @@ export async function restore(lab: Lab, bump: boolean): Promise<void> {
   await Promise.all(MEMBER_NAMES.map((name) => lab.member("start", name)));
 }
 
-/** Runs a command on a node. Throws if it fails. */
-export async function operate(lab: Lab, name: string, args: readonly string[]): Promise<void> {
-  const { code, error } = await lab.execute(name, `'${args.join("' '")}'`);
+/** Runs a command on a node, and returns its output. Throws if it fails. */
+export async function operate(lab: Lab, name: string, args: readonly string[]): Promise<string> {
+  const { code, text, error } = await lab.execute(name, `'${args.join("' '")}'`);
   if (code !== 0) throw new Error(`${args[0]} failed on ${name}: ${error}`);
+  return text;
 }

@@ -17,8 +17,16 @@ export type Request =
   | { readonly op: "wrap"; readonly name: string; readonly prefix: readonly string[] }
   /** Replaces all rules and packet filters of the network. */
   | { readonly op: "links"; readonly rules: readonly LinkRule[]; readonly filters: readonly PacketFilter[] }
-  /** Starts a helper process that runs until it is stopped or the lab stops. */
-  | { readonly op: "run"; readonly id: string; readonly command: readonly string[] }
+  /**
+   * Starts a helper process that runs until it is stopped or the lab stops. If all the members that it `uses` have been
+   * down for long, it is restarted with the first of them.
+   */
+  | {
+      readonly op: "run";
+      readonly id: string;
+      readonly command: readonly string[];
+      readonly uses?: readonly string[];
+    }
   | { readonly op: "end"; readonly id: string }
   /**
    * Stops the member's process for `stopMillis` and lets it run for `runMillis`, alternately. With a `stopMillis` of 0

@@ -1,7 +1,7 @@
 // Creates the directory of a new lab: its state, certificates, programs, and a file of flags for each member. It
 // starts nothing.
-import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
 import {
   CA_NAME,
   type Ca,
@@ -13,11 +13,13 @@ import {
   writePair,
 } from "../../lab-state/certificates.ts";
 import {
+  KUBEADM_PKI,
   type LabState,
   MEMBER_NAMES,
   type MemberPlan,
   memberPaths,
   NODE_PATHS,
+  type NodePaths,
   nodePlan,
   paths,
   ROUTER,
@@ -67,14 +69,26 @@ export async function createLab(options: LabOptions): Promise<LabState> {
   for (const plan of members) {
     const files = memberPaths(directory, plan.name);
     const { data, pki } = isIsolated ? NODE_PATHS : files;
-    writeNode(files.root, state);
+    writeNode(files, state);
     const usual = defaultFlags(plan, members, { data, pki: tls ? pki : undefined });
     writeFileSync(files.flags, flagsText({ ...usual, ...flags }));
     if (!tls) continue;
     cpSync(paths(directory).pki, files.pki, { recursive: true });
     certify(directory, plan.name);
+    if (apiServer !== "") linkAsKubeadm(files, plan.name);
   }
   return state;
+}
+
+/** Makes the node's certificates available under kubeadm's names, which runbooks use. */
+function linkAsKubeadm({ root, pki }: NodePaths, name: string): void {
+  const folder = root + KUBEADM_PKI;
+  mkdirSync(folder, { recursive: true });
+  const link = (own: string, theirs: string): void =>
+    symlinkSync(relative(folder, join(pki, own)), join(folder, theirs));
+  link("ca.crt", "ca.crt");
+  for (const [theirs, own] of Object.entries({ server: name, peer: name, "healthcheck-client": "client" }))
+    for (const extension of ["crt", "key"]) link(`${own}.${extension}`, `${theirs}.${extension}`);
 }
 
 /** Gives a member a new certificate; by default a valid one signed by the lab's CA. */

@@ -6,10 +6,13 @@ import { createServer } from "node:net";
 import { ownCommand } from "../../../node/process/own-files.ts";
 import { isRunning } from "../../../node/process/process-mark.ts";
 import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
+import { IDLE_MILLIS, markUsed } from "./idle.ts";
 import type { Lab } from "./lab.ts";
 import { onRouter, SYSTEM_PATH } from "./namespaces.ts";
 
 const LAB_POLL_MILLIS = 1000;
+/** A dashboard keeps the lab's clients running for this long. After that it has probably been forgotten. */
+const WATCHED_MILLIS = 3_600_000;
 
 /** Resolves with the exit code when the command is interrupted or the lab stops. */
 export async function serveDashboard(lab: Lab): Promise<number> {
@@ -33,6 +36,10 @@ export async function serveDashboard(lab: Lab): Promise<number> {
   const stop = (): void => void (child.connected && child.disconnect());
   process.on("SIGINT", stop).on("SIGTERM", stop);
   setInterval(() => isRunning(supervisor) || stop(), LAB_POLL_MILLIS).unref();
+  const end = performance.now() + WATCHED_MILLIS;
+  const keepAwake = (): void =>
+    void (performance.now() < end && isRunning(supervisor) && markUsed(lab.directory));
+  setInterval(keepAwake, IDLE_MILLIS / 4).unref();
   const [code] = await once(child, "exit");
   return code ?? 1;
 }

@@ -27,8 +27,12 @@ async function slowDown(lab: Lab, name: string, delay: DiskDelay): Promise<void>
 export async function writeToSlowDisk(lab: Lab, name: string, delay: DiskDelay): Promise<void> {
   await slowDown(lab, name, delay);
   await lab.work("writes", {
-    ...{ kind: "writes", clients: 4, valueBytes: 100, keys: 100 },
-    ...{ prefix: "/lab/disk/", rate: 40 },
+    kind: "writes",
+    clients: 4,
+    valueBytes: 100,
+    keys: 100,
+    prefix: "/lab/disk/",
+    rate: 40,
   });
 }
 

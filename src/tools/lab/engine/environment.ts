@@ -8,6 +8,7 @@ import {
   memberPaths,
   NODE_PATHS,
 } from "../../lab-state/layout.ts";
+import { wakeScript } from "./idle.ts";
 import { SYSTEM_PATH } from "./namespaces.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -18,11 +19,14 @@ export function labCommand(directory: string): string {
 }
 
 export function nodeEnvironment(directory: string, state: LabState, name: string): Environment {
-  const { bin, pki, home, kubeconfig } = state.isIsolated ? NODE_PATHS : memberPaths(directory, name);
+  const files = state.isIsolated ? NODE_PATHS : memberPaths(directory, name);
+  const { bin, pki, home, kubeconfig } = files;
   const common = {
     HOME: home,
     TERM: process.env["TERM"],
     PS1: `${name}# `,
+    // An interactive bash expands this before each command.
+    PS0: `$( ${wakeScript(files)})`,
     // The doctor checks both etcd and Kubernetes, because this kubeconfig belongs to the same cluster.
     ...(state.apiServer === "" ? {} : { KUBECONFIG: kubeconfig, CAIRN_LAB_KUBECONFIG: kubeconfig }),
   };

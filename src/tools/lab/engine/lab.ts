@@ -24,10 +24,12 @@ import { ask, type MemberStatus, type MemberVerb, type Reply, type Request } fro
 import { createLab, type LabOptions } from "./create-lab.ts";
 import { controlDatabase, databaseCommand } from "./database.ts";
 import { type Environment, nodeEnvironment } from "./environment.ts";
+import { markUsed } from "./idle.ts";
 import { acknowledged } from "./ledger.ts";
 import type { LinkRule } from "./link-rules.ts";
 import { AS_ROUTER, onNode } from "./namespaces.ts";
 import type { PacketFilter } from "./packet-filter.ts";
+import type { Work } from "./work-kinds.ts";
 
 const START_MILLIS = 60_000;
 const COMMAND_MILLIS = 90_000;
@@ -122,7 +124,7 @@ export class Lab {
   }
 
   /** Starts a helper process of the lab: `cairn lab work …` (see work.ts). */
-  async work(id: string, what: unknown): Promise<void> {
+  async work(id: string, what: Work): Promise<void> {
     const command = [...ownCommand("cairn"), "lab", "work", `--dir=${this.directory}`];
     await this.ask({ op: "run", id, command: [...command, JSON.stringify(what)] });
   }
@@ -245,6 +247,7 @@ export class Lab {
     while (!(await reached().catch(() => false))) {
       if (performance.now() > end)
         throw new Error(`timed out after ${millis / 1000} s while waiting for ${what}`);
+      markUsed(this.directory);
       await pause(POLL_MILLIS);
     }
   }

@@ -26,6 +26,13 @@ export function acknowledged(path: string): number[] {
   }
 }
 
+/** Returns the writes that the cluster had at a revision. */
+export async function writtenUntil(client: ServiceClient, revision: number): Promise<Set<number>> {
+  const { kvs } = await client.kv.get(PREFIX, { prefix: true, keysOnly: true, timeoutMillis: 10_000 });
+  const earlier = kvs.filter(({ modRevision }) => modRevision <= revision);
+  return new Set(earlier.map(({ key }) => Number(new TextDecoder().decode(key).slice(PREFIX.length))));
+}
+
 /** Returns the writes that are missing or have a wrong value. */
 export async function missingWrites(
   client: ServiceClient,

@@ -2,7 +2,7 @@
 // message.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isolate, linkState, shiftClock } from "./link-rules.ts";
+import { linkState, shiftClock } from "./link-rules.ts";
 
 test("rules for one direction add up, and leave the other alone", () => {
   const rules = [
@@ -20,8 +20,12 @@ test("rules for one direction add up, and leave the other alone", () => {
   assert.equal(back.bytesPerSecond, Number.POSITIVE_INFINITY);
 });
 
-test("an isolated member is cut off in both directions, and clients and other members are unaffected", () => {
-  const rules = isolate("m1", ["m1", "m2", "m3"], { kind: "reject" });
+test("rules that reject a member's connections leave clients and other members alone", () => {
+  const effect = { kind: "reject" } as const;
+  const rules = ["m2", "m3"].flatMap((other) => [
+    { from: "m1", to: other, effect },
+    { from: other, to: "m1", effect },
+  ]);
   const rejects = (from: string, to: string): boolean => linkState(rules, from, to).rejects;
   assert.deepEqual(
     [

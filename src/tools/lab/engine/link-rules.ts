@@ -45,16 +45,6 @@ function matches(pattern: string, name: string): boolean {
   return pattern === "*" || pattern === name;
 }
 
-/** Cuts a member off from the other members, in both directions. Clients still reach it. */
-export function isolate(member: string, others: readonly string[], effect: LinkEffect): LinkRule[] {
-  return others
-    .filter((other) => other !== member)
-    .flatMap((other) => [
-      { from: member, to: other, effect },
-      { from: other, to: member, effect },
-    ]);
-}
-
 /**
  * Shifts `Now` in the response of etcd's peer probe, and `Date` in HTTP responses. The length does not
  * change.

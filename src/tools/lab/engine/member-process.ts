@@ -25,6 +25,7 @@ export class MemberProcess {
   #child: ChildProcess | undefined;
   mark: ProcessMark | undefined;
   #turns: NodeJS.Timeout | undefined;
+  #exitedAt = performance.now();
 
   constructor(plan: MemberPlan, files: NodePaths, node: ProcessMark | undefined) {
     this.plan = plan;
@@ -34,6 +35,11 @@ export class MemberProcess {
 
   get isRunning(): boolean {
     return this.#child !== undefined;
+  }
+
+  /** Zero while it runs. */
+  get downMillis(): number {
+    return this.isRunning ? 0 : performance.now() - this.#exitedAt;
   }
 
   get isStarved(): boolean {
@@ -61,6 +67,7 @@ export class MemberProcess {
       if (this.#child !== child) return;
       this.#child = undefined;
       this.mark = undefined;
+      this.#exitedAt = performance.now();
       this.freeze(0, 0);
       ended();
     };

@@ -17,6 +17,8 @@ export const AS_ROUTER: readonly string[] = ["unshare", "--user", "--map-root-us
 const KINDS = ["--mount", "--net", "--pid", "--uts", "--ipc", "--cgroup"];
 /** Drops all capabilities, so that a command cannot make the read-only mounts writable. */
 const UNPRIVILEGED = ["setpriv", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all"];
+/** Keeps what nft, ip and ping need. These capabilities apply only to the lab's networks, and a node sees only its own. */
+const AS_OPERATOR = UNPRIVILEGED.with(2, "--bounding-set=-all,+net_admin,+net_raw");
 const STOP_MILLIS = 10_000;
 const env = { PATH: SYSTEM_PATH };
 
@@ -41,7 +43,7 @@ for path; do [ -e ".$path" ] || lend "$path"; done
 ln -s /proc/self/fd dev/fd; ln -s fd/0 dev/stdin; ln -s fd/1 dev/stdout; ln -s fd/2 dev/stderr
 mount -n -t proc -o ro,nosuid,nodev,noexec proc proc
 pivot_root . .host; cd /; umount -n -l /.host; rmdir /.host
-exec ${UNPRIVILEGED.join(" ")} sh -c "echo $pid; cat; exit"`;
+exec ${AS_OPERATOR.join(" ")} sh -c "echo $pid; cat; exit"`;
 
 function initCommand(root: string, name: string, programs: readonly string[]): string[] {
   return ["unshare", ...KINDS, "--fork", "sh", "-c", INIT, "init", realpathSync(root), name, ...programs];
@@ -129,7 +131,7 @@ function link({ name, address, linkAddress }: MemberPlan, pid: number, isRouted:
  * namespace.
  */
 export function onNode(pid: number, from: "host" | "router"): string[] {
-  return [...entering(pid, from), ...UNPRIVILEGED];
+  return [...entering(pid, from), ...AS_OPERATOR];
 }
 
 /** Returns the command prefix for entering the network of the supervisor `pid` from the host. Files stay the host's. */

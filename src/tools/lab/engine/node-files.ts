@@ -5,7 +5,8 @@ import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { shellWords } from "../../../base/shell.ts";
 import { ownCommand } from "../../../node/process/own-files.ts";
-import { type LabState, NODE_PATHS } from "../../lab-state/layout.ts";
+import { type LabState, NODE_PATHS, type NodePaths } from "../../lab-state/layout.ts";
+import { wakeScript } from "./idle.ts";
 
 const UNIT_FILE = "/etc/systemd/system/etcd.service";
 const UNIT = `[Service]
@@ -40,15 +41,25 @@ export function realPrograms({ etcd, apiServer }: LabState): Record<string, stri
   return Object.fromEntries(all.filter(([, path]) => existsSync(path)));
 }
 
-export function writeNode(root: string, state: LabState): void {
+/** Gives etcdctl the node's certificates, unless the command or its environment names any. etcdctl refuses to get both. */
+const DEFAULT_CERTIFICATES = `case " $*" in
+  *" --cacert"*|*" --cert"*|*" --key"[\\ =]*) ;;
+  *) [ -n "$ETCDCTL_CACERT" ] || export ETCDCTL_CACERT=${NODE_PATHS.pki}/ca.crt ETCDCTL_CERT=${NODE_PATHS.pki}/client.crt ETCDCTL_KEY=${NODE_PATHS.pki}/client.key;;
+esac`;
+
+export function writeNode(files: NodePaths, state: LabState): void {
+  const { root } = files;
   const write = (path: string, text: string, mode = 0o644): void => {
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, text, { mode });
   };
   const script = (name: string, body: string): void =>
     write(`${NODE_PATHS.bin}/${name}`, `#!/bin/sh\n${body}\n`, 0o755);
-  const launcher = (name: string, args: readonly string[]): void =>
-    script(name, `exec ${shellWords(args)} "$@"`);
+  const launcher = (name: string, args: readonly string[]): void => {
+    const wake = name === "etcd" ? [] : [wakeScript(state.isIsolated ? NODE_PATHS : files)];
+    const certificates = name === "etcdctl" && state.tls && state.isIsolated ? [DEFAULT_CERTIFICATES] : [];
+    script(name, [...wake, ...certificates, `exec ${shellWords(args)} "$@"`].join("\n"));
+  };
   for (const folder of ["/root", "/run/systemd/system", "/var/tmp", "/var/backups", dirname(NODE_PATHS.data)])
     mkdirSync(root + folder, { recursive: true });
   write(UNIT_FILE, UNIT);

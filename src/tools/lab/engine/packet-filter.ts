@@ -17,14 +17,14 @@ export function filterPackets(filters: readonly PacketFilter[]): void {
   execFileSync("nft", [ruleset(filters)], { env });
 }
 
-/** Tries both kinds of filter in a temporary namespace. Returns the reason if that fails. */
+/** Tries both kinds of filter, and the table of a node's firewall, in a temporary namespace. Returns the reason if that fails. */
 export function whyNoPacketFilter(): string | undefined {
   const [command, ...args] = AS_ROUTER;
   const rules = ruleset([
     { node: "m1", lossPercent: 1 },
     { node: "m1", mtu: 1400 },
   ]);
-  const { status } = spawnSync(command!, [...args, "nft", rules], { env });
+  const { status } = spawnSync(command!, [...args, "nft", `${rules}; add table inet filter`], { env });
   return status === 0 ? undefined : "user namespaces and nftables are required";
 }
 

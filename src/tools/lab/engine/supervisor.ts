@@ -5,6 +5,7 @@ import { closeSync, openSync, rmSync } from "node:fs";
 import type { Socket } from "node:net";
 import { socketOwner } from "../../../node/host/socket-owner.ts";
 import { isRunning, markOf, type ProcessMark, signalGroup } from "../../../node/process/process-mark.ts";
+import { shortenLog } from "../../lab-state/files.ts";
 import {
   clientSocket,
   endpointOf,
@@ -16,6 +17,7 @@ import {
 } from "../../lab-state/layout.ts";
 import { callApi, readAccess } from "./api-client.ts";
 import { type MemberVerb, type Reply, type Request, serveControl } from "./control.ts";
+import { pauseWhenIdle } from "./idle.ts";
 import { type LinkRule, linkState } from "./link-rules.ts";
 import { MemberProcess } from "./member-process.ts";
 import { startNode, stopNodes } from "./namespaces.ts";
@@ -24,13 +26,26 @@ import { filterPackets, type PacketFilter } from "./packet-filter.ts";
 import { PortProxy } from "./port-proxy.ts";
 
 const OWNER_POLL_MILLIS = 1000;
+/**
+ * After an outage of this length the API server is restarted, as its liveness probe would have it. Otherwise gRPC's
+ * backoff would keep it from etcd for up to two minutes after the repair.
+ */
+const OUTAGE_MILLIS = 20_000;
+const LOG_POLL_MILLIS = 10_000;
+/** A member that cannot reach a peer logs that for as long as the lab exists. */
+const LOG_BYTES_MAX = 8 << 20;
+
+type Launch = Extract<Request, { op: "run" }>;
 
 export class Supervisor {
   readonly #directory: string;
   readonly #state: LabState;
   readonly #members = new Map<string, MemberProcess>();
   readonly #proxies = new Map<string, readonly PortProxy[]>();
-  readonly #helpers = new Map<string, { readonly child: ChildProcess; readonly mark: ProcessMark }>();
+  readonly #helpers = new Map<
+    string,
+    { readonly child: ChildProcess; readonly mark: ProcessMark; readonly launch: Launch }
+  >();
   #rules: readonly LinkRule[] = [];
   #filters: readonly PacketFilter[] = [];
 
@@ -83,6 +98,11 @@ export class Supervisor {
       }, OWNER_POLL_MILLIS);
     }
     supervisor.#remember();
+    pauseWhenIdle(directory);
+    const logs = [paths(directory).log, ...state.members.map(({ name }) => memberPaths(directory, name).log)];
+    setInterval(() => {
+      for (const log of logs) shortenLog(log, LOG_BYTES_MAX);
+    }, LOG_POLL_MILLIS);
     for (const name of Object.keys(nodes))
       await serveControl(memberPaths(directory, name).unitSocket, (request) =>
         supervisor.#controlUnit(request.op === "unit" ? request.verb : "", supervisor.#member(name)),
@@ -106,7 +126,7 @@ export class Supervisor {
         for (const proxy of [...this.#proxies.values()].flat()) proxy.rulesChanged();
         return {};
       case "run":
-        return this.#run(request.id, request.command);
+        return this.#run(request);
       case "end":
         await this.#end(request.id);
         return {};
@@ -151,6 +171,10 @@ export class Supervisor {
     if (verb !== "start") await member.stop(verb === "kill" ? "SIGKILL" : "SIGTERM");
     if (verb === "stop" || verb === "kill") return { text: `${name} is stopped.` };
     if (member.isRunning) return { text: `${name} is already running (process ${member.mark?.pid}).` };
+    const stranded = [...this.#helpers.values()].filter(
+      ({ launch: { uses = [] } }) =>
+        uses.includes(name) && uses.every((used) => this.#member(used).downMillis > OUTAGE_MILLIS),
+    );
     const proxies = this.#proxies.get(name)!;
     await Promise.all(proxies.map((proxy) => proxy.open()));
     member.start(() => {
@@ -158,16 +182,23 @@ export class Supervisor {
       this.#remember();
     });
     this.#remember();
-    return { text: await member.settled() };
+    const text = await member.settled();
+    for (const { launch } of stranded) {
+      await this.#end(launch.id);
+      this.#run(launch);
+    }
+    return { text };
   }
 
-  #run(id: string, [command, ...args]: readonly string[]): Reply {
+  #run(launch: Launch): Reply {
+    const { id } = launch;
+    const [command, ...args] = launch.command;
     if (this.#helpers.has(id)) throw new Error(`${id} is already running`);
     const log = openSync(paths(this.#directory).log, "a");
     const child = spawn(command!, args, { detached: true, stdio: ["ignore", log, log] });
     closeSync(log);
     if (child.pid === undefined) throw new Error(`${command} cannot be started`);
-    this.#helpers.set(id, { child, mark: markOf(child.pid) });
+    this.#helpers.set(id, { child, mark: markOf(child.pid), launch });
     this.#remember();
     return { helpers: [{ id, pid: child.pid, isRunning: true }] };
   }

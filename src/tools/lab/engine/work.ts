@@ -1,6 +1,7 @@
 // The clients of a lab: one that writes like an ordinary program and keeps the ledger, and others that
 // overload the cluster, and a webhook's server. Each runs in its own process (`cairn lab work`), so that it does not
-// slow down the lab's proxies.
+// slow down the lab's proxies. A fault must be the same after an hour, so no client may add data without a limit: each
+// has a fixed set of keys, and compacts their history. All pause while nobody uses the lab (idle.ts).
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
@@ -11,38 +12,11 @@ import { errorText } from "../../../base/error-text.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { replaceFile } from "../../lab-state/files.ts";
 import { paths } from "../../lab-state/layout.ts";
-import { type ApiRequest, callApi, readAccess } from "./api-client.ts";
+import { callApi, readAccess } from "./api-client.ts";
+import { whilePaused } from "./idle.ts";
 import type { Lab } from "./lab.ts";
 import { acknowledge, ledgerKey, ledgerValue } from "./ledger.ts";
-
-export type Work =
-  /** The ordinary client, with ten writes per second. */
-  | { readonly kind: "ledger"; readonly via: readonly string[] }
-  /** A `rate` of 0 means as fast as the cluster responds. */
-  | {
-      readonly kind: "writes";
-      readonly clients: number;
-      readonly valueBytes: number;
-      readonly keys: number;
-      readonly prefix: string;
-      readonly rate?: number;
-      /** Members that the clients use; all by default. */
-      readonly via?: readonly string[];
-    }
-  /** Reads everything below the prefix in one response, repeatedly. */
-  | { readonly kind: "big-reads"; readonly clients: number; readonly prefix: string }
-  /** Watchers that stop reading after their first event. */
-  | { readonly kind: "stalled-watchers"; readonly watchers: number; readonly prefix: string }
-  | { readonly kind: "leases"; readonly perSecond: number; readonly ttlSeconds: number }
-  /** Repeats a request to the API server. */
-  | {
-      readonly kind: "api-requests";
-      readonly clients: number;
-      readonly pauseMillis: number;
-      readonly request: ApiRequest;
-    }
-  /** An admission webhook that allows everything. */
-  | { readonly kind: "webhook" };
+import type { Work } from "./work-kinds.ts";
 
 export type ClientReport = {
   readonly acknowledged: number;
@@ -52,8 +26,17 @@ export type ClientReport = {
   readonly error: string;
 };
 
-const LEDGER_PAUSE_MILLIS = 100;
+/** All writes of the ledger take about 2 MB, which fits into the smallest quota of a lesson. */
+const LEDGER = { fastWrites: 600, fastMillis: 100, writesMax: 10_000, slowMillis: 1000 };
+/** A client compacts what it writes in this time. With longer intervals, the database would seem to be filling up. */
+const HISTORY_SECONDS = 2;
+/** A light load compacts less often, because a compaction is more work than its writes. */
+const HISTORY_BYTES_MIN = 256 << 10;
+/** The approximate size of a revision without its value. */
+const REVISION_BYTES = 200;
+const SESSIONS = "/lab/sessions/";
 const WORK_MILLIS = 10_000;
+const RETRY_MILLIS = 200;
 /** Writers beyond this number share connections, to leave CPU time for the members. */
 const CONNECTIONS_MAX = 20;
 
@@ -66,30 +49,20 @@ export async function runWork(lab: Lab, work: Work): Promise<void> {
       return await writeRepeatedly(lab, work);
     case "big-reads":
       return await inParallel(work.clients, async () => {
-        const own = lab.client();
-        await forever(
+        const own = lab.client(...work.via);
+        await repeat(
+          lab,
           async () => void (await own.kv.get(work.prefix, { prefix: true, timeoutMillis: WORK_MILLIS })),
         );
       });
     case "stalled-watchers":
       return await watchWithoutReading(lab, work);
     case "leases":
-      return await forever(async () => {
-        const began = performance.now();
-        const grants = Array.from({ length: work.perSecond }, async (_, at) => {
-          const { id } = await client.lease.grant(work.ttlSeconds, { timeoutMillis: WORK_MILLIS });
-          await client.kv.put(`/lab/sessions/${at}/${id}`, "session", {
-            lease: id,
-            timeoutMillis: WORK_MILLIS,
-          });
-        });
-        await Promise.allSettled(grants);
-        await pause(Math.max(0, 1000 - (performance.now() - began)));
-      });
+      return await grantLeases(lab, client, work);
     case "api-requests": {
       const access = readAccess(lab.directory);
       return await inParallel(work.clients, () =>
-        forever(async () => {
+        repeat(lab, async () => {
           await pause(work.pauseMillis);
           await callApi(access, "operator", work.request);
         }),
@@ -119,7 +92,8 @@ async function keepLedger(lab: Lab, client: ServiceClient): Promise<void> {
   const { ledger, clientReport } = paths(lab.directory);
   const { seed } = lab.state;
   let report: ClientReport = { acknowledged: 0, failed: 0, millis: 0, error: "" };
-  for (let number = 1; ; number++) {
+  for (let number = 1; report.acknowledged < LEDGER.writesMax; number++) {
+    await whilePaused(lab.directory);
     const began = performance.now();
     const done = { ...report, millis: 0 };
     try {
@@ -133,23 +107,71 @@ async function keepLedger(lab: Lab, client: ServiceClient): Promise<void> {
     }
     report = { ...report, millis: Math.round(performance.now() - began) };
     replaceFile(clientReport, JSON.stringify(report));
-    await pause(LEDGER_PAUSE_MILLIS);
+    await pause(report.acknowledged < LEDGER.fastWrites ? LEDGER.fastMillis : LEDGER.slowMillis);
   }
 }
 
 async function writeRepeatedly(lab: Lab, work: Extract<Work, { kind: "writes" }>): Promise<void> {
-  const { clients, valueBytes, keys, prefix, rate = 0, via = [] } = work;
+  const { clients, valueBytes, keys, prefix, rate, total, via = [] } = work;
   const value = "v".repeat(valueBytes);
-  let sent = 0;
   const connections = Array.from({ length: Math.min(clients, CONNECTIONS_MAX) }, () => lab.client(...via));
-  await inParallel(clients, async (at) => {
+  const history =
+    total === undefined ? new History(connections[0]!, rate * (valueBytes + REVISION_BYTES)) : undefined;
+  let sent = 0;
+  await inParallel(clients, (at) => {
     const client = connections[at % connections.length]!;
-    await forever(async () => {
+    const write = async (): Promise<void> => {
       const began = performance.now();
+      await history?.makeRoom(valueBytes + REVISION_BYTES);
       await client.kv.put(`${prefix}${sent++ % keys}`, value, { timeoutMillis: WORK_MILLIS });
-      if (rate > 0) await pause(Math.max(0, (1000 * clients) / rate - (performance.now() - began)));
-    });
+      await pause(Math.max(0, (1000 * clients) / rate - (performance.now() - began)));
+    };
+    return repeat(lab, write, () => sent >= (total ?? Number.POSITIVE_INFINITY));
   });
+}
+
+async function grantLeases(
+  lab: Lab,
+  client: ServiceClient,
+  { perSecond, ttlSeconds }: Extract<Work, { kind: "leases" }>,
+): Promise<void> {
+  const history = new History(client, 2 * perSecond * REVISION_BYTES);
+  const options = { timeoutMillis: WORK_MILLIS };
+  await repeat(lab, async () => {
+    const began = performance.now();
+    // etcd revokes at most 1,000 leases per second, so expired ones would pile up.
+    const { count } = await client.kv.get(SESSIONS, { prefix: true, countOnly: true, ...options });
+    const grants = count > perSecond * (ttlSeconds + 2) ? 0 : perSecond;
+    // The key of a lease has two revisions: its creation and its deletion.
+    await history.makeRoom(2 * grants * REVISION_BYTES);
+    const sessions = Array.from({ length: grants }, async (_, at) => {
+      const { id } = await client.lease.grant(ttlSeconds, options);
+      await client.kv.put(`${SESSIONS}${at}/${id}`, "session", { lease: id, ...options });
+    });
+    await Promise.allSettled(sessions);
+    await pause(Math.max(0, 1000 - (performance.now() - began)));
+  });
+}
+
+/** Limits the history that a client leaves behind. */
+class History {
+  readonly #client: ServiceClient;
+  readonly #bytesMax: number;
+  #bytes = 0;
+
+  constructor(client: ServiceClient, bytesPerSecond: number) {
+    this.#bytesMax = Math.max(HISTORY_BYTES_MIN, HISTORY_SECONDS * bytesPerSecond);
+    this.#client = client;
+  }
+
+  /** Called before a write. The writer that reaches the limit compacts, and the others go on. */
+  async makeRoom(bytes: number): Promise<void> {
+    this.#bytes += bytes;
+    if (this.#bytes < this.#bytesMax) return;
+    this.#bytes = 0;
+    const { header } = await this.#client.kv.get("/lab", { timeoutMillis: WORK_MILLIS });
+    await this.#client.kv.compact(header!.revision, { timeoutMillis: WORK_MILLIS });
+  }
 }
 
 async function watchWithoutReading(
@@ -167,13 +189,14 @@ async function inParallel(count: number, run: (at: number) => Promise<void>): Pr
   await Promise.all(Array.from({ length: count }, (_, at) => run(at)));
 }
 
-/** An overloaded cluster rejects some requests, which is intended. */
-async function forever(step: () => Promise<void>): Promise<never> {
-  for (;;) {
-    try {
-      await step();
-    } catch {
-      await pause(20);
-    }
+/** The loop of every load. An overloaded cluster rejects some requests, which is intended. */
+async function repeat(
+  { directory }: Lab,
+  step: () => Promise<void>,
+  isDone = (): boolean => false,
+): Promise<void> {
+  while (!isDone()) {
+    await whilePaused(directory);
+    await step().catch(() => pause(RETRY_MILLIS));
   }
 }

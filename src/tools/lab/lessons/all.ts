@@ -1,4 +1,4 @@
-// All lessons in the order of `cairn lab list`: the most common faults first.
+// All lessons in the order of `cairn lab list`: the course, and then the most common faults.
 import type { Lesson } from "../lesson.ts";
 import { afterThePowerCut } from "./after-the-power-cut.ts";
 import { alarmStale } from "./alarm-stale.ts";
@@ -34,7 +34,8 @@ import { partitionFollower } from "./partition-follower.ts";
 import { partitionLeader } from "./partition-leader.ts";
 import { quorumLost } from "./quorum-lost.ts";
 import { quotaNear } from "./quota-near.ts";
-import { restoreBackup } from "./restore-backup.ts";
+import { restoreFromBackup } from "./restore-from-backup.ts";
+import { restoreFromSurvivor } from "./restore-from-survivor.ts";
 import { slowNetwork } from "./slow-network.ts";
 import { starvedLeader } from "./starved-leader.ts";
 import { unsafeFlags } from "./unsafe-flags.ts";
@@ -43,7 +44,17 @@ import { wrongAuthority } from "./wrong-authority.ts";
 import { wrongMtu } from "./wrong-mtu.ts";
 import { wrongRestore } from "./wrong-restore.ts";
 
+/** The incidents of a Kubernetes runbook, and its last resort. */
+export const COURSE: readonly Lesson[] = [
+  diskFull,
+  partitionLeader,
+  overloadReads,
+  nospace,
+  restoreFromBackup,
+];
+
 export const LESSONS: readonly Lesson[] = [
+  ...COURSE,
   memberDown,
   quorumLost,
   memberFrozen,
@@ -51,14 +62,11 @@ export const LESSONS: readonly Lesson[] = [
   memberRemoved,
   memberUnstarted,
   learnerLeft,
-  diskFull,
   diskSlow,
   diskStalled,
-  nospace,
   quotaNear,
   fragmented,
   alarmStale,
-  partitionLeader,
   partitionFollower,
   linkDown,
   oneWay,
@@ -66,7 +74,6 @@ export const LESSONS: readonly Lesson[] = [
   packetLoss,
   wrongMtu,
   clockSkew,
-  overloadReads,
   overloadWrites,
   overloadWatchers,
   leaseStorm,
@@ -83,7 +90,7 @@ export const LESSONS: readonly Lesson[] = [
   corruptData,
   afterThePowerCut,
   deletedKeys,
-  restoreBackup,
+  restoreFromSurvivor,
   wrongRestore,
   databaseFailover,
 ];

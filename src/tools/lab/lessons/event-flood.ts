@@ -6,7 +6,7 @@ import type { Lesson } from "../lesson.ts";
 export const eventFlood: Lesson = {
   name: "event-flood",
   title: "Events flood the cluster",
-  see: "Everything is slow while pods crash in a loop; the database grows by the hour.",
+  see: "Everything is slow while pods crash in a loop; Events take half of the database.",
   diagnose: ["cairn doctor", "Most keys and most writes are below /registry/events/."],
   fix: [
     "Find and stop the crashing pods: kubectl get events -A --sort-by=.count",
@@ -23,8 +23,12 @@ export const eventFlood: Lesson = {
     const prefix = "/registry/events/default/crashing-pod.";
     await lab.with((client) => fill(client, { prefix: `${prefix}old.`, values: 2500, valueBytes: 13_000 }));
     await lab.work("events", {
-      ...{ kind: "writes", clients: 20, valueBytes: 1000, keys: 1_000_000 },
-      ...{ prefix, rate: 200 },
+      kind: "writes",
+      clients: 20,
+      valueBytes: 1000,
+      keys: 200,
+      prefix,
+      rate: 200,
     });
   },
   byHand: stopClient("events", "the crash-looping pods were stopped"),

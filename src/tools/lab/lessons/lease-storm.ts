@@ -15,6 +15,7 @@ export const leaseStorm: Lesson = {
   takeaway:
     "An expiring lease costs a write for each of its keys. Renew leases instead of creating new ones.",
   expected: ["lease.storm"],
+  isHeavy: true,
   inject: (lab) => lab.work("leases", { kind: "leases", perSecond: 1500, ttlSeconds: 2 }),
   byHand: stopClient("leases", "the client that creates the leases was stopped"),
 };

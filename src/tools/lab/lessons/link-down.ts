@@ -1,6 +1,5 @@
 // Two followers cannot reach each other, but both reach the leader.
-import { MEMBER_NAMES } from "../../lab-state/layout.ts";
-import { repairNetwork } from "../engine/repairs.ts";
+import { blockPeers, openFirewall } from "../engine/firewall.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const linkDown: Lesson = {
@@ -10,6 +9,7 @@ export const linkDown: Lesson = {
   diagnose: [
     "cairn doctor",
     "The members' logs name the peer that they cannot reach: cairn lab member logs m2",
+    "On m2: nft -a list ruleset",
   ],
   fix: [
     "Open port 2380 between these two members, in both directions.",
@@ -19,13 +19,10 @@ export const linkDown: Lesson = {
   takeaway:
     "A link between two followers is needed as soon as one of them becomes leader. Monitor every link.",
   expected: ["net.link-down"],
+  usesFirewall: true,
   inject: async (lab) => {
-    const leader = await lab.leader();
-    const [one, other] = MEMBER_NAMES.filter((name) => name !== leader) as [string, string];
-    await lab.links([
-      { from: one, to: other, effect: { kind: "reject" } },
-      { from: other, to: one, effect: { kind: "reject" } },
-    ]);
+    await lab.makeLeader("m1");
+    await blockPeers(lab, "m2", { to: ["m3"], from: ["m3"] });
   },
-  byHand: repairNetwork(),
+  byHand: openFirewall,
 };

@@ -24,6 +24,7 @@ export const listFlood: Lesson = {
     "A list costs as much as all the objects in it. One client that polls can slow down all the others.",
   expected: ["api.list-flood"],
   needsApiServer: true,
+  isHeavy: true,
   inject: async (lab) => {
     for (let number = 0; number < SECRETS; number++) {
       const data = { release: randomBytes(SECRET_BYTES).toString("base64") };
@@ -33,7 +34,7 @@ export const listFlood: Lesson = {
         request: { method: "POST", path: "/api/v1/namespaces/default/secrets", body },
       });
     }
-    const request = { method: "GET", path: "/api/v1/secrets" };
+    const request = { method: "GET", path: "/api/v1/secrets" } as const;
     await lab.work("lists", { kind: "api-requests", clients: 32, pauseMillis: 0, request });
   },
   byHand: stopClient("lists", "the controller that lists all Secrets was stopped"),

@@ -5,7 +5,7 @@ export const memberDown: Lesson = {
   name: "member-down",
   title: "One member is down",
   see: "Nothing, or some clients wait for a moment: two of three members are a quorum.",
-  diagnose: ["cairn doctor", "etcdctl endpoint health --cluster   # one endpoint refuses connections"],
+  diagnose: ["cairn doctor", "On m1: etcdctl endpoint health --cluster   # one endpoint refuses connections"],
   fix: ["Read the member's log, then start it on m2: cairn member start --apply"],
   verify: "etcdctl endpoint status --cluster -w table   # three members, one leader, equal raft terms",
   takeaway: "A cluster of three tolerates the loss of only one member. Fix it before any other maintenance.",

@@ -7,7 +7,7 @@ export const memberFrozen: Lesson = {
   see: "Some clients time out, although every port accepts connections.",
   diagnose: [
     "cairn doctor",
-    "etcdctl endpoint health --cluster   # one endpoint: context deadline exceeded, not connection refused",
+    "On m1: etcdctl endpoint health --cluster   # one endpoint: context deadline exceeded, not connection refused",
   ],
   fix: [
     "Look for what blocks the process: a paused virtual machine, a debugger, or an unresponsive disk.",

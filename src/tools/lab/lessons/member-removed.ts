@@ -5,7 +5,7 @@ export const memberRemoved: Lesson = {
   name: "member-removed",
   title: "A removed member is still being started",
   see: "`member list` shows two members, and a third process exits at every start: `the member has been permanently removed from the cluster`.",
-  diagnose: ["cairn doctor", "etcdctl member list -w table", "cairn lab member logs m2"],
+  diagnose: ["cairn doctor", "On m1: etcdctl member list -w table", "cairn lab member logs m2"],
   fix: [
     "If the removal was intended, disable the member and delete its data directory.",
     "To have three members again, run on m2: cairn member join --apply",

@@ -16,7 +16,16 @@ export const overloadWatchers: Lesson = {
   expected: ["watch.slow"],
   inject: async (lab) => {
     const prefix = "/lab/events/";
-    await lab.work("writes", { kind: "writes", clients: 4, valueBytes: 4096, keys: 50, prefix, rate: 40 });
+    // A compaction would cancel the watchers that lag behind.
+    await lab.work("writes", {
+      kind: "writes",
+      clients: 4,
+      valueBytes: 4096,
+      keys: 50,
+      prefix,
+      rate: 40,
+      total: 3000,
+    });
     await lab.work("watchers", { kind: "stalled-watchers", watchers: 1000, prefix });
   },
   byHand: stopClient("watchers", "the client that does not read was stopped"),

@@ -1,7 +1,5 @@
 // A network partition separates a follower from the other members. Packets are dropped without an error.
-import { MEMBER_NAMES } from "../../lab-state/layout.ts";
-import { isolate } from "../engine/link-rules.ts";
-import { repairNetwork } from "../engine/repairs.ts";
+import { cutOff, openFirewall } from "../engine/firewall.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const partitionFollower: Lesson = {
@@ -11,6 +9,7 @@ export const partitionFollower: Lesson = {
   diagnose: [
     "cairn doctor",
     "etcdctl endpoint status --cluster -w table   # one member reports `etcdserver: no leader`",
+    "On m3: nft -a list ruleset",
   ],
   fix: [
     "The member is running, but the network between it and the others is down. Check firewalls, routes and port 2380.",
@@ -20,9 +19,10 @@ export const partitionFollower: Lesson = {
   takeaway:
     "Restarting the member does not help. While it is cut off, the cluster tolerates no further failure.",
   expected: ["net.partition"],
+  usesFirewall: true,
   inject: async (lab) => {
-    const follower = await lab.follower();
-    await lab.links(isolate(follower, MEMBER_NAMES, { kind: "reject" }));
+    await lab.makeLeader("m1");
+    await cutOff(lab, "m3");
   },
-  byHand: repairNetwork(),
+  byHand: openFirewall,
 };

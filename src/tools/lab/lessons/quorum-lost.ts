@@ -5,7 +5,7 @@ export const quorumLost: Lesson = {
   name: "quorum-lost",
   title: "Two of the three members are down",
   see: "Writes and reads hang or fail with `etcdserver: no leader`; kubectl says that the etcd cluster is unavailable.",
-  diagnose: ["cairn doctor", "etcdctl endpoint health --cluster   # one member responds, but has no leader"],
+  diagnose: ["cairn doctor", "On m1: etcdctl endpoint status   # this member responds, but has no leader"],
   fix: ["Start the members whose data is intact. On m2, then on m3: cairn member start --apply"],
   verify: "etcdctl put x y   # succeeds immediately",
   takeaway:

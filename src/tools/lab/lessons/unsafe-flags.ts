@@ -6,7 +6,7 @@ export const unsafeFlags: Lesson = {
   name: "unsafe-flags",
   title: "A member runs with --unsafe-no-fsync",
   see: "Nothing; the member is even faster than the others. After a power failure it loses acknowledged writes.",
-  diagnose: ["cairn doctor", "ps -fC etcd   # the member's command line"],
+  diagnose: ["cairn doctor", "On m2: grep UNSAFE /etc/default/etcd"],
   fix: [
     "Remove the flag (in the lab: from /etc/default/etcd on m2), and restart the member: cairn member restart --apply",
     "Or, in the lab: cairn lab repair flags",

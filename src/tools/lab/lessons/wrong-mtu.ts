@@ -23,7 +23,12 @@ export const wrongMtu: Lesson = {
     const follower = await lab.follower();
     await lab.links([], [{ node: follower, mtu: 1400 }]);
     await lab.work("large writes", {
-      ...{ kind: "writes", clients: 2, valueBytes: 8000, keys: 50, prefix: "/lab/large/", rate: 20 },
+      kind: "writes",
+      clients: 2,
+      valueBytes: 8000,
+      keys: 50,
+      prefix: "/lab/large/",
+      rate: 20,
       via: MEMBER_NAMES.filter((name) => name !== follower),
     });
   },

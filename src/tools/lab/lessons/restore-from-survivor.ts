@@ -2,9 +2,9 @@
 import { backUp, operate } from "../engine/backup.ts";
 import type { Lesson } from "../lesson.ts";
 
-export const restoreBackup: Lesson = {
-  name: "restore-backup",
-  title: "Two of three disks are lost, and a backup exists",
+export const restoreFromSurvivor: Lesson = {
+  name: "restore-from-survivor",
+  title: "Two of three disks are lost, and the survivor is newer than the backup",
   see: "The cluster is unavailable, and two members cannot be started: their data directories are empty.",
   diagnose: ["cairn doctor", "On each node: ls /var/lib/etcd/default   # missing on two of them"],
   fix: [
