@@ -14,9 +14,7 @@ export function readStored(): Record<string, Recorded> {
 }
 
 /** Three quarters of a member's series count the gRPC calls that nobody has made. */
-function withoutUnusedSeries(key: string, value: unknown): unknown {
-  return key.startsWith("grpc_server_") && value === 0 ? undefined : value;
-}
+const UNUSED_SERIES = /,"grpc_server_\w+\{[^{}]*\}":0(?=[,}])/g;
 
 /** Replaces the stored observations with those that `--record` has written to `directory`. */
 export function store(directory: string): string {
@@ -27,7 +25,7 @@ export function store(directory: string): string {
         .replaceAll(projectRoot, "/opt/cairn/")
         .replaceAll(cacheDir, "/opt/etcd")
         .replaceAll(process.execPath, "/usr/bin/node");
-      const [whole, trimmed]: Recorded[] = [JSON.parse(text), JSON.parse(text, withoutUnusedSeries)];
+      const [whole, trimmed]: Recorded[] = [JSON.parse(text), JSON.parse(text.replace(UNUSED_SERIES, ""))];
       check(
         reportsOf(whole!.observation).json === reportsOf(trimmed!.observation).json,
         `the report of ${file} depends on a series that is not stored`,
