@@ -22,7 +22,7 @@ export type Stage = (typeof STAGES)[number];
 // biome-ignore format: a list
 export type Effect =
   | "down" | "cut off" | "behind" | "absent" | "slow" | "busy" | "slow disk"
-  | "saturated disks" | "unreliable" | "no spare" | "no quorum" | "no leader" | "etcd outage" | "full" | "corruption"
+  | "saturated disks" | "unreliable" | "rejections" | "no spare" | "no quorum" | "no leader" | "etcd outage" | "full" | "corruption"
   | "future revision" | "change refused" | "learner" | "certificate"
   | "API errors" | "API outage" | "missing objects" | "unreadable objects" | "webhook" | "queue"
   | "kubeconfig" | "lookup" | "address" | "authentication" | "authorization";

@@ -8,7 +8,7 @@ import { grade, isFalling, type Limits, NO_MEMBER, verdictOf } from "./judge.ts"
 import type { MemberView, Observation } from "./observation.ts";
 
 /** A row may add fields of its own, for its summary and steps. */
-export type Measured = Pick<Occurrence, "measuredSeconds" | "title"> & {
+export type Measured = Pick<Occurrence, "measuredSeconds" | "title" | "role"> & {
   readonly value: number;
   readonly subject?: string;
   /** Replace those of the row. */
@@ -40,12 +40,13 @@ export type Threshold<M extends Measured> = Omit<Finding, "check"> & {
 export function threshold<M extends Measured>(row: Threshold<M>): Finding {
   const { what, measure, limits, unit = wholeNumber, summary, fix, verify, ...texts } = row;
   const judge = (measured: M, observation: Observation): Occurrence | undefined => {
-    const { value, subject, title, measuredSeconds, limits: own = limits } = measured;
+    const { value, subject, title, role, measuredSeconds, limits: own = limits } = measured;
     const severity = grade(value, own);
     if (severity === undefined) return undefined;
     const expected = `${isFalling(own) ? "above" : "below"} ${unit(own.info || (own.warning ?? own.critical!))}`;
     return {
       severity,
+      role,
       ...known<Pick<Measured, "subject" | "title" | "measuredSeconds">>({ subject, title, measuredSeconds }),
       summary: summary(measured, unit(value)),
       evidence: [

@@ -28,8 +28,9 @@ export const LEADS_TO: Readonly<Partial<Record<Effect, readonly Effect[]>>> = {
   behind: ["absent"],
   absent: ["slow", "no quorum", "no spare", "etcd outage"],
   slow: ["unreliable", "API errors"],
+  unreliable: ["rejections"],
   "etcd outage": ["API errors", "API outage"],
-  full: ["unreliable", "API errors"],
+  full: ["rejections", "API errors"],
 };
 
 const IN_ETCD: readonly Part[] = ["waiting", "apply", "cpu"];

@@ -26,7 +26,15 @@ export type ClusterFacts = {
   readonly leader: MemberView | undefined;
 };
 
+/** Nearly every finding asks for these facts, many of them several times. */
+const known = new WeakMap<Observation["members"], ClusterFacts>();
+
 export function cluster({ members }: Observation): ClusterFacts {
+  if (!known.has(members)) known.set(members, factsOf(members));
+  return known.get(members)!;
+}
+
+function factsOf(members: Observation["members"]): ClusterFacts {
   const list = commonList(members.map(({ memberList }) => memberList ?? []));
   const voters = votersOf(list);
   const up = members.filter(({ id, reachable }) => reachable && voters.some((voter) => voter.id === id));

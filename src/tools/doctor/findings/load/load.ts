@@ -106,6 +106,7 @@ export const serviceFindings: readonly Finding[] = [
       return {
         value: codes.reduce((sum, { count }) => sum + count, 0) / all,
         code: codes[0]!.code,
+        role: codes[0]!.code === "ResourceExhausted" ? { shows: "rejections" as const } : undefined,
         evidence: codes.map(({ code, meaning, count }) =>
           evidence(`${code} (${meaning})`, `${count} of ${all}`, undefined, overReadings(member)),
         ),
