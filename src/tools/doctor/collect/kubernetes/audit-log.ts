@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import type { ApiClient, Observation } from "../../observation.ts";
 import { tail } from "../process-logs.ts";
-import { asFields, fieldsIn, textOf } from "./fields.ts";
+import { fieldsIn, textOf } from "./fields.ts";
 
 const CLIENTS_MAX = 30;
 /** Older entries of the audit log say nothing about the present load. */
@@ -21,10 +21,8 @@ export async function withAuditLog(observation: Observation, root = "/"): Promis
     const event = fieldsIn(line) ?? {};
     const age = Date.parse(takenAt) - Date.parse(textOf(event, "stageTimestamp"));
     if (event["stage"] !== "ResponseComplete" || !(age < AUDIT_MILLIS)) return [];
-    const name = `${textOf(asFields(event["user"]), "username")} (${textOf(event, "userAgent").split(" ")[0]})`;
-    return [
-      { name, verb: textOf(event, "verb"), resource: textOf(asFields(event["objectRef"]), "resource") },
-    ];
+    const name = `${textOf(event, "user", "username")} (${textOf(event, "userAgent").split(" ")[0]})`;
+    return [{ name, verb: textOf(event, "verb"), resource: textOf(event, "objectRef", "resource") }];
   });
   const clients = [...tally("audit log", seen), ...(kubernetes.clients ?? [])];
   return { ...observation, kubernetes: { ...kubernetes, clients } };

@@ -7,7 +7,7 @@ import type { ApiClient, ApiServerView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import { type ApiAnswer, ApiConnection, type ApiLogin } from "./api-connection.ts";
 import { type Sighting, tally } from "./audit-log.ts";
-import { asFields, asList, type Fields, fieldsIn, textOf } from "./fields.ts";
+import { asList, type Fields, fieldsIn, textOf } from "./fields.ts";
 
 const DUMP = "/debug/api_priority_and_fairness/dump_requests";
 const DUMPS = 5;
@@ -64,13 +64,12 @@ export async function sampleFieldManagers(
     const [resource = "", ...group] = suspect.split(".");
     const api =
       group.length === 0 ? undefined : bodyOf(await connection.get(`/apis/${group.join(".")}`, CALL_MILLIS));
-    const base =
-      api === undefined ? "/api/v1" : `/apis/${textOf(asFields(api["preferredVersion"]), "groupVersion")}`;
+    const base = api === undefined ? "/api/v1" : `/apis/${textOf(api, "preferredVersion", "groupVersion")}`;
     const list = await connection.listMetadata(`${base}/${resource}?limit=${OBJECTS_SAMPLED}`, CALL_MILLIS);
-    for (const item of asList(bodyOf(list)["items"])) {
-      const entries = asList(asFields(asFields(item)["metadata"])["managedFields"]).map(asFields);
-      const newest = entries.sort((a, b) => textOf(b, "time").localeCompare(textOf(a, "time")))[0];
-      seen.push({ name: textOf(newest ?? {}, "manager"), verb: "update", resource });
+    for (const item of asList(bodyOf(list), "items")) {
+      const entries = asList(item, "metadata", "managedFields");
+      const [newest] = entries.toSorted((a, b) => textOf(b, "time").localeCompare(textOf(a, "time")));
+      seen.push({ name: textOf(newest, "manager"), verb: "update", resource });
     }
   }
   connection.close();

@@ -7,14 +7,20 @@ export function asFields(value: unknown): Fields {
   return typeof value === "object" && value !== null ? (value as Fields) : {};
 }
 
-export function asList(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : [];
+/** The value that a path of field names leads to. */
+export function valueAt(value: unknown, ...path: readonly string[]): unknown {
+  return path.reduce((outer, name) => asFields(outer)[name], value);
+}
+
+export function asList(value: unknown, ...path: readonly string[]): readonly unknown[] {
+  const list = valueAt(value, ...path);
+  return Array.isArray(list) ? list : [];
 }
 
 /** In YAML, a name of digits is a number. */
-export function textOf(fields: Fields, name: string): string {
-  const value = fields[name];
-  return typeof value === "string" || typeof value === "number" ? String(value) : "";
+export function textOf(value: unknown, ...path: readonly string[]): string {
+  const text = valueAt(value, ...path);
+  return typeof text === "string" || typeof text === "number" ? String(text) : "";
 }
 
 /** Undefined if the text is not JSON. */

@@ -11,7 +11,7 @@ import { otherWriters, privilegedUsers, type Writer, writerText } from "../../..
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readFileOrOwnPipe, readRegularFile } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
-import { asFields, asList, type Fields, textOf } from "./fields.ts";
+import { asFields, asList, type Fields, textOf, valueAt } from "./fields.ts";
 
 export type KubeSource = {
   readonly paths: readonly string[];
@@ -168,11 +168,13 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
     );
   for (const path of present) {
     const origin = { folder: dirname(resolve(path)), writer: foreignWriter({ paths, foundBy }) };
-    const content = asFields(parseFile(path));
+    const content = parseFile(path);
     merged.current ||= textOf(content, "current-context");
-    addEntries(merged.clusters, content["clusters"], "cluster", origin);
-    addEntries(merged.users, content["users"], "user", origin);
-    addEntries(merged.contexts, content["contexts"], "context", origin);
+    for (const kind of ["cluster", "user", "context"] as const)
+      for (const item of asList(content, `${kind}s`)) {
+        const [entries, name] = [merged[`${kind}s`], textOf(item, "name")];
+        if (!entries.has(name)) entries.set(name, { fields: asFields(valueAt(item, kind)), ...origin });
+      }
   }
   return merged;
 }
@@ -185,18 +187,6 @@ function parseFile(path: string): unknown {
     // Keep only the first line of the message: the next ones quote the file, which may hold a token.
     const why = errorText(error).split("\n")[0]!;
     throw new KubeconfigError(`${path} is not valid YAML: ${why}`, "fix the file: kubectl refuses it, too");
-  }
-}
-
-function addEntries(
-  into: Map<string, Entry>,
-  list: unknown,
-  field: string,
-  origin: Omit<Entry, "fields">,
-): void {
-  for (const item of asList(list)) {
-    const name = textOf(asFields(item), "name");
-    if (!into.has(name)) into.set(name, { fields: asFields(asFields(item)[field]), ...origin });
   }
 }
 
@@ -293,15 +283,12 @@ function execOf({ fields, folder, writer }: Entry, cluster: Entry): { readonly e
   const exec = asFields(fields["exec"]);
   const command = textOf(exec, "command");
   if (command === "") return {};
-  const env = asList(exec["env"]).map((one) => [
-    textOf(asFields(one), "name"),
-    textOf(asFields(one), "value"),
-  ]);
+  const env = asList(exec, "env").map((one) => [textOf(one, "name"), textOf(one, "value")]);
   return {
     exec: {
       apiVersion: textOf(exec, "apiVersion") || "client.authentication.k8s.io/v1",
       command: command.includes("/") ? resolve(folder, command) : command,
-      args: asList(exec["args"]).map(String),
+      args: asList(exec, "args").map(String),
       env: Object.fromEntries(env) as Record<string, string>,
       ...(writer && { distrust: writerText(writer) }),
       installHint: textOf(exec, "installHint"),

@@ -6,7 +6,7 @@ import { redacted } from "../../logs/lines.ts";
 import type { ApiServerView, TestedList } from "../../observation.ts";
 import { Deadline } from "../deadline.ts";
 import { ApiConnection, type ApiLogin } from "./api-connection.ts";
-import { asFields, asList, type Fields, fieldsIn, textOf } from "./fields.ts";
+import { asFields, asList, type Fields, fieldsIn, textOf, valueAt } from "./fields.ts";
 import { messageOf } from "./refusal.ts";
 
 const RESOURCES_MAX = 4;
@@ -59,9 +59,7 @@ async function testList(connection: ApiConnection, resource: string): Promise<Te
   // The API group no longer exists, so its fault is gone too.
   if (discovery?.["code"] === 404) return { resource };
   const versions =
-    discovery === undefined
-      ? ["v1"]
-      : asList(discovery["versions"]).map((one) => textOf(asFields(one), "version"));
+    discovery === undefined ? ["v1"] : asList(discovery, "versions").map((one) => textOf(one, "version"));
   const lists = await Promise.all(
     versions.slice(0, VERSIONS_MAX).map(async (version) => {
       const path = `${group === "" ? "/api" : `/apis/${group}`}/${version}/${plural}?limit=${OBJECTS_MAX}`;
@@ -73,11 +71,11 @@ async function testList(connection: ApiConnection, resource: string): Promise<Te
       };
     }),
   );
-  const conversion = asFields(asFields(definition?.["spec"])["conversion"]);
-  const target = asFields(asFields(asFields(conversion["webhook"])["clientConfig"])["service"]);
+  const conversion = valueAt(definition, "spec", "conversion");
+  const target = asFields(valueAt(conversion, "webhook", "clientConfig", "service"));
   const webhook = "name" in target ? `${textOf(target, "namespace")}/${textOf(target, "name")}` : "";
   // A list that times out points to the conversion webhook only if another version of the resource can be listed.
-  const isHeld = conversion["strategy"] === "Webhook" && lists.some(({ code }) => code === 200);
+  const isHeld = textOf(conversion, "strategy") === "Webhook" && lists.some(({ code }) => code === 200);
   const unconverted = lists.find(
     ({ code, error }) => error.includes("conversion webhook") || (isHeld && code === 0),
   );

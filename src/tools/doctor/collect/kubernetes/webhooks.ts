@@ -8,7 +8,7 @@ import { sentCertificates } from "../../../../node/tls/peer-certificate.ts";
 import { pemBlocks } from "../../../../node/x509/pem.ts";
 import type { KubernetesView } from "../../observation.ts";
 import { certificateView } from "../certificate.ts";
-import { asFields, asList, type Fields, textOf } from "./fields.ts";
+import { asFields, asList, type Fields, textOf, valueAt } from "./fields.ts";
 import { SAMPLES } from "./timed-requests.ts";
 
 /** `caBundle` is in base64, and is left out of the observation. */
@@ -19,28 +19,23 @@ const TIMEOUT_SECONDS = 10;
 const HANDSHAKES_MAX = 8;
 
 export function webhooksIn(kind: string, answer: Fields): Webhook[] {
-  return asList(answer["items"]).flatMap((configuration) => {
-    const name = textOf(asFields(asFields(configuration)["metadata"]), "name");
-    return asList(asFields(configuration)["webhooks"]).map((item, index) => {
-      const webhook = asFields(item);
-      const client = asFields(webhook["clientConfig"]);
-      return {
-        name: textOf(webhook, "name"),
-        failurePolicy: textOf(webhook, "failurePolicy") || "Fail",
-        timeoutSeconds: Number(webhook["timeoutSeconds"] ?? TIMEOUT_SECONDS),
-        catchAll: asList(webhook["rules"]).some(matchesAll),
-        matches: Object.keys(SAMPLES).filter((one) => asList(webhook["rules"]).some(matchesCreate(one))),
-        configuration: `${kind} ${name}`,
-        index,
-        caBundle: textOf(client, "caBundle"),
-        ...serverOf(client),
-      };
-    });
-  });
+  return asList(answer, "items").flatMap((configuration) =>
+    asList(configuration, "webhooks").map((webhook, index) => ({
+      name: textOf(webhook, "name"),
+      failurePolicy: textOf(webhook, "failurePolicy") || "Fail",
+      timeoutSeconds: Number(valueAt(webhook, "timeoutSeconds") ?? TIMEOUT_SECONDS),
+      catchAll: asList(webhook, "rules").some(matchesAll),
+      matches: Object.keys(SAMPLES).filter((one) => asList(webhook, "rules").some(matchesCreate(one))),
+      configuration: `${kind} ${textOf(configuration, "metadata", "name")}`,
+      index,
+      caBundle: textOf(webhook, "clientConfig", "caBundle"),
+      ...serverOf(valueAt(webhook, "clientConfig")),
+    })),
+  );
 }
 
-function serverOf(client: Fields): Pick<Webhook, "service" | "address" | "serverName"> {
-  const { name, namespace } = asFields(client["service"]);
+function serverOf(client: unknown): Pick<Webhook, "service" | "address" | "serverName"> {
+  const { name, namespace } = asFields(valueAt(client, "service"));
   if (name) return { service: `${namespace}/${name}`, serverName: `${name}.${namespace}.svc` };
   if (!URL.canParse(textOf(client, "url"))) return {};
   const { hostname, port } = new URL(textOf(client, "url"));
@@ -91,18 +86,15 @@ async function compare(
 }
 
 function matchesAll(rule: unknown): boolean {
-  const resources = asList(asFields(rule)["resources"]);
-  return (
-    asList(asFields(rule)["apiGroups"]).includes("*") &&
-    (resources.includes("*") || resources.includes("*/*"))
-  );
+  const resources = asList(rule, "resources");
+  return asList(rule, "apiGroups").includes("*") && (resources.includes("*") || resources.includes("*/*"));
 }
 
 function matchesCreate(resource: string): (rule: unknown) => boolean {
   const [name, ...group] = resource.split(".");
   return (rule) => {
     const has = (field: string, value: unknown): boolean =>
-      asList(asFields(rule)[field]).some((one) => one === value || one === "*" || one === "*/*");
+      asList(rule, field).some((one) => one === value || one === "*" || one === "*/*");
     return has("operations", "CREATE") && has("apiGroups", group.join(".")) && has("resources", name);
   };
 }
