@@ -4,10 +4,10 @@
 import { errorText } from "../../../../base/error-text.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
 import type { Gap } from "../../observation.ts";
-import { type Ended, runChild } from "../child.ts";
+import { runChild } from "../child.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
 import { asFields, fieldsIn } from "./fields.ts";
-import type { ExecPlugin, KubeTls } from "./kubeconfig.ts";
+import { type ExecPlugin, type KubeTls, problem } from "./kubeconfig.ts";
 
 export type Credentials = { readonly token?: string; readonly tls?: Pick<KubeTls, "cert" | "key"> };
 
@@ -15,45 +15,33 @@ export async function runExecPlugin(
   plugin: ExecPlugin,
   timeoutMillis: number,
 ): Promise<{ readonly credentials: Credentials; readonly waitedMillis: number } | { readonly problem: Gap }> {
-  const line = [plugin.command, ...plugin.args].join(" ");
-  const fail = (why: string, advice = `run it by hand: ${line}`): { readonly problem: Gap } => ({
-    problem: { what: "the Kubernetes API server", why, advice },
-  });
-  if (plugin.distrust !== undefined)
-    return fail(
-      `the credential plugin was not run, because ${plugin.distrust}`,
+  const { apiVersion, cluster, command, args, env, distrust } = plugin;
+  const fail = (why: string) => problem(why, `run it by hand: ${[command, ...args].join(" ")}`);
+  if (distrust !== undefined)
+    return problem(
+      `the credential plugin was not run, because ${distrust}`,
       "if you trust that kubeconfig, name it with --kubeconfig",
     );
   if (plugin.isInteractive)
-    return fail(`${plugin.command} wants to ask questions`, "use a kubeconfig with a token or certificate");
-  try {
-    const { code, out, err, waitedMillis } = await run(plugin, timeoutMillis);
-    if (code !== 0) return fail(`${plugin.command} ended with code ${code}: ${lastLine(err)}`);
-    const credentials = credentialsIn(out);
-    return credentials === undefined
-      ? fail(`${plugin.command} gave no credentials`)
-      : { credentials, waitedMillis };
-  } catch (error) {
-    const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
-    if (!isMissing) return fail(errorText(error));
-    return fail(`${plugin.command} is not installed`, plugin.installHint || `install ${plugin.command}`);
-  }
-}
-
-async function run(plugin: ExecPlugin, timeoutMillis: number): Promise<Ended> {
-  const { apiVersion, cluster, command, args, env } = plugin;
-  const spec = { interactive: false, ...(cluster === undefined ? {} : { cluster: clusterInfo(cluster) }) };
+    return problem(`${command} wants to ask questions`, "use a kubeconfig with a token or certificate");
+  const spec = { interactive: false, cluster: cluster && clusterInfo(cluster) };
   const info = JSON.stringify({ apiVersion, kind: "ExecCredential", spec });
-  const ended = await runChild([command, ...args], {
-    env: { ...userEnvironment(), ...env, KUBERNETES_EXEC_INFO: info },
-    waitMillis: timeoutMillis,
-    totalMillis: STRETCH_MAX * timeoutMillis,
-    keepsStdout: true,
-  });
-  if (ended.exceeded === "stdout") throw new Error(`${command} printed too much`);
-  if (ended.exceeded)
-    throw new Error(`${command} gave no credentials within ${Math.round(timeoutMillis)} ms`);
-  return ended;
+  try {
+    const { code, exceeded, out, err, waitedMillis } = await runChild([command, ...args], {
+      env: { ...userEnvironment(), ...env, KUBERNETES_EXEC_INFO: info },
+      waitMillis: timeoutMillis,
+      totalMillis: STRETCH_MAX * timeoutMillis,
+      keepsStdout: true,
+    });
+    if (exceeded === "stdout") return fail(`${command} printed too much`);
+    if (exceeded) return fail(`${command} gave no credentials within ${Math.round(timeoutMillis)} ms`);
+    if (code !== 0) return fail(`${command} ended with code ${code}: ${lastLine(err)}`);
+    const credentials = credentialsIn(out);
+    return credentials ? { credentials, waitedMillis } : fail(`${command} gave no credentials`);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT") return fail(errorText(error));
+    return problem(`${command} is not installed`, plugin.installHint || `install ${command}`);
+  }
 }
 
 function clusterInfo(cluster: Readonly<Record<string, unknown>>): Record<string, unknown> {

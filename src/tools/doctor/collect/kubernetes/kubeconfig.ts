@@ -106,11 +106,10 @@ export type KubeconfigRead =
 
 export function readKubeconfig(source: KubeSource): KubeconfigRead {
   try {
-    const merged = mergeFiles(source);
-    return accessOf(merged, source);
+    return accessOf(mergeFiles(source), source);
   } catch (error) {
-    if (error instanceof KubeconfigError) return { problem: gap(error.message, error.advice) };
-    return { problem: gap(errorText(error), "check the file, or name another one with --kubeconfig") };
+    if (error instanceof KubeconfigError) return problem(error.message, error.advice);
+    return problem(errorText(error), "check the file, or name another one with --kubeconfig");
   }
 }
 
@@ -153,8 +152,9 @@ class KubeconfigError extends Error {
   }
 }
 
-function gap(why: string, advice: string): Gap {
-  return { what: "the Kubernetes API server", why, advice };
+/** A kubeconfig, or its credential plugin, that cannot be used. */
+export function problem(why: string, advice: string): { readonly problem: Gap } {
+  return { problem: { what: "the Kubernetes API server", why, advice } };
 }
 
 function mergeFiles({ paths, foundBy }: KubeSource): Merged {
