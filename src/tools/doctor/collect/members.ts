@@ -27,7 +27,7 @@ import { certificateView } from "./certificate.ts";
 import type { Connection } from "./connection.ts";
 import { Deadline } from "./deadline.ts";
 import { CALL_MILLIS, type Identity, MemberCalls, unanswered } from "./member-calls.ts";
-import { baseOf, MemberPages, type Pages } from "./member-pages.ts";
+import { baseOf, readPages } from "./member-pages.ts";
 import { NetworkProbe } from "./network-probe.ts";
 import { ownClock } from "./own-delay.ts";
 import { timedRequests } from "./timed-requests.ts";
@@ -59,7 +59,6 @@ export type Leads = {
 
 /** The observation of one endpoint. */
 type Visit = {
-  readonly endpoint: string;
   readonly gaps: readonly Gap[];
   /** Resolves early, whereas the view needs the second reading of the metrics. */
   readonly identity: Promise<Identity>;
@@ -226,10 +225,9 @@ function begin(
     // After a failed connection attempt the HTTP pages are only a last resort, so the deadline is not extended for them.
     const limit =
       error === undefined ? deadline : new Deadline(Math.min(deadline.left(), LAST_RESORT_MILLIS));
-    const pages: Promise<Pages> | undefined =
-      error === undefined || connection.metricsUrls.length > 0
-        ? new MemberPages(endpoint, connection, limit, pageGaps).read(identity.then(({ seen }) => seen.id))
-        : undefined;
+    const id = identity.then(({ seen }) => seen.id);
+    const mayHavePages = error === undefined || connection.metricsUrls.length > 0;
+    const pages = mayHavePages ? readPages(endpoint, id, connection, limit, pageGaps) : undefined;
     const access =
       certificate &&
       ownClock.retryIfStalled(deadline.left(DIAL_MILLIS), (millis) =>
@@ -260,7 +258,7 @@ function begin(
       ...(access === undefined ? {} : { access: await access }),
     };
   };
-  return { endpoint, gaps, identity, view: view() };
+  return { gaps, identity, view: view() };
 }
 
 /**
