@@ -1,10 +1,11 @@
 // Reads the user's request from the doctor's command line: the command after "--", and --error.
+import { errorText } from "../../../base/error-text.ts";
 import { ExitError } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import type { Attempt } from "../attempt.ts";
 import { known } from "../collect/known.ts";
 import { DoctorExit } from "../exit.ts";
-import { eachFile } from "../saved/files.ts";
+import { textOf } from "../saved/files.ts";
 import { type CommandLine, parseCommand } from "./command-line.ts";
 import { errorIn } from "./error-output.ts";
 
@@ -35,15 +36,8 @@ export async function readRequest(flags: FlagSet): Promise<Request> {
     throw new ExitError(DoctorExit.CouldNotLook, `--error: ${why}`);
   };
   if (flags.changed("watch")) refuse("a pasted error never changes; use it without --watch");
-  let text = flags.string("error");
-  if (text === "-")
-    await eachFile(
-      ["-"],
-      (file) => {
-        text = file.text;
-      },
-      (_, why) => refuse(why),
-    );
+  const given = flags.string("error");
+  const text = given === "-" ? await textOf(process.stdin).catch((cause) => refuse(errorText(cause))) : given;
   const error =
     errorIn(text, line?.secrets) ||
     refuse("it contains no error; try COMMAND 2>&1 >/dev/null | cairn doctor --error -");
