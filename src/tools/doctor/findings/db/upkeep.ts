@@ -8,7 +8,7 @@ import { gauge, quantile } from "../../facts/metrics-view.ts";
 import { compactSteps, defragSteps, fullest, historyOf } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { isCairn, judged } from "../../judge.ts";
-import type { MemberView, Observation, StatusView } from "../../observation.ts";
+import type { Observation } from "../../observation.ts";
 import { memberThreshold, threshold, valued } from "../../thresholds.ts";
 
 const COMPACTION_TIME = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds";
@@ -95,8 +95,10 @@ export const upkeepFindings: readonly Finding[] = [
     cause: "A compaction frees pages inside the file, but never makes the file smaller.",
     // One occurrence for all members, because they must be defragmented one after the other, the leader last.
     check: judged((observation) => {
-      const files = filesOf(observation);
-      if (files === undefined) return NO_FILES;
+      const files = observation.members.flatMap((member) =>
+        member.status && !isCairn(member) ? { ...member.status, member, name: nameOf(member) } : [],
+      );
+      if (files.length === 0 && !observation.members.some(isCairn)) return NO_FILES;
       const empty = files.filter(
         ({ dbSize, dbSizeInUse }) => dbSize > FILE_BYTES_MIN && dbSizeInUse < dbSize / 2,
       );
@@ -119,18 +121,6 @@ export const upkeepFindings: readonly Finding[] = [
     }),
   },
 ];
-
-type File = StatusView & { readonly member: MemberView; readonly name: string };
-
-/** The database files of the members of etcd. Undefined if it is not known whether there are any. */
-function filesOf({ members }: Observation): File[] | undefined {
-  const files = members.flatMap((member) =>
-    member.status === undefined || isCairn(member)
-      ? []
-      : [{ ...member.status, member, name: nameOf(member) }],
-  );
-  return files.length === 0 && !members.some(isCairn) ? undefined : files;
-}
 
 /** If a member has not compacted since its start, its uptime is the only known bound. */
 function secondsSinceCompaction({ members, takenAt }: Observation): number | undefined {

@@ -7,7 +7,7 @@ import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, valuesOfLabel } from "../../facts/metrics-view.ts";
 import type { Finding, Severity } from "../../finding.ts";
 import { isCairn, judged, withMetrics } from "../../judge.ts";
-import type { MemberView, Observation } from "../../observation.ts";
+import type { MemberView } from "../../observation.ts";
 
 const INTERNAL_MISSING = "cairn_node_internal_missing";
 const NO_VERSIONS = "no member reported its version";
@@ -59,9 +59,9 @@ export const versionFindings: readonly Finding[] = [
     symptom: "An upgrade is refused: `cluster has a downgrade job in progress`.",
     cause: "`downgrade enable` was called, and the downgrade was given up halfway.",
     check: judged((observation) => {
-      const all = versionsOf(observation);
+      const all = observation.members.filter(versionOf);
       if (all.length === 0) return NO_VERSIONS;
-      const [target] = all.flatMap(({ member }) => member.status!.downgradeTarget ?? []);
+      const [target] = all.flatMap(({ status }) => status!.downgradeTarget ?? []);
       if (target === undefined) return undefined;
       return {
         severity: "warning",
@@ -104,27 +104,13 @@ export const versionFindings: readonly Finding[] = [
   },
 ];
 
-type Version = {
-  readonly member: MemberView;
-  readonly name: string;
-  readonly text: string;
-  readonly minor: number;
-  readonly patch: number;
-};
+type Version = { readonly text: string; readonly minor: number; readonly patch: number };
 type Objection = readonly [Severity, why: string, wanted: string];
 
-function versionsOf({ members }: Observation): Version[] {
-  return members.flatMap((member) => {
-    const text = member.status?.version ?? "";
-    const match = /^3\.(\d+)\.(\d+)/.exec(text);
-    return match
-      ? [{ member, name: nameOf(member), text, minor: Number(match[1]), patch: Number(match[2]) }]
-      : [];
-  });
-}
-
-function namesOf(versions: readonly Version[]): string {
-  return versions.map(({ name }) => name).join(", ");
+/** Undefined if the member has not reported a version of etcd 3. */
+function versionOf({ status }: MemberView): Version | undefined {
+  const match = /^3\.(\d+)\.(\d+)/.exec(status?.version ?? "");
+  return match ? { text: match.input, minor: Number(match[1]), patch: Number(match[2]) } : undefined;
 }
 
 /** One occurrence for each version of etcd for which `judge` reports a problem. */
@@ -132,20 +118,20 @@ function outdated(
   judge: (version: Version, members: readonly MemberView[]) => Objection | undefined,
 ): Finding["check"] {
   return judged((observation) => {
-    const all = versionsOf(observation);
+    const all = observation.members.filter(versionOf);
     if (all.length === 0) return NO_VERSIONS;
-    const etcd = all.filter(({ member }) => !isCairn(member));
-    return [...new Set(etcd.map(({ text }) => text))].map((text) => {
-      const same = etcd.filter((one) => one.text === text);
-      const members = same.map(({ member }) => member);
-      const objection = judge(same[0]!, members);
+    const etcd = all.filter((member) => !isCairn(member));
+    return [...new Set(etcd.map(({ status }) => status!.version))].map((text) => {
+      const members = etcd.filter(({ status }) => status!.version === text);
+      const names = members.map(nameOf).join(", ");
+      const objection = judge(versionOf(members[0]!)!, members);
       if (objection === undefined) return undefined;
       const [severity, why, wanted] = objection;
       return {
         severity,
-        ...(same.length === 1 && { subject: namesOf(same) }),
+        ...(members.length === 1 && { subject: names }),
         summary: `etcd ${text} ${why}`,
-        evidence: [evidence(`version of ${namesOf(same)}`, text, wanted)],
+        evidence: [evidence(`version of ${names}`, text, wanted)],
         fix: [
           {
             text: `upgrade to ${wanted}; save a snapshot first, then one member at a time, the leader last.`,
