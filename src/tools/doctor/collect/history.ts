@@ -22,10 +22,9 @@ type Row = {
   readonly values: readonly (readonly [number, string])[];
 };
 
-export async function readHistory(
-  url: string,
-  deadline: Deadline,
-): Promise<{ readonly history?: HistoryView; readonly gaps: readonly Gap[] }> {
+type Collected = { readonly history?: HistoryView; readonly gaps: readonly Gap[] };
+
+export async function readHistory(url: string, deadline: Deadline): Promise<Collected> {
   const base = url.replace(/\/$/, "");
   const end = Math.floor(Date.now() / 1000);
   const gaps: Gap[] = [];
@@ -47,12 +46,9 @@ export async function readHistory(
         series[name + labelsOf(metric)] = values.map(([at, value]) => [at, Number(value)] as const);
     }),
   );
-  if (gaps.length === HISTORY_METRICS.length)
-    return { gaps: [{ ...gaps[0]!, what: `history at ${withoutUser(url)}` }] };
-  if (Object.keys(series).length === 0) {
-    const why = "it knows no metrics of etcd";
-    return { gaps: [{ what: `history at ${withoutUser(url)}`, why, advice: "let it scrape the members" }] };
-  }
+  if (gaps.length === HISTORY_METRICS.length) return noHistory(url, gaps[0]!.why, gaps[0]!.advice);
+  if (Object.keys(series).length === 0)
+    return noHistory(url, "it knows no metrics of etcd", "let it scrape the members");
   return { history: { url: withoutUser(url), series }, gaps };
 }
 
@@ -60,10 +56,7 @@ export async function readHistory(
  * Removes the series of other clusters, because one Prometheus often scrapes several. The label `instance` must
  * have the address of a member.
  */
-export function historyOf(
-  history: HistoryView | undefined,
-  members: readonly MemberView[],
-): { readonly history?: HistoryView; readonly gaps: readonly Gap[] } {
+export function historyOf(history: HistoryView | undefined, members: readonly MemberView[]): Collected {
   if (history === undefined) return { gaps: [] };
   const hosts = new Set(members.flatMap(hostsOf));
   const own = Object.entries(history.series).filter(([series]) => {
@@ -72,9 +65,11 @@ export function historyOf(
   });
   if (own.length > 0) return { history: { ...history, series: Object.fromEntries(own) }, gaps: [] };
   const why = "none of its series has the address of a member in the label instance";
-  return {
-    gaps: [{ what: `history at ${history.url}`, why, advice: "let it scrape the members by address" }],
-  };
+  return noHistory(history.url, why, "let it scrape the members by address");
+}
+
+function noHistory(url: string, why: string, advice: string): Collected {
+  return { gaps: [{ what: `history at ${withoutUser(url)}`, why, advice }] };
 }
 
 function rowsIn(body: string): readonly Row[] | undefined {
