@@ -7,33 +7,25 @@ import type { Observation } from "../observation.ts";
  * The hops of a request from kubectl to the disk. "process" is the API server itself, and "request" is its validation and
  * built-in admission. Only some requests make it call an aggregated API server or a kubelet.
  */
-export const HOPS = [
-  "command",
-  "kubeconfig",
-  "lookup",
-  "address",
-  "process",
-  "authentication",
-  "queue",
-  "authorization",
-  "aggregation",
-  "request",
-  "webhooks",
-  "kubelet",
-  "storage",
-  "etcd",
-  "disk",
-] as const;
-export type Hop = (typeof HOPS)[number];
-
-export const HOP_LABELS: Readonly<Record<Hop, string>> = {
-  ...(Object.fromEntries(HOPS.map((hop) => [hop, hop])) as Record<Hop, string>),
+export const HOP_LABELS = {
+  command: "command",
+  kubeconfig: "kubeconfig",
   lookup: "name lookup",
+  address: "address",
   process: "API server",
+  authentication: "authentication",
+  queue: "queue",
+  authorization: "authorization",
   aggregation: "aggregated API",
   request: "validation",
+  webhooks: "webhooks",
+  kubelet: "kubelet",
   storage: "storage layer",
-};
+  etcd: "etcd",
+  disk: "disk",
+} as const;
+export type Hop = keyof typeof HOP_LABELS;
+export const HOPS = Object.keys(HOP_LABELS) as readonly Hop[];
 
 /** The named groups of a row's pattern. They come from untrusted text, and must be quoted in commands. */
 export type Captures = Readonly<Record<string, string | undefined>>;
