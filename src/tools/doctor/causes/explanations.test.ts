@@ -144,6 +144,15 @@ test("a load that delays nobody is named with its client, and the exit code stay
   assert.match(verdict, /load is heavy: reads from a return .*\/lab\/objects\/.*10\.0\.0\.9/);
 });
 
+test("large reads are named although they leave a member too little CPU time for a high rate", () => {
+  const slow = { ...requests, ping: took(130), serializable: took(130), linearizable: took(400) };
+  const reading = withMetrics(withMember(well("cairn"), "a", { requests: slow }), "a", {
+    etcd_network_client_grpc_sent_bytes_total: [0, 18 * MIB],
+    etcd_mvcc_range_total: [0, 42],
+  });
+  assert.match(judged(reading).verdict, /The cause: reads from a return/);
+});
+
 test("no load explains a disk that is much slower than those of the other members", () => {
   const flood = withMetrics(slowDisk(well("etcd"), "b"), "all", {
     etcd_disk_wal_write_bytes_total: [0, 60 * MIB],

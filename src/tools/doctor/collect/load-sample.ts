@@ -19,6 +19,8 @@ import { readSockets, socketField, socketsIn } from "./peer-connections.ts";
 
 /** The watch adds to the load, so it ends at the first of these limits. */
 const WATCH = { millis: 2000, events: 1000, bytes: 8 << 20 };
+/** The member is overloaded, so its report may wait behind the load that it describes. */
+const REPORT_MILLIS = 6000;
 const CLIENTS_MILLIS = 1000;
 const FILLING = quotaFindings.filter(({ id }) => ["db.nospace", "db.quota", "db.full-soon"].includes(id));
 
@@ -31,7 +33,7 @@ export async function withLoad(observation: Observation, connection: Connection)
   const clients = members.map(({ endpoint }) => clientAt(endpoint, connection));
   const reports = clients
     .filter((_, at) => isCairn(members[at]!))
-    .map((client) => client.maintenance.load({ timeoutMillis: WATCH.millis }).catch(() => undefined));
+    .map((client) => client.maintenance.load({ timeoutMillis: REPORT_MILLIS }).catch(() => undefined));
   const [written, local, ...reported] = await Promise.all([
     writtenPrefixes(clients[0]!),
     localClients(observation),

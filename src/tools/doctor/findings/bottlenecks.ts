@@ -290,7 +290,9 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   const log = observation.node?.memberName === name ? observation.node.log : undefined;
   const logged = log?.largestResponseBytes ?? 0;
   const size = Math.max(mean, logged);
-  const isFlood = sent > FLOOD.sentBytes * metrics!.seconds && reads > events;
+  // A member that has no CPU time left cannot reach the rate in FLOOD, and the doctor's own reads then dominate the mean.
+  const isSaturated = mean > MEGABYTE / 2 && isStarved(observation, member);
+  const isFlood = sent > (isSaturated ? 0.1 : 1) * FLOOD.sentBytes * metrics!.seconds && reads > events;
   const bySize = grade(size, { info: 2 * MEGABYTE, warning: 5 * MEGABYTE, critical: 100 * MEGABYTE });
   const severity = isFlood && bySize !== "critical" ? "warning" : bySize;
   if (severity === undefined) return undefined;
