@@ -1,8 +1,9 @@
 // `doctor list` and `doctor explain ID`: the descriptions of findings, whether or not they apply.
+
+import { wrapText } from "../../base/wrap-text.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { DoctorExit } from "./exit.ts";
 import type { Finding } from "./finding.ts";
-import { wrapText } from "./report/text.ts";
 
 export function listText(findings: readonly Finding[]): string {
   const width = Math.max(...findings.map(({ id }) => id.length));

@@ -3,6 +3,7 @@
 // a step, or a step without those before it. Only uses colours if the caller enables them.
 import { countOf } from "../../../base/count-of.ts";
 import { replaceWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
+import { wrapText } from "../../../base/wrap-text.ts";
 import type { Problem } from "../causes/chains.ts";
 import { isFault } from "../causes/links.ts";
 import type { Diagnosis } from "../diagnose.ts";
@@ -11,7 +12,7 @@ import type { Gap, Target } from "../observation.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
 import { presentSteps, type Selection, selectFindings } from "./selection.ts";
-import { effectsText, escaped, headingOf, machineOf, sentence, warningOf, wrapText } from "./text.ts";
+import { effectsText, escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
 
 export type Look = {
   readonly width: number;
