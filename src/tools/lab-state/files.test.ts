@@ -12,7 +12,7 @@ test("a long log loses its older lines, and its writer goes on", () => {
   writeSync(file, "first\nsecond\nthird\n");
   shortenLog(path, 19);
   assert.equal(readFileSync(path, "utf8"), "first\nsecond\nthird\n");
-  shortenLog(path, 18);
+  shortenLog(path, 12);
   writeSync(file, "fourth\n");
   closeSync(file);
   assert.equal(readFileSync(path, "utf8"), "third\nfourth\n");

@@ -9,11 +9,11 @@ export function replaceFile(path: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
-/** Deletes the older half of a log that exceeds `bytesMax`. The file stays the same, because a process appends to it. */
+/** Deletes the oldest lines of a log that exceeds `bytesMax`. The file stays the same, because a process appends to it. */
 export function shortenLog(path: string, bytesMax: number): void {
   if ((lstatSync(path, { throwIfNoEntry: false })?.size ?? 0) <= bytesMax) return;
   const bytes = readFileSync(path);
-  writeFileSync(path, bytes.subarray(bytes.indexOf("\n", bytes.length - bytesMax / 2) + 1));
+  writeFileSync(path, bytes.subarray(bytes.indexOf("\n", bytes.length - bytesMax - 1) + 1));
 }
 
 /** The disk space that the files below a directory take. Links are not followed. */

@@ -33,7 +33,7 @@ const OWNER_POLL_MILLIS = 1000;
 const OUTAGE_MILLIS = 20_000;
 const LOG_POLL_MILLIS = 10_000;
 /** A member that cannot reach a peer logs that for as long as the lab exists. */
-const LOG_BYTES_MAX = 8 << 20;
+const LOG_BYTES_MAX = 1 << 20;
 
 type Launch = Extract<Request, { op: "run" }>;
 
