@@ -122,7 +122,8 @@ function pathsBelow(root: string): NodePaths {
   return {
     root,
     home: `${root}/root`,
-    bin: `${root}/opt/bin`,
+    // In /opt/bin, the doctor would warn that a playbook may overwrite the launcher.
+    bin: `${root}/opt/lab/bin`,
     data: `${root}/var/lib/etcd/default`,
     flags: `${root}/etc/default/etcd`,
     log: `${root}/var/log/etcd.log`,
