@@ -57,9 +57,10 @@ export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   const standsForCauses = (one: Link): boolean => sourcesOf(one).every((cause) => covers(one, cause));
   const isEffect = (one: Link): boolean =>
     isCovered(one) || (!roots.includes(one) && isFault(one) && !(one.role.covers && standsForCauses(one)));
-  // A resource that only seems slow would read like a second cause, and signs of slowness prove little about an outage.
+  // A disk that only seems slow would read like a second cause, and signs of slowness prove little about an outage.
   const isTold = ({ role }: Link, { stage }: Role): boolean =>
-    role.kind !== "resource" && (role.shows !== "unreliable" || stage === "slowness");
+    (role.kind !== "resource" || role.shows === "busy") &&
+    (role.shows !== "unreliable" || stage === "slowness");
   const effectsOf = (one: Link): Link[] =>
     links.filter((other) => sourcesOf(other).includes(one) && isCertain(other) && isTold(other, one.role));
 

@@ -153,6 +153,12 @@ test("large reads are named although they leave a member too little CPU time for
   assert.match(judged(reading).verdict, /The cause: reads from a return/);
 });
 
+test("a load that takes all of a member's CPU time is the fault, although no request is slow yet", () => {
+  const from = largeReads(well("etcd"));
+  const text = reportOf(withNode(from, { cgroup: { ...from.node!.cgroup!, cpuThrottled: 0.5 } }));
+  assert.match(text, /^Reads from a return .*It leads to: the member gets too little CPU time/s);
+});
+
 test("no load explains a disk that is much slower than those of the other members", () => {
   const flood = withMetrics(slowDisk(well("etcd"), "b"), "all", {
     etcd_disk_wal_write_bytes_total: [0, 60 * MIB],

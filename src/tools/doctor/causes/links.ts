@@ -25,7 +25,8 @@ const SHARE_OF_A_FAULT = 0.5;
 export function linksOf(found: readonly Found[], scene: Scene): Link[] {
   const { symptoms, complaint, observation } = scene;
   const links = found.map((one) => linkOf(one, scene));
-  const isBorne = ({ role }: Link): boolean => role.kind === "load" || role.shows === "busy";
+  const isBorne = ({ role, occurrence }: Link): boolean =>
+    (role.kind === "load" || role.shows === "busy") && occurrence.severity === "warning";
   const isFelt =
     symptoms.length > 0 ||
     complaint !== undefined ||
@@ -35,8 +36,7 @@ export function linksOf(found: readonly Found[], scene: Scene): Link[] {
     linkOf({ ...one, occurrence: { ...one.occurrence, severity } }, scene);
   return links.map((one) => {
     const { severity, basis } = one.occurrence;
-    if (severity === "warning" && isBorne(one) && !isFelt)
-      return { ...rated(one, "info"), isLatent: one.role.kind === "load" };
+    if (isBorne(one) && !isFelt) return { ...rated(one, "info"), isLatent: one.role.kind === "load" };
     if (severity !== "info") return one;
     const raised = rated(one, "warning");
     const refutesGuess =

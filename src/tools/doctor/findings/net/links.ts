@@ -2,7 +2,7 @@
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { firewallStep, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
-import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { clientCommand, cluster, nameOf } from "../../facts/cluster-facts.ts";
 import { lossSuspects, mtuSuspects } from "../../facts/network-facts.ts";
 import { pathAdvice, pathsOf, peerEvidence } from "../../facts/path-facts.ts";
 import { groups, isBroken, type Link, links, pairName } from "../../facts/peer-links.ts";
@@ -117,7 +117,8 @@ function oneWay(observation: Observation, from: MemberView, to: MemberView): Occ
 
 /** `parts` begins with the largest. */
 function partition(observation: Observation, parts: readonly (readonly MemberView[])[]): Occurrence {
-  const { quorum } = cluster(observation);
+  const { quorum, voters } = cluster(observation);
+  const urls = voters.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const [main, cut] = [parts[0]!, parts.slice(1).flat()];
   const names = (part: readonly MemberView[]): string => part.map(nameOf).join(", ");
   const leaderOf = (part: readonly MemberView[]): string => {
@@ -140,6 +141,7 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
       ...cut.flatMap((member) => reconnectSteps(observation, main[0]!, member)),
       ...(isServing ? [{ text: `until then, clients should use ${names(main)}.` }] : []),
     ],
-    verify: etcdctl(observation, sh`endpoint health --cluster`),
+    // With --cluster, etcdctl may ask a member that is cut off for the member list, and then tests none.
+    verify: clientCommand(observation, sh`etcdctl`, urls, sh`endpoint health`),
   };
 }
