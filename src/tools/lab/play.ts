@@ -156,7 +156,10 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
   if (stopped.length > 0) return no(`${membersAre(stopped)} not running`);
   try {
     if ((await lesson.byHand?.isDone(lab)) === false)
-      return no("the cause of the fault is still present", "fault");
+      return no(
+        `the cause of the fault is still present; for help, run: ${labCommand(lab.directory)} hint`,
+        "fault",
+      );
     if (!(await lab.isHealthy()))
       return no(
         "a member is not serving reads, reports an error, or disagrees about the leader",

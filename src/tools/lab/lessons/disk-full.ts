@@ -75,7 +75,7 @@ function text(setting: Setting): Text {
   return {
     see: isEtcd
       ? "etcd on m2 has exited with `no space left on device`. The other two members still have a quorum."
-      : "The member on m2 cannot write its log. It keeps serving, where etcd would exit, but only the other two members store the writes. One more failure would stop the cluster.",
+      : "The member on m2 cannot write its log. It keeps running, where etcd would exit, and its health check reports NOSPACE, as for a full quota. Only the other two members store the writes. One more failure would stop the cluster.",
     begin: [
       ...(hasApiServer ? [kubectl] : []),
       { text: "Check the member on m2.", on, command: healthCommand(setting), shows: "is unhealthy" },

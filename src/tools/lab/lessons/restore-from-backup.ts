@@ -75,7 +75,7 @@ function text(setting: Setting): Text {
       askDoctor(
         on,
         "member.wiped",
-        "It sees only this node, and asks about the others before it advises a restore. The hints show a shorter way.",
+        "It waits up to a minute for members that are down. It sees only this node, and asks about the others before it advises a restore. The hints show a shorter way.",
       ),
     ],
     diagnose: [
@@ -98,7 +98,7 @@ function text(setting: Setting): Text {
     fix: [
       { text: "Read the plan of the restore. Without --apply, nothing is changed.", on, command: RESTORE },
       {
-        text: "Restore the backup on m1 only, which starts as a cluster of one.",
+        text: `Restore the backup on m1 only, which starts as a cluster of one.${hasApiServer ? " The API servers need a restart after a restore, which the lab does for you." : ""}`,
         on,
         command: `${RESTORE} --apply`,
       },
