@@ -142,6 +142,7 @@ test("a load that delays nobody is named with its client, and the exit code stay
   const { status, verdict } = judged(largeReads(well("cairn")));
   assert.equal(status, "healthy");
   assert.match(verdict, /load is heavy: reads from a return .*\/lab\/objects\/.*10\.0\.0\.9/);
+  assert.match(reportOf(largeReads(well("cairn"))), /1\. Slow down or stop the client/);
 });
 
 test("large reads are named although they leave a member too little CPU time for a high rate", () => {

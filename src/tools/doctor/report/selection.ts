@@ -9,7 +9,7 @@ import type { Step } from "../finding.ts";
 const LISTED_MAX = { afterFirst: 5, alone: 8 } as const;
 
 export type Selection = {
-  /** The fault that is shown with its evidence and its steps. */
+  /** The fault that is shown with its evidence and its steps or, without a fault, a heavy load. */
   readonly first: Problem | undefined;
   /** The findings that are only named, in the order of the report. */
   readonly listed: readonly Problem[];
@@ -25,17 +25,18 @@ export function selectFindings({
   isUnexplained = false,
   status,
 }: Diagnosis): Selection {
-  const [first, ...later] = problems.filter(isFault);
+  const [fault, ...later] = problems.filter(isFault);
+  const first = fault ?? problems.find(({ isLatent }) => isLatent);
   const isOpen =
     status === "unknown" || isUnexplained || first?.kind === "sign" || first?.stage === "request";
-  const notes = problems.filter((one) => !isFault(one));
+  const notes = problems.filter((one) => !isFault(one) && one !== first);
   const named = [
     // Whatever has caused it, the reader has to know that the quorum is lost.
     ...later.filter(({ isEffect, finding }) => !isEffect || finding.id === "quorum.lost"),
-    ...(first ? [] : advisories.filter(isFault)),
+    ...(fault ? [] : advisories.filter(isFault)),
     ...notes.filter(
       ({ finding, occurrence, isLatent }) =>
-        isLatent || (isOpen && finding.id === "config.differs") || (!first && occurrence.isPast),
+        isLatent || (isOpen && finding.id === "config.differs") || (!fault && occurrence.isPast),
     ),
   ];
   // One fault on many members must not push a different fault off the list.
@@ -44,7 +45,7 @@ export function selectFindings({
   const kept = named
     .toSorted((a, b) => isRepeat(a) - isRepeat(b))
     .slice(0, first ? LISTED_MAX.afterFirst : LISTED_MAX.alone);
-  const omitted = (first ? later : advisories).filter((one) => isFault(one) && !kept.includes(one)).length;
+  const omitted = (fault ? later : advisories).filter((one) => isFault(one) && !kept.includes(one)).length;
   return { first, listed: named.filter((one) => kept.includes(one)), omitted, isOpen };
 }
 

@@ -119,7 +119,8 @@ function layout(
   // Step 1 follows in full, so the verdict quotes only its first sentence, and none if the room is short.
   const now = ` Now: ${first?.occurrence.fix[0]?.text.replace(/\.$/, "")}.`;
   const said = verdict.replace(now, () => (room.rows > 2 ? now.replace(/\. [A-Z].*/, ".") : ""));
-  const further = listed.map((one) => listedLines(page, one, first === undefined));
+  const hasFault = first !== undefined && isFault(first);
+  const further = listed.map((one) => listedLines(page, one, !hasFault));
   const areGapsNamed = gaps.length === 0 || context.some((text) => text.startsWith(paint("bold", UNSEEN)));
   const unseen = `${UNSEEN}: ${onePerReason(gaps)
     .map(({ what }) => what)
@@ -128,7 +129,7 @@ function layout(
   return paragraphs([
     paint(status, clipped(said, width, "", 3 * room.lines)),
     first && problemLines(page, first, room),
-    titled(page, first ? "Also found" : "Advisories and notes", further),
+    titled(page, hasFault ? "Also found" : "Advisories and notes", further),
     ...context,
     (areGapsNamed ? "" : `${clipped(unseen, width, "", 1)}\n`) +
       paint("dim", `--all shows ${more}all evidence and steps, and the notes.`),

@@ -86,6 +86,8 @@ export const quorumFindings: readonly Finding[] = [
           (member) =>
             standInOf(observation, member) === undefined && !isBehindBadPath(observation, member.id),
         )
+        // If this machine may be the one that is cut off, quorum.lost says so.
+        .filter(({ name }) => name === ownName(observation) || partitionOrOutage(observation) === undefined)
         .map((member) => memberDown(observation, member, facts)),
     ),
   },
@@ -445,7 +447,9 @@ function memberDown(
 /** Members that cannot flush still respond to heartbeats and reads, so the cluster keeps its leader. */
 function commitStall(observation: Observation): Judgement {
   const { members } = observation;
-  const reporter = members.find(({ metrics }) =>
+  const { counting, spare } = cluster(observation);
+  // A member that is far behind sees no commit, although the others may have a quorum.
+  const reporter = (spare < 0 ? members : counting).find(({ metrics }) =>
     gauge(metrics, "cairn_member_condition", { name: "commitStalled" }),
   );
   if (reporter === undefined) return undefined;

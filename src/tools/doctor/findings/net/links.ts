@@ -2,7 +2,7 @@
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { firewallStep, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
-import { clientCommand, cluster, nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, nameOf } from "../../facts/cluster-facts.ts";
 import { lossSuspects, mtuSuspects } from "../../facts/network-facts.ts";
 import { pathAdvice, pathsOf, peerEvidence } from "../../facts/path-facts.ts";
 import { groups, isBroken, type Link, links, pairName } from "../../facts/peer-links.ts";
@@ -80,14 +80,21 @@ function aboutLinks(observation: Observation, members: readonly MemberView[], en
   return { members: members.map(nameOf), basis };
 }
 
-/** The firewall rule can be at either end, and is likelier at `to`. */
-function reconnectSteps(observation: Observation, from: MemberView, to: MemberView): Step[] {
+/** The firewall rule can be on any of `ends`. That on the doctor's machine is looked at first, since it is at hand. */
+function reconnectSteps(
+  observation: Observation,
+  from: MemberView,
+  to: MemberView,
+  ends = [to, from],
+): Step[] {
+  const isHere = (name: string): number => Number(name === observation.node?.memberName);
+  const names = ends.map(nameOf).sort((a, b) => isHere(b) - isHere(a));
   const test = reachStep(observation, from, to);
   const otherwise = "If it is still blocked, check the route (`ip route`) and the firewalls between them.";
   const path = pathsOf(observation, "peer").find((one) => one.to === nameOf(to));
   return [
     ...(/refused/i.test(path?.failure?.error ?? "") ? [{ text: pathAdvice(path!) }] : []),
-    ...[to, from].map((end) => firewallStep("the peer port or another member's address", nameOf(end))),
+    ...names.map((name) => firewallStep("the peer port or another member's address", name)),
     { ...test, text: `${test.text} ${otherwise}` },
   ];
 }
@@ -117,8 +124,7 @@ function oneWay(observation: Observation, from: MemberView, to: MemberView): Occ
 
 /** `parts` begins with the largest. */
 function partition(observation: Observation, parts: readonly (readonly MemberView[])[]): Occurrence {
-  const { quorum, voters } = cluster(observation);
-  const urls = voters.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
+  const { quorum } = cluster(observation);
   const [main, cut] = [parts[0]!, parts.slice(1).flat()];
   const names = (part: readonly MemberView[]): string => part.map(nameOf).join(", ");
   const leaderOf = (part: readonly MemberView[]): string => {
@@ -138,10 +144,10 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
       ...peerEvidence(observation, parts.flat()),
     ],
     fix: [
-      ...cut.flatMap((member) => reconnectSteps(observation, main[0]!, member)),
+      ...reconnectSteps(observation, main[0]!, cut[0]!, [...cut, ...main]),
       ...(isServing ? [{ text: `until then, clients should use ${names(main)}.` }] : []),
     ],
-    // With --cluster, etcdctl may ask a member that is cut off for the member list, and then tests none.
-    verify: clientCommand(observation, sh`etcdctl`, urls, sh`endpoint health`),
+    // All members are healthy again while one link is still blocked, so a health check would prove too little.
+    verify: sh`cairn doctor`,
   };
 }

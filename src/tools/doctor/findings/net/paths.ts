@@ -85,11 +85,11 @@ function isNetworkFault(path: FailedPath, observation: Observation): boolean {
 
 /**
  * A member that does not answer may be switched off. Its path is blocked if this machine's kernel says so, if a firewall
- * rule here names it, or if its machine responds at another port.
+ * rule here drops all of its packets, or if its machine responds at another port.
  */
 function isDropped({ seen = [], members }: Observation, { to, url, failure }: FailedPath): boolean {
   const rules = seen.flatMap(({ at, lines }) => (at === "firewall rules that drop packets" ? lines : []));
-  const isNamed = rules.some((rule) => rule.split(/[\s,/]/).includes(hostOf(url)));
+  const isNamed = rules.some((rule) => !rule.includes("port") && rule.split(/[\s,/]/).includes(hostOf(url)));
   const isOn = members.some((one) => nameOf(one) === to && one.network?.roundTripMillis !== undefined);
   return endsHere(failure) || (failure.isSilent === true && (isNamed || isOn));
 }
