@@ -75,7 +75,7 @@ test("the tests of the findings use only series that the collectors gather", () 
 });
 
 test("every metric of the catalogs is read", () => {
-  const sources = ["doctor", "dashboard/server"].flatMap((tool) => {
+  const sources = ["doctor", "dashboard/server", "host/cluster"].flatMap((tool) => {
     const folder = projectFile(`src/tools/${tool}`);
     return readdirSync(folder, { recursive: true, encoding: "utf8" })
       .filter(

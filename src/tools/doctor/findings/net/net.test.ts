@@ -180,13 +180,13 @@ for (const id of ["net.dns", "net.port"])
     ["without a log", WELL, "missing"],
   ]);
 
-test("a partition is repaired on the machine that is cut off, and here only if a rule was seen", () => {
+test("the firewall of each other machine is checked in a partition, and this one only if a rule was seen", () => {
   const split = withNode(cutBoth(cutBoth(WELL, "a", "c"), "b", "c"));
   const repair = (...lines: string[]) =>
     repairOf("net.partition", {
       ...split,
       seen: [{ at: "firewall rules that drop packets", of: "", lines }],
     });
-  assert.match(repair(), /^c: nft .*\na: timeout/);
-  assert.match(repair("tcp dport 2380 drop"), /^c: nft .*\na: nft/);
+  assert.match(repair(), /^c: nft .*\nb: nft .*\na: timeout/);
+  assert.match(repair("tcp dport 2380 drop"), /^a: nft .*\nc: nft/);
 });

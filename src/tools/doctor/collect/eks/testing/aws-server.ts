@@ -19,7 +19,7 @@ const ROUTES: readonly (readonly [RegExp, string])[] = [
   [/^GET \/clusters\/[^/]+\/updates$/, "ListUpdates"],
   [/^GET \/clusters\/[^/]+\/updates\/./, "DescribeUpdate"],
   [/^GET \/cluster-versions$/, "DescribeClusterVersions"],
-  [/^GET \/readyz$/, "readyz"],
+  [/^GET \/(readyz|livez)$/, "readyz"],
 ];
 
 const PAGE = 2;
