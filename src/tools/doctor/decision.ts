@@ -30,7 +30,7 @@ const CAUSES_MAX = 3;
 export function decide({ problems, explanations }: Chains, scene: Scene): Conclusion {
   const { observation, symptoms, complaint } = scene;
   const faults = problems.filter(isFault);
-  const load = problems.find(({ isLatent }) => isLatent)?.occurrence.summary;
+  const load = listed(problems.filter(({ isLatent }) => isLatent));
   const conclusion =
     faults.length === 0 && (symptoms.length === 0 || isOnlySilence(symptoms, observation))
       ? withoutFault(observation, load)
@@ -154,17 +154,15 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
   return silent.length === members.length && symptoms.every(({ subject = "" }) => silent.includes(subject));
 }
 
-/** `load` describes a load that delays no other request yet. */
-function withoutFault(observation: Observation, load: string | undefined): Conclusion {
+/** `load` describes a load that delays no other request yet, or is empty. */
+function withoutFault(observation: Observation, load: string): Conclusion {
   const { members } = observation;
   const unknown = (text: string): Conclusion => ({ status: "unknown", verdict: text });
   if (observation.isCutShort) return unknown("No fault was found so far.");
   const skipped = observation.gaps.find(({ isSkipped }) => isSkipped);
-  const verdict = skipped
-    ? `The cluster responds, but ${skipped.what} was not examined.`
-    : load
-      ? `The cluster keeps up for now, but its load is heavy: ${load}.`
-      : "No problem was found.";
+  const heavy = load && `The cluster keeps up for now, but its load is heavy: ${load}.`;
+  const unseen = skipped && `The cluster responds, but ${skipped.what} was not examined.`;
+  const verdict = [heavy, unseen].filter(Boolean).join(" ") || "No problem was found.";
   // One member's list is enough, because member.down reports each listed member that does not respond.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict: verdict + aloneText(observation) };

@@ -71,6 +71,8 @@ export type Occurrence = {
   readonly basis?: "error" | "guess" | undefined;
   /** Where this occurrence differs from the usual role of its finding. */
   readonly role?: Partial<Causality> | undefined;
+  /** A load that would be a fault on a busier day. The report names it even if its severity is info. */
+  readonly isHeavy?: boolean;
   /** The fault is only predicted, so it cannot be the cause of a present one. */
   readonly isForecast?: boolean;
   /**

@@ -160,6 +160,24 @@ test("a load that takes all of a member's CPU time is the fault, although no req
   assert.match(text, /^Reads from a return .*It leads to: the member gets too little CPU time/s);
 });
 
+test("floods of small reads and of fast writes are named too", () => {
+  const reads = withMetrics(well("etcd"), "a", { etcd_mvcc_range_total: [0, 50_000] });
+  assert.match(judged(reads).verdict, /load is heavy: clients read from a \d+ times/);
+  const writes = withMetrics(well("etcd"), "all", { etcd_server_proposals_applied_total: [0, 10_000] });
+  assert.match(judged(writes).verdict, /load is heavy: clients write 2000 times/);
+  const txns = withMetrics(well("etcd"), "all", { etcd_mvcc_put_total: [0, 100_000] });
+  assert.match(judged(txns).verdict, /load is heavy: clients write 20000 keys/);
+});
+
+test("a full database waits for a lost quorum, because its repair needs one", () => {
+  const sizes = { dbSize: 100 * MIB, dbSizeInUse: 100 * MIB, dbSizeQuota: 100 * MIB };
+  const full = withMember(withStatus(well("etcd"), "all", sizes), "all", {
+    alarms: [{ memberId: IDS.b, alarm: "NOSPACE" }],
+  });
+  assert.equal(judged(withDown(full, "c")).problems[0]!.finding.id, "db.nospace");
+  assert.equal(judged(withDown(withDown(full, "b"), "c")).problems[0]!.finding.id, "quorum.lost");
+});
+
 test("no load explains a disk that is much slower than those of the other members", () => {
   const flood = withMetrics(slowDisk(well("etcd"), "b"), "all", {
     etcd_disk_wal_write_bytes_total: [0, 60 * MIB],

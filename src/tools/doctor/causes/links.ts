@@ -74,7 +74,17 @@ function linkOf({ finding, occurrence }: Found, scene: Scene): Link {
       ? ROLES.indexOf(row) + row.ids.indexOf(finding.id) / row.ids.length
       : ROLES.length;
   const delays = delaysBy(role.delays, occurrence, scene);
-  return { finding, occurrence, role, place, members, delays, timesOut, reach, isLatent: false };
+  return {
+    finding,
+    occurrence,
+    role,
+    place,
+    members,
+    delays,
+    timesOut,
+    reach,
+    isLatent: severity === "info" && occurrence.isHeavy === true && !isPast,
+  };
 }
 
 export function isFault({ occurrence }: Found): boolean {

@@ -21,6 +21,7 @@ import { readSockets, socketField, socketsIn } from "./peer-connections.ts";
 const WATCH = { millis: 2000, events: 1000, bytes: 8 << 20 };
 /** The member is overloaded, so its report may wait behind the load that it describes. */
 const REPORT_MILLIS = 6000;
+const PREFIX_SHARE_MIN = 0.35;
 const CLIENTS_MILLIS = 1000;
 const FILLING = quotaFindings.filter(({ id }) => ["db.nospace", "db.quota", "db.full-soon"].includes(id));
 
@@ -44,13 +45,18 @@ export async function withLoad(observation: Observation, connection: Connection)
   const counted = loadViewOf(rows("prefixes"), rows("callers"));
   const load: LoadView = {
     // A full database refuses the writes, so the watch sees none.
-    written: written ?? counted.written,
-    listed: counted.listed,
+    written: ifNotable(written ?? counted.written),
+    listed: ifNotable(counted.listed),
     writers: counted.writers ?? local.writers,
     readers: local.readers ?? counted.readers,
     growth: growthIn(reported, String),
   };
   return { ...observation, load };
+}
+
+/** Among random keys, the busiest prefix says nothing about the client. */
+function ifNotable(prefix: LoadShare | undefined): LoadShare | undefined {
+  return prefix && prefix.share > PREFIX_SHARE_MIN ? prefix : undefined;
 }
 
 /** Undefined if the watch is refused. */

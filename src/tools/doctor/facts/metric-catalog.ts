@@ -50,6 +50,7 @@ const CATALOG = {
 
   etcd_mvcc_db_total_size_in_bytes: { hasHistory: true },
   etcd_mvcc_db_total_size_in_use_in_bytes: {},
+  etcd_mvcc_put_total: {},
   etcd_mvcc_range_total: {},
   etcd_debugging_mvcc_keys_total: {},
   etcd_debugging_mvcc_current_revision: { hasHistory: true },

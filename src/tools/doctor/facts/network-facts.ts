@@ -96,7 +96,7 @@ export function mtuSuspects(observation: Observation): Suspect[] {
 }
 
 /** True if the doctor's machine runs a member, and none of several other machines has answered a probe. */
-export function areOthersSilent(observation: Observation): boolean {
+function areOthersSilent(observation: Observation): boolean {
   const local = localMember(observation);
   const others = observation.members.filter((member) => member !== local);
   return local !== undefined && others.length > 1 && others.every(isSilentMachine);
@@ -108,12 +108,14 @@ export function isSilentMachine({ reachable, network }: Partial<MemberView> = {}
 }
 
 /**
- * Says both of the things that it can mean if no other machine responds, since nothing on this one tells them apart.
- * Undefined if one responds, or if the operator has said that they are gone.
+ * Says both of the things that it can mean if most machines are silent, since nothing on this one tells them apart.
+ * Undefined if they are not, or if the operator has said that they are gone.
  */
 export function partitionOrOutage(observation: Observation): string | undefined {
-  if (!areOthersSilent(observation) || observation.decided?.gone.length) return undefined;
-  const others = observation.members.filter((one) => one !== localMember(observation)).map(nameOf);
+  const { members, decided } = observation;
+  const others = members.filter(isSilentMachine).map(nameOf);
+  const isMajority = others.length > 1 && 2 * others.length > members.length;
+  if (!isMajority || localMember(observation) === undefined || decided?.gone.length) return undefined;
   return `${ownName(observation)}, where the doctor runs, reaches none of ${others.join(", ")}: either a network partition has cut it off, or those machines are off and the quorum is lost`;
 }
 

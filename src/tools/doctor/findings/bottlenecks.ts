@@ -27,7 +27,7 @@ const MEGABYTE = 1_000_000;
 export const WRITTEN = "etcd_disk_wal_write_bytes_total";
 export const SENT = "etcd_network_client_grpc_sent_bytes_total";
 /** Per second. A large Kubernetes cluster writes less than 1 MB, in a few hundred writes, and reads a few MB. */
-const FLOOD = { writes: 1000, writtenBytes: 5 * MEGABYTE, sentBytes: 20 * MEGABYTE };
+const FLOOD = { writes: 1000, puts: 5000, reads: 3000, writtenBytes: 5 * MEGABYTE, sentBytes: 20 * MEGABYTE };
 /** With values of this mean size, a fifth of the rates in FLOOD counts as a flood. Few Kubernetes objects exceed 20 kB. */
 const LARGE_VALUE_BYTES = 100_000;
 /**
@@ -221,7 +221,13 @@ function flood(observation: Observation, member: MemberView): Judgement {
   // Writes that are mostly lease grants, puts and revocations are left to the finding about leases, which has better
   // advice.
   const isOfLeases = (rate(member.metrics, "etcd_debugging_lease_granted_total") ?? 0) > 0.3 * writes;
-  const load = Math.max(bytes / FLOOD.writtenBytes, isOfLeases ? 0 : writes / FLOOD.writes);
+  // A transaction counts as one write, however many keys it puts.
+  const puts = rate(member.metrics, "etcd_mvcc_put_total") ?? 0;
+  const load = Math.max(
+    bytes / FLOOD.writtenBytes,
+    puts / FLOOD.puts,
+    isOfLeases ? 0 : writes / FLOOD.writes,
+  );
   if (load < (isLarge || isSaturated ? 0.2 : 1)) return undefined;
   const fsyncs = slowTimes(member.metrics, "etcd_disk_wal_fsync_duration_seconds");
   const byDisk = fsyncs && load >= 1 ? slowSeverity(fsyncs, FSYNC_LIMITS) : undefined;
@@ -231,10 +237,11 @@ function flood(observation: Observation, member: MemberView): Judgement {
   const shown = Math.round(writeRate(observation.members) ?? writes);
   const what = isLarge
     ? `large values of ${bytesText(bytes / Math.max(1, writes))}, ${bytesText(bytes)} per second`
-    : `${shown} times and ${bytesText(bytes)} per second`;
+    : `${puts > 2 * writes ? `${Math.round(puts)} keys` : `${shown} times`} and ${bytesText(bytes)} per second`;
   const span = overReadings(member);
   return {
     severity,
+    isHeavy: true,
     role: bytes < FLOOD.writtenBytes ? undefined : { causes: ["slow", "busy", "saturated disks"] },
     summary: `clients write ${what}${naming(written, writers)}`,
     evidence: [
@@ -294,7 +301,10 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   const isSaturated = mean > MEGABYTE / 2 && isStarved(observation, member);
   const isFlood = sent > (isSaturated ? 0.1 : 1) * FLOOD.sentBytes * metrics!.seconds && reads > events;
   const bySize = grade(size, { info: 2 * MEGABYTE, warning: 5 * MEGABYTE, critical: 100 * MEGABYTE });
-  const severity = isFlood && bySize !== "critical" ? "warning" : bySize;
+  const times = Math.round((all - own) / metrics!.seconds);
+  const isFrequent = times >= FLOOD.reads;
+  const severity =
+    isFlood && bySize !== "critical" ? "warning" : (bySize ?? (isFrequent ? "info" : undefined));
   if (severity === undefined) return undefined;
   const slowest = log?.details?.["slow-large-reads"];
   // The log keeps a large read for a minute. Once such reads have ended, the busiest connection is another client's.
@@ -303,9 +313,18 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   return {
     severity,
     subject: name,
-    summary: `reads from ${name} return ${bytesText(size)} at a time, ${perSecond}${naming(load.listed, load.readers)}`,
+    isHeavy: isFrequent,
+    title: isFrequent ? "Clients read too often" : undefined,
+    summary: `${isFrequent ? `clients read from ${name} ${times} times and` : `reads from ${name} return ${bytesText(size)} at a time,`} ${perSecond}${naming(load.listed, load.readers)}`,
     evidence: [
-      evidence("sent for each read or event", bytesText(mean), "below 2 MB", overReadings(member)),
+      isFrequent
+        ? evidence("reads", `${times}/s`, `below ${FLOOD.reads}/s`, overReadings(member))
+        : evidence(
+            "sent for each read or event",
+            bytesText(mean),
+            bySize && "below 2 MB",
+            overReadings(member),
+          ),
       ...(slowest === undefined ? [] : [evidence("the slowest read in the log", slowest)]),
     ],
     fix: [

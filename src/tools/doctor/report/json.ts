@@ -18,7 +18,7 @@ export function jsonReport(
   const { first, listed } = selectFindings(diagnosis);
   const plain = (one: Problem): unknown => {
     const { finding, stage, isCause, isEffect, delay } = one;
-    const { role: _, basis = "measurement", ...occurrence } = one.occurrence;
+    const { role: _role, isHeavy: _isHeavy, basis = "measurement", ...occurrence } = one.occurrence;
     const { id, title, cause } = finding;
     const isShown = one === first || listed.includes(one);
     const share = delay && Math.round(100 * delay.share) / 100;

@@ -4,7 +4,7 @@ import { type Shell, sh } from "../../../../base/shell.ts";
 import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
-import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { contentEvidence, contentOf, growthText, reduceStep } from "../../facts/content-facts.ts";
 import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../facts/metrics-view.ts";
 import {
@@ -67,6 +67,8 @@ export const quotaFindings: readonly Finding[] = [
       };
       return {
         severity: "critical",
+        // Each step is a write, so a lost quorum has to be repaired first.
+        role: cluster(observation).spare < 0 ? { stage: "etcd" } : undefined,
         summary: `the database is full and the cluster refuses ${refused}: ${size}${causeText(observation)}`,
         evidence: [
           evidence("alarm NOSPACE", `raised by ${names.join(", ")}`, "none"),

@@ -369,7 +369,10 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
   const stalled = gauge(member.metrics, "cairn_disk_stalled_seconds") ?? 0;
   // The log of the local member covers more time than the two readings.
-  const logged = loggedBy(observation, member, "fsync-slow");
+  // Cairn also logs a write that has waited for free space as slow.
+  const logged = loggedBy(observation, member, "disk-full")
+    ? undefined
+    : loggedBy(observation, member, "fsync-slow");
   const all = increase(member.metrics, `${FSYNC}_count`);
   const short = increase(member.metrics, `${FSYNC}_bucket`, { le: "1.024" });
   const count = logged?.count ?? (all === undefined || short === undefined ? undefined : all - short);

@@ -20,7 +20,7 @@ import {
 } from "../../facts/cluster-facts.ts";
 import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { durabilityOf } from "../../facts/journal-facts.ts";
-import { gauge } from "../../facts/metrics-view.ts";
+import { gauge, increase } from "../../facts/metrics-view.ts";
 import { isBehindBadPath, isSilentMachine, ownName, partitionOrOutage } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
@@ -87,7 +87,11 @@ export const quorumFindings: readonly Finding[] = [
             standInOf(observation, member) === undefined && !isBehindBadPath(observation, member.id),
         )
         // If this machine may be the one that is cut off, quorum.lost says so.
-        .filter(({ name }) => name === ownName(observation) || partitionOrOutage(observation) === undefined)
+        .filter(
+          ({ id }) =>
+            !partitionOrOutage(observation) ||
+            !isSilentMachine(observation.members.find((one) => one.id === id)),
+        )
         .map((member) => memberDown(observation, member, facts)),
     ),
   },
@@ -402,6 +406,12 @@ function memberDown(
       .map(nameOf)
       .join(" and "),
   );
+  const isHeard = observation.members.some(({ metrics }) =>
+    increase(metrics, "etcd_network_peer_received_bytes_total", { From: id }),
+  );
+  const silence = isHeard
+    ? `other members still hear from it, so the network between it and ${ownName(observation)} is cut`
+    : "its machine is off, or cut off by the network";
   // A refused connection means that no process listens. After a timeout the process may hang, so that a start has no
   // effect, but it may also be healthy behind a partition, and part of the quorum.
   const restart = isClosed
@@ -427,7 +437,7 @@ function memberDown(
   return {
     severity: up.length <= quorum && !isLearner && !isBusy ? "critical" : "warning",
     subject: name,
-    summary: `${name} does not answer${isSilentMachine(view) ? " (its machine is off, or cut off by the network)" : ""}${cluster(observation).spare === 0 && !isLearner ? ", and no other member may fail now" : ""}`,
+    summary: `${name} does not answer${isSilentMachine(view) ? ` (${silence})` : ""}${cluster(observation).spare === 0 && !isLearner ? ", and no other member may fail now" : ""}`,
     evidence: [
       evidence(clientUrls.join(", "), error),
       ...(cutOff ? [evidence("members that cannot reach it either", cutOff)] : []),
