@@ -118,6 +118,18 @@ test("the finding on the removed member's own machine has the commands", async (
   assert.ok(fix.some(({ on, command }) => on === "c" && command?.startsWith("cairn member join")));
 });
 
+test("a removed member that has exited is still named when its log is some minutes old", () => {
+  const { log } = withNode(WELL).node!;
+  const [counts, samples] = [{ "member-removed": 2 }, { "member-removed": "permanently removed" }];
+  const old = { ...log!, counts, samples, lastSeen: { "member-removed": "2026-12-20T11:55:00.000Z" } };
+  const rest = { ...withList(WITHOUT_C), members: withList(WITHOUT_C).members.slice(0, 2) };
+  const [first] = diagnose(
+    withNode(rest, { memberName: "c", isRunning: false, log: old }),
+    allFindings(),
+  ).problems;
+  assert.equal(first?.finding.id, "member.removed-runs");
+});
+
 test("changes of the membership are sent to the leader, and not to a learner", async () => {
   const observation = withStatus(withListed(WELL, "c", { isLearner: true }), "all", { leader: IDS.b });
   const { problems } = diagnose(observation, allFindings());

@@ -281,7 +281,8 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   waiting: {
     says: "it waits for a quorum",
     remedy: "start the other members, and check the network path to their peer ports.",
-    texts: /failed to publish local member|waiting for peers from discovery/,
+    // A member that stops for another reason, such as its removal, also fails to publish.
+    texts: /failed to publish local member(?!.{0,400}server stopped)|waiting for peers from discovery/,
     kind: "symptom",
   },
   killed: {

@@ -69,3 +69,15 @@ test("a printed command sets a variable where etcdctl would refuse the flag", ()
   const flags = "--cert=client.crt --key=client.key";
   assert.equal(etcdctl(observation, sh`get a`), `ETCDCTL_CACERT=ca.crt etcdctl ${flags} get a`);
 });
+
+test("a removed member's exit is not taken for a wait for the quorum", () => {
+  const lines = [
+    at("11:56:00", 'server error","error":"the member has been permanently removed from the cluster'),
+    at("11:56:00", "starting etcd server"),
+    at(
+      "11:56:01",
+      'failed to publish local member to cluster through raft","error":"etcdserver: server stopped',
+    ),
+  ];
+  assert.equal(logView(lines, NOW, false).endings?.[0]?.reason, "removed");
+});

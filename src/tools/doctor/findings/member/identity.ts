@@ -183,6 +183,10 @@ function removedMembers(observation: Observation): Judgement[] {
   const isListed = (name: string): boolean => listed.some((member) => member.name === name);
   // If the removed member's own machine was seen too, its occurrence has the commands.
   const isOtherHere = observation.otherNodes?.some(({ memberName }) => !isListed(memberName));
+  // For a member that has exited and is not listed, the log line stays true, however old it is.
+  const { isRunning, log } = observation.node!;
+  if (isRunning === false && listed.length > 0 && !isListed(hit.name) && log!.samples["member-removed"])
+    return [removed(hit.name, evidence(`${hit.name} in the member list`, "missing"))];
   if (hit.count === 0 || (isListed(hit.name) && isOtherHere)) return [];
   return [removed(isListed(hit.name) ? undefined : hit.name, hit.evidence)];
 }
