@@ -31,7 +31,9 @@ export function linksOf(found: readonly Found[], scene: Scene): Link[] {
     symptoms.length > 0 ||
     complaint !== undefined ||
     !observation.members.some(({ requests }) => requests !== undefined) ||
-    links.some((one) => !isBorne(one) && isFault(one) && one.role.stage === "slowness");
+    links.some((one) => !isBorne(one) && isFault(one) && one.role.stage === "slowness") ||
+    // A load also does harm if it fills the database.
+    links.some((one) => isFault(one) && one.finding.id === "db.full-soon");
   const rated = (one: Link, severity: Occurrence["severity"]): Link =>
     linkOf({ ...one, occurrence: { ...one.occurrence, severity } }, scene);
   return links.map((one) => {
