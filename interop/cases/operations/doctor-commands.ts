@@ -58,6 +58,8 @@ async function localizer(
   return (command) =>
     command
       .replace(/[\d.]{7,15}:6443|api\.example:8443/g, apiServer)
+      // Unlike a real one, the certificate of this API server has only the name localhost.
+      .replace("--tls-server-name=kubernetes", "--tls-server-name=localhost")
       // The doctor repeats the user's own command, which had its cluster from the environment.
       .replace(/^etcdctl get a$/, `etcdctl ${cluster.clientFlags.join(" ")} get a`)
       .replace(
