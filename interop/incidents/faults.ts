@@ -7,7 +7,7 @@ import { ip } from "../../test/framework/namespaces.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
 import type { Node as Machine } from "../operator-errors/installation/node.ts";
 import type { ControlPlane, Load } from "./control-plane.ts";
-import { on, type Truths } from "./reports.ts";
+import { on, SIGNS_OF_SLOWNESS, type Truths } from "./reports.ts";
 
 export type Scene = {
   readonly plane: ControlPlane;
@@ -58,14 +58,7 @@ const BYTES_PER_SECOND_MAX = 25_000_000;
 
 /** What a cluster that is too slow for its clients shows, whatever the cause. */
 const SLOWNESS = [
-  ...["request.slow", "request.fails", "read.index-slow", "leader.flapping", "watch.slow"],
-  ...[
-    "load.apply-lag",
-    "load.apply-slow",
-    "load.grpc-errors",
-    "load.heartbeat-late",
-    "load.proposals-failed",
-  ],
+  ...SIGNS_OF_SLOWNESS,
   ...["api.storage-slow", "api.errors", "api.etcd-unready", "api.unready"],
 ];
 /** A load also takes all CPUs of the host. It leaves the disk and the network as fast as they were. */

@@ -36,6 +36,17 @@ export const OF_EVERY_INSTALLATION = [
 ];
 /** All machines share the host's CPUs. These findings are true while it has less than this idle share. */
 export const BUSY_HOST = { idleShare: 0.1, truths: ["cpu.starved", "load.heartbeat-late"] } as const;
+/** What any fault can do to etcd and to its clients. None of these is a cause. */
+export const SIGNS_OF_SLOWNESS = [
+  ...["request.slow", "request.fails", "read.index-slow", "leader.flapping", "watch.slow"],
+  ...[
+    "load.apply-lag",
+    "load.apply-slow",
+    "load.grpc-errors",
+    "load.heartbeat-late",
+    "load.proposals-failed",
+  ],
+];
 /** The litter that holds the data of another history. */
 export const FOREIGN_FILES = { earlier: "snapshot-1.db", stranger: "latest.db" } as const;
 /** A report may shorten a summary, but not to fewer letters than this. */

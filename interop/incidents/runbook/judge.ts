@@ -1,6 +1,6 @@
 // Judges the default report of one cell. The answer key follows from what was injected and from what independent clients
 // measured, and must never be adapted to what the doctor reports. It reads only the text and the documented JSON.
-import { BUSY_HOST, OF_EVERY_INSTALLATION } from "../reports.ts";
+import { BUSY_HOST, OF_EVERY_INSTALLATION, SIGNS_OF_SLOWNESS } from "../reports.ts";
 import type { Injected, Truth } from "./cell.ts";
 
 type Claim = { readonly id: string; readonly subject?: string };
@@ -32,17 +32,6 @@ const NAMES: Readonly<Record<Injected["kind"], readonly string[]>> = {
 const ABSENCE = [
   ...["member.down", "member.degraded", "quorum.lost", "quorum.not-serving"],
   ...["snapshot.loop", "load.apply-lag"],
-];
-/** What any of the faults can do to the cluster and to its clients. None of these is a cause. */
-const EFFECTS = [
-  ...["request.slow", "request.fails", "read.index-slow", "leader.flapping", "watch.slow"],
-  ...[
-    "load.apply-lag",
-    "load.apply-slow",
-    "load.grpc-errors",
-    "load.heartbeat-late",
-    "load.proposals-failed",
-  ],
 ];
 /** Further effects on the member that has the fault. */
 const OWN_EFFECTS: Readonly<Record<Injected["kind"], readonly string[]>> = {
@@ -146,7 +135,7 @@ function isEffect(truth: Truth, finding: Finding): boolean {
   if (id === "member.down") return isCutOff(truth) || membersOf(finding).every((one) => out.includes(one));
   return injected.some(
     ({ kind, member }) =>
-      EFFECTS.includes(id) ||
+      SIGNS_OF_SLOWNESS.includes(id) ||
       SHARED_EFFECTS[kind]?.includes(id) ||
       (OWN_EFFECTS[kind].includes(id) && membersOf(finding).every((one) => one === member)) ||
       (ABSENCE.includes(id) && out.length > 0 && membersOf(finding).every((one) => out.includes(one))),

@@ -17,7 +17,7 @@ export type Problem = Found & {
   readonly isCause: boolean;
   /** It follows from another fault, or another entry includes it. */
   readonly isEffect: boolean;
-  /** What follows from it, the nearest effect first. */
+  /** What follows from it, in the order of the report. */
   readonly effects: readonly Found[];
   /** A load that the cluster bears now, and that would be a fault on a busier day. */
   readonly isLatent: boolean;
