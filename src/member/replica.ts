@@ -19,6 +19,7 @@ import type { Caller, WriteObserver } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
+import type { TimeBudget } from "../ports/time-budget.ts";
 import type { Log } from "../storage/log/log.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import type { Engine } from "./consensus/engine.ts";
@@ -80,6 +81,8 @@ export class Replica {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
+  /** Divides the thread between requests and long jobs. */
+  readonly timeBudget: TimeBudget;
   /**
    * Replaced when a snapshot is installed. Do not keep a reference across turns, except to finish a read that started
    * on the old store.
@@ -113,6 +116,7 @@ export class Replica {
     this.clock = parts.clock;
     this.logger = parts.logger;
     this.log = parts.log;
+    this.timeBudget = parts.log.timeBudget;
     this.store = parts.store;
     this.hub = parts.hub;
     this.lessor = parts.lessor;
@@ -128,7 +132,7 @@ export class Replica {
       () => this.log.repair.files,
       (file) => this.store.liveBytesOf(file),
     );
-    this.pacedWork = new PacedWork(parts.clock, parts.log.timeBudget, this.ownDamage);
+    this.pacedWork = new PacedWork(parts.clock, this.timeBudget, this.ownDamage);
     this.#lastRequestId = parts.firstRequestId;
   }
 

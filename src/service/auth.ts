@@ -283,7 +283,7 @@ export class AuthService {
       const refused = await this.#checkPassword(request, call);
       if (refused !== undefined) return refused;
       // Identical logins share one password check, so thousands of them may continue at once.
-      const granted = await replica.log.timeBudget.run("resumed", () => this.#grant(call, request.name));
+      const granted = await replica.timeBudget.run("resumed", () => this.#grant(call, request.name));
       if (isEtcdError(granted) || revision === store.revision) return granted;
       replica.logger.info("revision when password checked became stale; retrying");
     }

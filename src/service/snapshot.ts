@@ -256,7 +256,7 @@ class SnapshotStream {
   resume(): void {
     if (this.#waiting || this.#ended) return;
     this.#waiting = true;
-    this.#replica.log.timeBudget.schedule("backup", () => this.#step());
+    this.#replica.timeBudget.schedule("backup", () => this.#step());
   }
 
   #plan(): void {

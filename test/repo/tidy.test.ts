@@ -65,7 +65,7 @@ const EDGE: ReadonlySet<string> = new Set([
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
-  ["src/member/replica.ts", 34],
+  ["src/member/replica.ts", 35],
   // The fields of one Raft node, which the message handlers in other files operate on.
   ["src/core/raft/raft.ts", 41],
   ["src/core/raft/raft-log.ts", 32],

@@ -167,7 +167,7 @@ export class JournalSnapshots {
   async *#chunks(backup: Backup, isAborted: () => boolean): AsyncGenerator<Uint8Array> {
     const { writer } = backup;
     const inSlice = <T>(step: () => T): Promise<T> =>
-      this.#options.replica.log.timeBudget.run("transfer", () => {
+      this.#options.replica.timeBudget.run("transfer", () => {
         this.#requireRunning();
         if (isAborted()) throw new BadSnapshotError(READ_ABORTED.message);
         return step();

@@ -330,7 +330,7 @@ class PeerBody implements SnapshotBody {
       return this.#state.next();
     };
     for (;;) {
-      const chunk = await repeatWhileCold(() => this.#replica.log.timeBudget.run("transfer", next));
+      const chunk = await repeatWhileCold(() => this.#replica.timeBudget.run("transfer", next));
       if (chunk === undefined) break;
       this.#sent += chunk.length;
       yield chunk;

@@ -73,7 +73,7 @@ export class Compaction {
 
   #schedule(): void {
     const isUrgent = memoryQuotaUsed(this.#replica) >= 1;
-    this.#replica.log.timeBudget.schedule(isUrgent ? "urgentCompaction" : this.#kind, () =>
+    this.#replica.timeBudget.schedule(isUrgent ? "urgentCompaction" : this.#kind, () =>
       this.#slice(isUrgent),
     );
   }
