@@ -45,6 +45,7 @@ export type ReplicaParts = {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
+  readonly timeBudget: TimeBudget;
   readonly store: Store;
   readonly hub: WatchHub;
   readonly lessor: Lessor;
@@ -116,7 +117,7 @@ export class Replica {
     this.clock = parts.clock;
     this.logger = parts.logger;
     this.log = parts.log;
-    this.timeBudget = parts.log.timeBudget;
+    this.timeBudget = parts.timeBudget;
     this.store = parts.store;
     this.hub = parts.hub;
     this.lessor = parts.lessor;

@@ -20,6 +20,7 @@ import { type ConfState, EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import { WatchHub } from "../../core/watch/hub.ts";
 import { silentMetrics } from "../../ports/metrics.ts";
 import { Metronome } from "../../ports/metronome.ts";
+import { TimeBudget } from "../../ports/time-budget.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
@@ -39,11 +40,14 @@ const COLD_MEMORY_SHARE = 1 / 16;
 /** Small values leave several times their size as garbage, so this much of the limit counts only in part. */
 const TIGHT_MEMORY_BYTES = 224 << 20;
 
+/** The log and the member's other long jobs share the time budget. */
+export type OpenedLog = { readonly log: Log; readonly directory: string; readonly timeBudget: TimeBudget };
+
 /** Opens the log and builds a member on it. Closes the log if that fails. */
 export async function openOnLog(
   options: MemberOptions,
   world: World,
-  build: (log: Log) => Promise<Member>,
+  build: (opened: OpenedLog) => Promise<Member>,
   tolerates?: LogOptions["tolerates"],
 ): Promise<Member> {
   const { clock, digest, logger } = world;
@@ -52,10 +56,12 @@ export async function openOnLog(
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
   const limits = world.logLimits ?? LOG_LIMITS;
   const memoryBytes = (): number => options.memory?.limitBytes ?? Number.POSITIVE_INFINITY;
+  const timeBudget = new TimeBudget(clock);
   const logOptions: LogOptions = {
     directory,
     disk: world.disk,
     clock,
+    timeBudget,
     digest,
     logger,
     expected: undefined,
@@ -77,7 +83,7 @@ export async function openOnLog(
   };
   const log = await openLog(logOptions, () => claimFromEtcd(directory, options, world));
   try {
-    const member = await build(log);
+    const member = await build({ log, directory, timeBudget });
     handlers.spaceChanged = (full) => member.health.disk.changed(full);
     handlers.fatal = (error) => member.replica.fatal(error);
     return member;
@@ -101,6 +107,7 @@ type GivenParts = Pick<
   MemberParts,
   | "options"
   | "log"
+  | "timeBudget"
   | "lineage"
   | "skippedEntries"
   | "firstRequestId"

@@ -7,8 +7,6 @@ import { Membership } from "../../core/cluster/membership.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Journal, JournalIdentity } from "../../ports/journal.ts";
 import { CorruptionError, LogOpenError } from "../../storage/log/errors.ts";
-import { logDirectory } from "../../storage/log/files/paths.ts";
-import type { Log } from "../../storage/log/log.ts";
 import { readSkipped } from "../apply/skipped-entries.ts";
 import { isDamage } from "../damage/rebuild/damaged-log.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
@@ -34,7 +32,7 @@ import type { TransportReceiver } from "../network/transport.ts";
 import type { MemberOptions } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import type { World } from "../world.ts";
-import { diskBeside, newMember, openOnLog, recoverState } from "./assembly.ts";
+import { diskBeside, newMember, type OpenedLog, openOnLog, recoverState } from "./assembly.ts";
 import { MemberPeerService } from "./peer-service.ts";
 
 /** Resolves before the replica has caught up. Rejects with a CannotContinueError or a LogOpenError. */
@@ -48,7 +46,8 @@ export async function openJournalMember(
       error: "--wal-dir is not supported on a replica: use --data-dir",
     });
   const identity = await joinJournal(journal, options.dataDirectory, world);
-  const open = () => openOnLog(options, world, (log) => start(log, { journal, identity }, options, world));
+  const open = () =>
+    openOnLog(options, world, (opened) => start(opened, { journal, identity }, options, world));
   try {
     return await open();
   } catch (error) {
@@ -67,14 +66,13 @@ export function replicaId(clusterId: bigint, name: string, digest: Digest): Memb
 type Joined = { readonly journal: Journal; readonly identity: JournalIdentity };
 
 async function start(
-  log: Log,
+  { log, directory, timeBudget }: OpenedLog,
   { journal, identity }: Joined,
   options: MemberOptions,
   world: World,
 ): Promise<Member> {
   const { digest, random } = world;
   const disk = diskBeside(log, world.disk);
-  const directory = logDirectory(options.dataDirectory, "");
   const clusterId = identity.clusterId as ClusterId;
   const localId = replicaId(clusterId, options.name, digest);
   await requireVerifiable(log, { journal, identity }, options.dataDirectory, world);
@@ -86,6 +84,7 @@ async function start(
   const member: Member = newMember(state, world, {
     options,
     log,
+    timeBudget,
     lineage: undefined,
     skippedEntries: await readSkipped(disk, options.dataDirectory),
     // Use random request ids. etcd derives them from 16 bits of the member id and the time, and two processes can share

@@ -52,7 +52,14 @@ import { claimFromEtcd } from "../snapshot/etcd-claim.ts";
 import { importEtcdDirectory } from "../snapshot/import-etcd.ts";
 import { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { World } from "../world.ts";
-import { diskBeside, newMember, openOnLog, type RecoveredState, recoverState } from "./assembly.ts";
+import {
+  diskBeside,
+  newMember,
+  type OpenedLog,
+  openOnLog,
+  type RecoveredState,
+  recoverState,
+} from "./assembly.ts";
 import { refuseOtherFormats } from "./formats.ts";
 import { openJournalMember } from "./open-journal.ts";
 import { MemberPeerService } from "./peer-service.ts";
@@ -84,7 +91,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
   const open = async (): Promise<Member> => {
     const { hasOtherVoters } = await resumeRebuild(options, world);
     const tolerates = toleranceOf(hasOtherVoters && options.forceNewCluster !== true);
-    return openOnLog(options, world, (log) => openOn(log, directory, options, world), tolerates);
+    return openOnLog(options, world, (opened) => openOn(opened, options, world), tolerates);
   };
   try {
     return await open();
@@ -109,7 +116,11 @@ async function findVotes(log: Log, options: MemberOptions, world: World): Promis
   return { file, stored: isOwn ? stored : undefined };
 }
 
-async function openOn(log: Log, directory: string, options: MemberOptions, world: World): Promise<Member> {
+async function openOn(
+  { log, directory, timeBudget }: OpenedLog,
+  options: MemberOptions,
+  world: World,
+): Promise<Member> {
   const { clock, digest, logger } = world;
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const initial = initialCluster(options, digest);
@@ -160,6 +171,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   const member = newMember(state, world, {
     options,
     log,
+    timeBudget,
     lineage,
     skippedEntries,
     firstRequestId,

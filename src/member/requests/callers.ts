@@ -132,7 +132,7 @@ export class Callers {
    * calls may wait for one token, so they continue in slices. Returns a function that withdraws the wait, if it can be.
    */
   whenKnown(call: ServerCall, timeoutMillis: number, then: () => void): (() => void) | undefined {
-    const { appliedWaits, clock, log } = this.#replica;
+    const { appliedWaits, clock, timeBudget } = this.#replica;
     const token = tokenOf(call) ?? "";
     const resume = (identify: () => Caller): void => {
       const step = (): void => {
@@ -142,7 +142,7 @@ export class Callers {
       };
       // A member that stops may get no further turn.
       if (this.#replica.stopped) step();
-      else log.timeBudget.schedule("resumed", step);
+      else timeBudget.schedule("resumed", step);
     };
     if (this.#signed !== undefined) {
       this.#signed.verify(token, (caller) => resume(() => this.#checked(caller, token)));

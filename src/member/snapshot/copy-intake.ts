@@ -10,6 +10,7 @@ import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { Digest } from "../../ports/digest.ts";
+import type { TimeBudget } from "../../ports/time-budget.ts";
 import type { CheckpointMeta, WrittenImage } from "../../storage/log/contract.ts";
 import { getU64, HEADER_BYTES, PAGE_BYTES } from "../../storage/log/files/format.ts";
 import { PageSums } from "../../storage/log/files/page-sums.ts";
@@ -34,6 +35,7 @@ const FILE_BYTES_MAX = 2 ** 32;
 
 export type CopyOptions = {
   readonly log: Log;
+  readonly timeBudget: TimeBudget;
   readonly digest: Digest;
   /** The hash seed of the new store. */
   readonly seed: number;
@@ -50,7 +52,7 @@ export type CopiedRows = ImportedRows & { readonly image: WrittenImage };
 
 /** `body` starts after MAGIC. */
 export async function takeCopy(body: AsyncIterable<Uint8Array>, options: CopyOptions): Promise<CopiedRows> {
-  const { log, digest, beforeWrite } = options;
+  const { log, timeBudget, digest, beforeWrite } = options;
   const { runs, image } = log.newState();
   const discard = async (): Promise<void> => {
     await runs.discard();
@@ -63,7 +65,7 @@ export async function takeCopy(body: AsyncIterable<Uint8Array>, options: CopyOpt
     for await (const chunk of body) {
       await beforeWrite(chunk.length);
       for (let at = 0; at < chunk.length; )
-        at += await log.timeBudget.run("intake", () => records.push(chunk, at, take));
+        at += await timeBudget.run("intake", () => records.push(chunk, at, take));
       await runs.drain();
       await image.drain();
     }

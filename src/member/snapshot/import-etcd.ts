@@ -1,11 +1,13 @@
 // Imports an etcd data directory: converts etcd's database and WAL into Cairn's format, and leaves the originals
 // unchanged. The new log is built under a temporary name and renamed when complete, so an interrupted import starts
 // over.
+
 import { type ClusterId, type Index, index, type MemberId, type Term } from "../../base/brand.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { advisedLimitMib, memoryQuotaBytes, memoryUseOf } from "../../core/apply/memory-quota.ts";
 import { attachedKeyBytes } from "../../core/lease/attached-keys.ts";
 import type { Store } from "../../core/mvcc/store.ts";
+import { TimeBudget } from "../../ports/time-budget.ts";
 import { FIRST_TERM } from "../../storage/etcdfile/first-log.ts";
 import {
   corruptRow,
@@ -136,6 +138,7 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
 async function fill(log: Log, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
   const rows = await importRows(data.keys(), data.tables, {
     log,
+    timeBudget: new TimeBudget(world.clock),
     logger: world.logger,
     seed: world.random.below(2 ** 31),
     rowCheck: data.rowCheck,

@@ -11,6 +11,7 @@ import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Importer } from "../../core/mvcc/importer.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { TimeBudget } from "../../ports/time-budget.ts";
 import type { BackendTables } from "../../storage/etcdfile/backend.ts";
 import type { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { type RowCheck, sumOf } from "../../storage/etcdfile/logged-writes.ts";
@@ -47,6 +48,7 @@ export class IndexTooLargeError extends Error {
 
 export type ImportOptions = {
   readonly log: Log;
+  readonly timeBudget: TimeBudget;
   readonly logger: Logger;
   /** The hash seed of the new store. */
   readonly seed: number;
@@ -127,7 +129,7 @@ async function addRows(
   cursor: KeyCursor,
   importer: Importer,
   runs: RunWriter,
-  { log, logger, rowCheck, beforeWrite, indexBytesMax = Infinity }: ImportOptions,
+  { timeBudget, logger, rowCheck, beforeWrite, indexBytesMax = Infinity }: ImportOptions,
 ): Promise<void> {
   let rows = 0;
   /** Returns false after the last row. */
@@ -139,7 +141,7 @@ async function addRows(
     }
     return false;
   };
-  while (await log.timeBudget.run("intake", addBatch)) {
+  while (await timeBudget.run("intake", addBatch)) {
     if (importer.memoryBytes > indexBytesMax)
       throw new IndexTooLargeError(importer.memoryBytes + restBytes(cursor, importer.compacted));
     if (!runs.full) continue;

@@ -88,7 +88,7 @@ export type StageWorld = {
 };
 
 export function stageOptions(replica: Replica, { disk, digest, directory, seed }: StageWorld): StageOptions {
-  const { log, clock, logger, membership, options } = replica;
+  const { log, timeBudget, clock, logger, membership, options } = replica;
   const { clusterId, localId } = membership;
   return {
     disk,
@@ -96,6 +96,7 @@ export function stageOptions(replica: Replica, { disk, digest, directory, seed }
     directory,
     seed: seed(),
     log,
+    timeBudget,
     clock,
     logger,
     clusterId,

@@ -314,10 +314,10 @@ class PeerBody implements SnapshotBody {
 
   /** Returns false when the snapshot became obsolete before it was sent. */
   async plan(isObsolete: () => boolean): Promise<boolean> {
-    const { log, logger } = this.#replica;
+    const { timeBudget, logger } = this.#replica;
     // The body can be closed while a step waits for its slice, so the step itself must check.
     for (let isPlanned = false; !isPlanned; ) {
-      isPlanned = await log.timeBudget.run("transfer", () => !this.#closed && this.#state.plan());
+      isPlanned = await timeBudget.run("transfer", () => !this.#closed && this.#state.plan());
       if (this.#closed || isObsolete()) return false;
     }
     logger.info("sending merged snapshot", { ...this.#fields, ...sizeOf(this.bytesTotal) });

@@ -11,6 +11,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { TimeBudget } from "../../ports/time-budget.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { BLOCK_BYTES, FileSource } from "../../storage/etcdfile/file-source.ts";
@@ -45,6 +46,7 @@ export type StageOptions = {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
+  readonly timeBudget: TimeBudget;
   readonly seed: number;
   readonly clusterId: ClusterId;
   readonly localId: MemberId;

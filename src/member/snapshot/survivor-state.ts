@@ -13,7 +13,7 @@ import { attachLeases, smallTables } from "./small-tables.ts";
 
 type Parts = Pick<
   Replica,
-  "engine" | "appliedWaits" | "log" | "store" | "applyContext" | "reader" | "clock" | "options"
+  "engine" | "appliedWaits" | "log" | "store" | "applyContext" | "reader" | "clock" | "timeBudget" | "options"
 >;
 
 /** The last entry that a snapshot must include although the member cannot apply it; undefined if there is none. */
@@ -43,7 +43,7 @@ export async function survivorState(
   seed: number,
   token: string | undefined,
 ): Promise<StoppedState | undefined> {
-  const { engine, log, reader } = parts;
+  const { engine, log, reader, timeBudget } = parts;
   const lastTerm = Number(log.raft.term(lastIndex));
   const first = engine.appliedIndex + 1;
   const { tables, store } = await copyState(parts, seed);
@@ -58,14 +58,14 @@ export async function survivorState(
     return true;
   };
   for (let index = first; index <= lastIndex; index++)
-    if (!(await repeatWhileCold(() => log.timeBudget.run("backup", () => step(index as Index)))))
+    if (!(await repeatWhileCold(() => timeBudget.run("backup", () => step(index as Index)))))
       return undefined;
   return { tables, store, reader, lastIndex, lastTerm };
 }
 
 /** Captures the state before its first pause, as a checkpoint does. */
 async function copyState(parts: Parts, seed: number): Promise<Pick<StoppedState, "tables" | "store">> {
-  const { store, engine, applyContext, log, clock, options } = parts;
+  const { store, engine, applyContext, timeBudget, clock, options } = parts;
   const rows = backendTables({ ...applyContext, applyContext, engine });
   const image = store.checkpoint();
   const restorer = new Restorer({ seed });
@@ -74,7 +74,7 @@ async function copyState(parts: Parts, seed: number): Promise<Pick<StoppedState,
     return block !== undefined && restorer.push(block);
   };
   try {
-    while (await log.timeBudget.run("backup", copyBlock));
+    while (await timeBudget.run("backup", copyBlock));
   } finally {
     image.cancel();
   }

@@ -35,7 +35,7 @@ const LOG_MILLIS = 60_000;
 
 type Parts = Pick<
   Replica,
-  "store" | "lessor" | "options" | "proposals" | "logger" | "clock" | "log" | "stopped" | "membership"
+  "store" | "lessor" | "options" | "proposals" | "logger" | "clock" | "timeBudget" | "stopped" | "membership"
 >;
 /** `pendingBytes` were admitted here, and were not among the `seenBytes` of the store. */
 type Account = PrefixQuota & { seenBytes: number; pendingBytes: number; loggedAt: number };
@@ -96,7 +96,7 @@ export class PrefixQuotas {
     const isDone = (): boolean =>
       this.#sizes.slice(SLICE_ROWS) && this.#reserves.every((one) => one.open(SLICE_ROWS));
     this.#isCounting = !this.#parts.stopped && !isDone();
-    if (this.#isCounting) this.#parts.log.timeBudget.schedule("prefixes", () => this.#count());
+    if (this.#isCounting) this.#parts.timeBudget.schedule("prefixes", () => this.#count());
   }
 
   /** Whether the write fits the quotas that the operator has set for its prefixes. */

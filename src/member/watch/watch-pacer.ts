@@ -10,7 +10,7 @@ import type { Timings } from "../observe/timings.ts";
 export type WatchPacerParts = {
   readonly hub: WatchHub;
   readonly clock: Pick<Clock, "now">;
-  readonly log: { readonly timeBudget: TimeBudget };
+  readonly timeBudget: TimeBudget;
   readonly timings: Pick<Timings, "watched">;
 };
 
@@ -25,13 +25,13 @@ export class WatchPacer {
   #stopped = false;
 
   constructor(
-    { hub, clock, log, timings }: WatchPacerParts,
+    { hub, clock, timeBudget, timings }: WatchPacerParts,
     progressMillis: number,
     random: (bound: number) => number,
   ) {
     this.#hub = hub;
     this.#clock = clock;
-    this.#timeBudget = log.timeBudget;
+    this.#timeBudget = timeBudget;
     this.#timings = timings;
     this.#progressMillis = progressMillis;
     this.#random = random;

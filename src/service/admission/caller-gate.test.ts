@@ -25,7 +25,7 @@ function setup() {
     appliedWaits,
     stopped: false,
     engine: { appliedIndex: 4 },
-    log: { timeBudget: new TimeBudget(clock) },
+    timeBudget: new TimeBudget(clock),
     applyContext: { access },
   });
   const gate = identifying(new Callers({ replica, digest: nodeDigest(), signedTokens: undefined }));

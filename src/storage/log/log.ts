@@ -65,6 +65,8 @@ export type LogOptions = {
   readonly directory: string;
   readonly disk: Disk;
   readonly clock: Clock;
+  /** Paces checkpoints and reclaim. A log that shares its thread with no other long job needs none. */
+  readonly timeBudget?: TimeBudget;
   /** Without it, a read that waits for a CPU counts as a slow read. */
   readonly cpu?: Cpu | undefined;
   readonly digest: Digest;
@@ -133,8 +135,7 @@ type Running = {
 
 export class Log {
   readonly raft: RaftView;
-  /** Paces checkpoints and reclaim. The log is opened first, so the member's other long jobs take it from here. */
-  readonly timeBudget: TimeBudget;
+  readonly #timeBudget: TimeBudget;
   readonly #options: LogOptions;
   readonly #unfenced: LogOptions;
   #lock: { unlock(): Promise<void> } | undefined;
@@ -158,7 +159,7 @@ export class Log {
       options.disk,
       async () => (await this.#running?.repair.names.mayChange()) ?? true,
     );
-    this.timeBudget = new TimeBudget(options.clock);
+    this.#timeBudget = options.timeBudget ?? new TimeBudget(options.clock);
     this.#options = { ...options, disk };
     this.#unfenced = options;
     this.#lock = lock;
@@ -533,7 +534,7 @@ export class Log {
       disk,
       digest,
       clock,
-      timeBudget: this.timeBudget,
+      timeBudget: this.#timeBudget,
       runBytesMax: limits.segmentBytesMax,
       nextNumber: () => this.#nextNumber(),
       values: new ValueCopier(this.#cache),
@@ -644,7 +645,7 @@ export class Log {
         disk,
         digest,
         clock,
-        timeBudget: this.timeBudget,
+        timeBudget: this.#timeBudget,
         logger,
         table: this.#table,
         files: this.#files,
