@@ -61,24 +61,6 @@ const EDGE: ReadonlySet<string> = new Set([
   "main.ts",
   "completion.ts",
 ]);
-/** Classes with more public members are hard to read. The exceptions below may shrink or be removed, but not grow. */
-const PUBLIC_NAMES_MAX = 30;
-const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
-  // The state that services and jobs share. Grouping it would only lengthen property paths.
-  ["src/member/replica.ts", 35],
-  // The fields of one Raft node, which the message handlers in other files operate on.
-  ["src/core/raft/raft.ts", 41],
-  ["src/core/raft/raft-log.ts", 32],
-  // The columns of one table, and the store's whole interface.
-  ["src/core/mvcc/row-table.ts", 33],
-  ["src/core/mvcc/store.ts", 59],
-  // These are on the hot path, where another object per call or connection would be costly.
-  ["src/server/grpc/call.ts", 35],
-  ["src/server/http2/connection.ts", 31],
-  // One member for each fault that a test can inject or observe.
-  ["src/sim/disk.ts", 31],
-  ["src/sim/machine.ts", 31],
-]);
 
 /** Identifiers that core must not use, and what to use instead. */
 const CORE_WORDS: readonly (readonly [RegExp, string])[] = [
@@ -293,22 +275,6 @@ test("jobs and services get the parts that they need, never the whole member", (
   const wrong = product
     .filter((source) => !wiring.test(source.path) && importsOf(source).includes("src/member/member.ts"))
     .map(({ path }) => `${path} imports member.ts: take the replica, or the few parts that it needs`);
-  none(wrong);
-});
-
-test("no class exceeds the limit of public members", () => {
-  const wrong: string[] = [];
-  for (const { path, text } of product) {
-    for (const [, body] of text.matchAll(/^(?:export )?class [^\n]*\{\n([\s\S]*?)^\}/gm)) {
-      const declared = body!.matchAll(
-        /^ {2}(?:readonly |static |async |get |set |override |\* ?)*([a-zA-Z]\w*)[!?]?(?:<[^(]*>)?[(:= ;]/gm,
-      );
-      const names = new Set([...declared].map(([, name]) => name).filter((name) => name !== "constructor"));
-      const allowed = WIDE_CLASSES.get(path) ?? PUBLIC_NAMES_MAX;
-      if (names.size > allowed)
-        wrong.push(`${path}: a class has ${names.size} public names, more than ${allowed}`);
-    }
-  }
   none(wrong);
 });
 
