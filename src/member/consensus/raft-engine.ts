@@ -126,8 +126,8 @@ const ETCD_CONFIG = {
 /** etcd returns this raft error message to clients unchanged. */
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
-export class RaftEngine implements Engine {
-  readonly raft: RaftState;
+export class RaftEngine implements Engine, RaftState {
+  readonly raft: RaftState = this;
   readonly inbox: Inbox;
   readonly #applying: ApplyQueue;
   readonly #node: RawNode;
@@ -276,14 +276,6 @@ export class RaftEngine implements Engine {
       ...(imitatesEtcd && ETCD_CONFIG),
     });
     this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
-    this.raft = new RaftView({
-      options,
-      node: this.#node,
-      applying: this.#applying,
-      electionTimer: this.#electionTimer,
-      reads: this.#reads,
-      followers: (millis) => this.#responses.countRecent(this.#confState.voters, millis),
-    });
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
     this.inbox = new Inbox({
@@ -409,6 +401,32 @@ export class RaftEngine implements Engine {
       this.#reads.add(ready, failed);
       this.#wake();
     }
+  }
+
+  get applyState(): ApplyState {
+    return this.#applying.state;
+  }
+
+  get hasActiveLeader(): boolean {
+    return this.#node.hasActiveLeader;
+  }
+
+  get isHandingOver(): boolean {
+    return this.#electionTimer.isTransferUnderWay;
+  }
+
+  get replication(): ReplicationLag {
+    const { electionTicks, heartbeatMillis, lost } = this.#options;
+    return {
+      flushedIndex: this.#node.log.unstable.offset - 1,
+      isAtBound: this.#node.log.ahead === "at bound" && lost?.end() === undefined,
+      lagMillis: this.#reads.lagMillis,
+      followers: this.#responses.countRecent(this.#confState.voters, electionTicks * heartbeatMillis),
+    };
+  }
+
+  get earlyCommit(): Announcements {
+    return this.#node.earlyCommit;
   }
 
   get leader(): MemberId {
@@ -657,46 +675,4 @@ export class RaftEngine implements Engine {
 
 function isNormal({ type }: Entry): boolean {
   return type === EntryType.Normal;
-}
-
-type ViewParts = {
-  readonly options: RaftEngineOptions;
-  readonly node: RawNode;
-  readonly applying: ApplyQueue;
-  readonly electionTimer: ElectionTimer;
-  readonly reads: ReadRounds;
-  /** The number of other voters that have responded within this time. */
-  readonly followers: (millis: number) => number;
-};
-
-class RaftView implements RaftState {
-  readonly earlyCommit: Announcements;
-  readonly #parts: ViewParts;
-
-  constructor(parts: ViewParts) {
-    this.#parts = parts;
-    this.earlyCommit = parts.node.earlyCommit;
-  }
-
-  get applyState(): ApplyState {
-    return this.#parts.applying.state;
-  }
-
-  get hasActiveLeader(): boolean {
-    return this.#parts.node.hasActiveLeader;
-  }
-
-  get isHandingOver(): boolean {
-    return this.#parts.electionTimer.isTransferUnderWay;
-  }
-
-  get replication(): ReplicationLag {
-    const { options, node, reads, followers } = this.#parts;
-    return {
-      flushedIndex: node.log.unstable.offset - 1,
-      isAtBound: node.log.ahead === "at bound" && options.lost?.end() === undefined,
-      lagMillis: reads.lagMillis,
-      followers: followers(options.electionTicks * options.heartbeatMillis),
-    };
-  }
 }
