@@ -82,9 +82,9 @@ test("each entry has a new id and names its proposer, and only a leader's decisi
   access.store.restore({ enabled: true, revision: 9, users: [], roles: [] });
   const user = { ...NOBODY, name: "user", revision: 8 };
   for (const by of [user, NOBODY, "member", "leader"] as const)
-    replica.propose(RequestField.Put, putOf(""), waiter, by);
+    replica.proposer.propose(RequestField.Put, putOf(""), waiter, by);
   for (const by of [undefined, "leader"] as const)
-    replica.proposeUnconfirmed(RequestField.Put, putOf(""), by);
+    replica.proposer.proposeUnconfirmed(RequestField.Put, putOf(""), by);
   assert.deepEqual(
     logged().map(
       ({ header }, at) =>
@@ -103,18 +103,21 @@ test("each entry has a new id and names its proposer, and only a leader's decisi
     [101n, 104n, 105n].map((id) => replica.proposals.has(id)),
     [true, true, false],
   );
-  replica.propose(RequestField.Put, putOf(""), waiter, { ...user, refusal: errors.invalidAuthToken });
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter, {
+    ...user,
+    refusal: errors.invalidAuthToken,
+  });
   assert.deepEqual([outcomes, engine.log.length], [[errors.invalidAuthToken], 6]);
 });
 
 test("a request that is refused as too large or too many is not in the log, and a refused one is not pending", () => {
   const { replica, engine, waiter, outcomes } = prepared();
-  replica.propose(RequestField.Put, putOf("v".repeat(93)), waiter);
+  replica.proposer.propose(RequestField.Put, putOf("v".repeat(93)), waiter);
   engine.committedIndex += 5001;
-  replica.propose(RequestField.Put, putOf(""), waiter);
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter);
   assert.deepEqual([outcomes.splice(0), engine.log], [[errors.requestTooLarge, errors.tooManyRequests], []]);
   engine.refusal = errors.noLeader;
-  replica.propose(RequestField.Put, putOf(""), waiter, "member", { inner: "cleanup" });
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter, "member", { inner: "cleanup" });
   assert.deepEqual([outcomes, replica.proposals.size], [[errors.noLeader], 0]);
 });
 
@@ -122,7 +125,7 @@ test("a write that waits for a leader is withdrawn when its call has ended, and 
   const { replica, engine, waiter, outcomes } = prepared();
   const call = { done: false };
   engine.holdsProposals = true;
-  replica.propose(RequestField.Put, putOf(""), waiter, NOBODY, call);
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter, NOBODY, call);
   const { isWithdrawn } = engine.log[0]!;
   assert.deepEqual([isWithdrawn!(), outcomes.length], [false, 0]);
   call.done = true;
@@ -142,7 +145,7 @@ for (const meanwhile of ["nothing", "the alarm is disarmed", "the call ends"] as
     membership.restore(members, [], "3.5.0");
     alarms.activate(memberId(2n), AlarmType.NoSpace);
     const [body, call] = [putOf("kept"), { done: false }];
-    replica.propose(RequestField.Put, body, waiter, NOBODY, call);
+    replica.proposer.propose(RequestField.Put, body, waiter, NOBODY, call);
     body.fill(0);
     assert.deepEqual([outcomes.length, engine.log.length], [0, 0]);
     if (meanwhile !== "nothing") alarms.restore([]);
@@ -186,7 +189,7 @@ test("a stop fails every request that waits", () => {
   const { replica, engine, waiter, outcomes } = prepared();
   engine.committedIndex++;
   replica.whenCaughtUp(waiter);
-  replica.propose(RequestField.Put, putOf(""), waiter);
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter);
   replica.stop();
   assert.deepEqual(outcomes, [errors.stopped, errors.stopped]);
 });

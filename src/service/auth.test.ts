@@ -311,10 +311,10 @@ test("a call inside the process acts for the caller of another call", async () =
 test("logins whose password check ends together are proposed in slices, and can be withdrawn", async () => {
   const cluster = await Cluster.start();
   const { replica } = cluster.serving.machine.member;
-  const propose = replica.propose.bind(replica);
+  const propose = replica.proposer.propose.bind(replica.proposer);
   const origins: ({ readonly done?: boolean } | undefined)[] = [];
   let [inTurn, inTurnMax] = [0, 0];
-  replica.propose = (field, body, waiter, by, origin) => {
+  replica.proposer.propose = (field, body, waiter, by, origin) => {
     if (inTurn++ === 0) replica.clock.lastOfTurn(() => (inTurn = 0));
     inTurnMax = Math.max(inTurnMax, inTurn);
     origins.push(origin);

@@ -79,7 +79,7 @@ export class LeaseService {
     }
     if (!this.#isUser(call)) return;
     // etcd only generates positive ids.
-    while (message.id === 0n) message.id = this.#replica.nextRequestId() & 0x7fff_ffff_ffff_ffffn;
+    while (message.id === 0n) message.id = this.#replica.proposer.nextRequestId() & 0x7fff_ffff_ffff_ffffn;
     const reply = (result: Applied): Uint8Array => {
       const response = result.response as LeaseGrantResponse;
       response.header = this.#headers.fill(response.header);

@@ -48,7 +48,7 @@ async function compact(cluster: Cluster, wanted: number | undefined): Promise<nu
   const { replica } = cluster.hostOf(await cluster.leader()).member!;
   const revision = wanted ?? replica.store.currentRevision;
   const results: (EtcdError | undefined)[] = [];
-  replica.propose(RequestField.Compaction, encodeCompactionRequest({ revision, physical: false }), {
+  replica.proposer.propose(RequestField.Compaction, encodeCompactionRequest({ revision, physical: false }), {
     applied: ({ error }) => void results.push(error),
     failed: (error) => void results.push(error),
   });

@@ -25,7 +25,7 @@ test("events come before the result of their write, and a wait ends between its 
   const seen: string[] = [];
   const failed = (): never => assert.fail();
   for (let n = 1; n <= 5; n++)
-    replica.propose(RequestField.Put, encodePutRequest(putRequest("k", `${n}`)), {
+    replica.proposer.propose(RequestField.Put, encodePutRequest(putRequest("k", `${n}`)), {
       applied: () => seen.push(`result ${n} after ${replica.hub.eventsTotal} events`),
       failed,
     });

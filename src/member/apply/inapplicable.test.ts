@@ -216,7 +216,7 @@ test("a txn that compares a lost value is not proposed, and the member continues
 
 test("a committed txn that compares a lost value: the member stops and names the file, and continues without the txn", async () => {
   const serving = await startDamaged();
-  const id = serving.machine.member.replica.nextRequestId();
+  const id = serving.machine.member.replica.proposer.nextRequestId();
   const entry = propose(serving, encodeRequest(RequestField.Txn, comparing(), id, undefined));
   const why = /^it compares a value that is damaged on this member's disk: \S+ is corrupt at offset \d+/;
   const steps = ["cairn restore", `${command("skip", entry)} --force`];

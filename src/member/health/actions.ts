@@ -48,7 +48,7 @@ export function perform(actions: readonly Action[], replica: Replica, parts: Par
         parts.succession.handOver(action.candidates, action.why);
         break;
       case "propose test entry":
-        replica.proposeUnconfirmed(RequestField.Alarm, LIST_ALARMS);
+        replica.proposer.proposeUnconfirmed(RequestField.Alarm, LIST_ALARMS);
         break;
       case "fail proposals":
         replica.proposals.failAll(action.error);

@@ -12,7 +12,9 @@ import { WriteProbe } from "./write-probe.ts";
 const APPLIED = { id: 0n, op: "", response: undefined, error: undefined };
 
 function probeOf(member: FakeMember, end: (waiter: Waiter) => void): WriteProbe {
-  Object.assign(member, { propose: (_field: unknown, _body: unknown, waiter: Waiter) => end(waiter) });
+  Object.assign(member, {
+    proposer: { propose: (_field: unknown, _body: unknown, waiter: Waiter) => end(waiter) },
+  });
   return new WriteProbe(member.replica, () => member.health.report);
 }
 

@@ -15,7 +15,7 @@ import { countsForQuorumWith } from "./conditions.ts";
 /** The pause between two requests to a member doubles up to this. */
 const PAUSE_MILLIS_MAX = 100;
 
-type Host = Pick<Replica, "localId" | "options" | "clock" | "engine" | "network" | "stopped" | "propose">;
+type Host = Pick<Replica, "localId" | "options" | "clock" | "engine" | "network" | "stopped" | "proposer">;
 type Report = Pick<CairnTraits, "conditions" | "storedIndex">;
 
 export class WriteProbe implements Probe {
@@ -32,7 +32,7 @@ export class WriteProbe implements Probe {
     if (host.options.imitatesEtcd) return async ({ id }) => (this.#isConnected(id) ? "healthy" : "failed");
     const started = host.clock.now();
     await new Promise<void>((resolve, reject) => {
-      host.propose(RequestField.Alarm, LIST_ALARMS, {
+      host.proposer.propose(RequestField.Alarm, LIST_ALARMS, {
         applied: () => resolve(),
         failed: (error) => reject(new EtcdFault(error)),
       });

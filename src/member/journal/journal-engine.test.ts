@@ -119,7 +119,7 @@ test("an expiry that waits for the next row is dropped when the database fails, 
   const expiry = encodeRequest(
     RequestField.LeaseRevoke,
     encodeLeaseRevokeRequest({ id: 1n }),
-    replica.nextRequestId(),
+    replica.proposer.nextRequestId(),
   );
   assert.equal(replica.engine.proposeAsLeader(expiry), undefined);
   await cluster.pass(500);

@@ -176,7 +176,7 @@ export class JournalEngine implements Engine {
     this.#reads = new ReadRounds({
       clock,
       logger,
-      nextId: () => replica.nextRequestId(),
+      nextId: () => replica.proposer.nextRequestId(),
       timeoutMillis: requestTimeoutMillis(replica.options),
       ask: (context) => this.#askForReadIndex(context),
       onLimit: (limit) => counters.onLimit(limit),

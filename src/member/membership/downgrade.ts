@@ -41,7 +41,7 @@ export function enableDowngrade(replica: Replica, target: string, waiter: Downgr
       return;
     }
     const body = encodeDowngradeInfoSetRequest({ enabled: true, ver: formatVersion(outcome) });
-    replica.propose(RequestField.DowngradeInfoSet, body, {
+    replica.proposer.propose(RequestField.DowngradeInfoSet, body, {
       applied: ({ error }) => (error === undefined ? waiter.done(clusterVersionOf(replica)) : refuse(error)),
       failed: refuse,
     });
@@ -62,7 +62,7 @@ export function cancelDowngrade(replica: Replica, waiter: DowngradeWaiter): void
         return;
       }
       const body = encodeDowngradeInfoSetRequest({ enabled: false, ver: "" });
-      replica.propose(RequestField.DowngradeInfoSet, body, {
+      replica.proposer.propose(RequestField.DowngradeInfoSet, body, {
         applied: ({ error }) => (error === undefined ? done() : refuse(error)),
         failed: refuse,
       });

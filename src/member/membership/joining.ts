@@ -83,7 +83,7 @@ async function disarm(replica: Replica, { oldId }: JoinMarker): Promise<void> {
     if (memberId !== oldId && memberId !== replica.localId) continue;
     const body = encodeAlarmRequest({ action: AlarmAction.DEACTIVATE, memberId, alarm });
     await new Promise<void>((resolve, reject) => {
-      replica.propose(RequestField.Alarm, body, {
+      replica.proposer.propose(RequestField.Alarm, body, {
         applied: () => resolve(),
         failed: (error) => reject(new EtcdFault(error)),
       });

@@ -37,7 +37,7 @@ export function proposeMemberChange(
   isChecked = false,
 ): void {
   const { engine, proposals, clock, options } = replica;
-  const id = replica.nextRequestId();
+  const id = replica.proposer.nextRequestId();
   const refused = engine.proposeMemberChange(
     memberChangeEntry(change, id),
     isChecked ? engine.appliedIndex : 0,

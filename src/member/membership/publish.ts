@@ -63,7 +63,7 @@ export function publish(
         clock.after(RETRY_MILLIS, attempt);
         return;
       }
-      replica.propose(RequestField.ClusterMemberAttrSet, body, {
+      replica.proposer.propose(RequestField.ClusterMemberAttrSet, body, {
         applied: published,
         failed: (error) => {
           if (done) return;

@@ -156,19 +156,23 @@ export class VersionMonitor implements Job {
       logger.info("updating cluster version using v3 API", { from, to: short });
     }
     this.#proposing = true;
-    this.#replica.propose(RequestField.ClusterVersionSet, encodeClusterVersionSetRequest({ ver: version }), {
-      applied: () => {
-        this.#proposing = false;
-        logger.info("cluster version is updated", { "cluster-version": short });
+    this.#replica.proposer.propose(
+      RequestField.ClusterVersionSet,
+      encodeClusterVersionSetRequest({ ver: version }),
+      {
+        applied: () => {
+          this.#proposing = false;
+          logger.info("cluster version is updated", { "cluster-version": short });
+        },
+        failed: (error) => {
+          this.#proposing = false;
+          const text = this.#replica.stopped
+            ? "aborting cluster version update; server is stopped"
+            : "failed to update cluster version";
+          logger.warn(text, { error: error.message });
+        },
       },
-      failed: (error) => {
-        this.#proposing = false;
-        const text = this.#replica.stopped
-          ? "aborting cluster version update; server is stopped"
-          : "failed to update cluster version";
-        logger.warn(text, { error: error.message });
-      },
-    });
+    );
   }
 
   /**
@@ -194,7 +198,7 @@ export class VersionMonitor implements Job {
       if (beside === undefined || (beside.length > 0 && !isHeld)) return;
       logger.info("the cluster has been downgraded", { "cluster-version": targetVersion });
       const body = encodeDowngradeInfoSetRequest({ enabled: false, ver: "" });
-      this.#replica.propose(RequestField.DowngradeInfoSet, body, {
+      this.#replica.proposer.propose(RequestField.DowngradeInfoSet, body, {
         applied: () => {},
         failed: (error) => logger.warn("failed to cancel downgrade", { error: error.message }),
       });

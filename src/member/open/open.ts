@@ -330,7 +330,7 @@ function newEngine(
       earlyCommit: options.earlyCommit,
       imitatesEtcd: options.imitatesEtcd === true,
       requestTimeoutMillis: requestTimeoutMillis(options),
-      nextId: () => replica.nextRequestId(),
+      nextId: () => replica.proposer.nextRequestId(),
       onPaused: (millis) => member.leases.paused(millis),
       onFlushed: (millis, writtenMillis) => {
         replica.timings.flushed(millis, writtenMillis);

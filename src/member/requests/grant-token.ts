@@ -34,7 +34,7 @@ export async function grantToken(
   const body = encodeInternalAuthenticateRequest({ name: user, password: "", simpleToken });
   const result = await new Promise<Applied | EtcdError>((resolve) => {
     const waiter = { applied: resolve, failed: resolve };
-    replica.propose(RequestField.Authenticate, body, waiter, NOBODY, call);
+    replica.proposer.propose(RequestField.Authenticate, body, waiter, NOBODY, call);
   });
   if (isEtcdError(result)) return result;
   if (result.error !== undefined) return result.error;

@@ -157,7 +157,11 @@ export class Proposals {
   }
 }
 
-type Meters = { readonly clock: Pick<Clock, "now">; readonly counters: Counters; readonly timings: Timings };
+export type Meters = {
+  readonly clock: Pick<Clock, "now">;
+  readonly counters: Counters;
+  readonly timings: Timings;
+};
 
 /** Counts a proposal that has ended without a result. */
 export function countFailure({ clock, counters, timings }: Meters, { type, started }: Pending): void {

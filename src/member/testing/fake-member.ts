@@ -106,6 +106,7 @@ export class FakeMember {
     unsortedLeases: () => this.leaseTtls.map((remainingTtl) => ({ remainingTtl })),
   };
   readonly applyContext = { alarms: new Alarms() };
+  readonly proposer = { proposeUnconfirmed: () => this.note("propose test entry") };
   readonly proposals = { failAll: ({ message }: EtcdError) => this.note(`fail proposals: ${message}`) };
   readonly slowLog = { stalled: (millis: number) => millis > 0 && this.note(`log a stall of ${millis} ms`) };
   readonly logger = {
@@ -179,10 +180,6 @@ export class FakeMember {
 
   note(text: string): void {
     this.events.push([this.clock.time, text]);
-  }
-
-  proposeUnconfirmed(): void {
-    this.note("propose test entry");
   }
 
   fatal(error: unknown): void {

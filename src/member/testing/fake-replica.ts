@@ -30,11 +30,12 @@ export class FakeReplica {
   readonly conditions = new Conditions();
   readonly stopped = false;
   readonly proposed: { readonly field: RequestField; readonly body: Uint8Array }[] = [];
-
-  propose(field: RequestField, body: Uint8Array, waiter: Waiter): void {
-    this.proposed.push({ field, body });
-    waiter.applied({ id: 0n, op: "", response: undefined, error: undefined });
-  }
+  readonly proposer = {
+    propose: (field: RequestField, body: Uint8Array, waiter: Waiter): void => {
+      this.proposed.push({ field, body });
+      waiter.applied({ id: 0n, op: "", response: undefined, error: undefined });
+    },
+  };
 
   fatal(error: unknown): void {
     throw error;

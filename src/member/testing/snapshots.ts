@@ -77,7 +77,7 @@ export async function open(
 
 export function propose(member: Member, field: RequestField, body: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
-    member.replica.propose(field, body, {
+    member.replica.proposer.propose(field, body, {
       applied: ({ error }) => (error === undefined ? resolve() : reject(new Error(error.message))),
       failed: (error) => reject(new Error(error.message)),
     });

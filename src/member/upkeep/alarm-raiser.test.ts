@@ -33,8 +33,8 @@ function setup(version = "3.7.0") {
     },
     { alarmFields: () => ({}), report: () => ({ seconds: 0, prefixes: [] }), poll() {} },
   );
-  const { propose } = replica;
-  replica.propose = (field, body, waiter) => {
+  const { propose } = replica.proposer;
+  replica.proposer.propose = (field, body, waiter) => {
     const { action, memberId, alarm } = decodeAlarmRequest(body);
     if (action === STOP_GROWTH_ACTION) alarms.stopGrowth(memberId as MemberId);
     else if (action === AlarmAction.ACTIVATE) alarms.activate(memberId as MemberId, alarm);

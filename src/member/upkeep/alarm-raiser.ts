@@ -216,7 +216,7 @@ export class AlarmRaiser {
     const forMemory = isRaised ? STOP_GROWTH_ACTION : AlarmAction.DEACTIVATE;
     const action = this.#isClusterFull ? AlarmAction.ACTIVATE : forMemory;
     const body = encodeAlarmRequest({ action, memberId: this.#replica.localId, alarm: AlarmType.NoSpace });
-    this.#replica.proposeUnconfirmed(RequestField.Alarm, body);
+    this.#replica.proposer.proposeUnconfirmed(RequestField.Alarm, body);
     // If it applies this entry later, it must not take the alarm for an operator's.
     if (action !== AlarmAction.DEACTIVATE) this.#hasAnnounced = true;
   }
@@ -242,7 +242,7 @@ export class AlarmRaiser {
   /** Raises CORRUPT for a member whose data differs; `memberId` is 0 if that member is unknown. */
   raiseCorrupt(memberId: MemberId): void {
     const body = encodeAlarmRequest({ action: AlarmAction.ACTIVATE, memberId, alarm: AlarmType.Corrupt });
-    this.#replica.propose(RequestField.Alarm, body, { applied() {}, failed() {} });
+    this.#replica.proposer.propose(RequestField.Alarm, body, { applied() {}, failed() {} });
   }
 
   /** When there is enough space again, clears the alarm that this member raised, or a removed member's quota alarm. */
@@ -327,7 +327,7 @@ export class AlarmRaiser {
       for (const callback of this.#whenRaised.splice(0)) callback();
     };
     const body = encodeAlarmRequest({ action, memberId, alarm });
-    this.#replica.propose(RequestField.Alarm, body, { applied: done, failed: done });
+    this.#replica.proposer.propose(RequestField.Alarm, body, { applied: done, failed: done });
   }
 }
 

@@ -47,13 +47,13 @@ test("the revision mode keeps the given number of revisions, and checks every fi
 
 test("a compaction that fails is proposed again at the next check", async () => {
   const { replica, revisions } = start({ mode: "periodic", periodMillis: 60 * MINUTE_MILLIS });
-  const { propose } = replica;
-  replica.propose = (field, body, waiter) => {
+  const { propose } = replica.proposer;
+  replica.proposer.propose = (field, body, waiter) => {
     replica.proposed.push({ field, body });
     waiter.failed(errors.timeout);
   };
   await pass(replica.clock, 61 * MINUTE_MILLIS);
-  replica.propose = propose;
+  replica.proposer.propose = propose;
   await pass(replica.clock, 30 * MINUTE_MILLIS);
   assert.equal(revisions().length, 2);
 });

@@ -94,10 +94,14 @@ export class AutoCompactor implements Job {
         took: `${Math.round(clock.now() - started)}ms`,
       });
     };
-    this.#replica.propose(RequestField.Compaction, encodeCompactionRequest({ revision, physical: false }), {
-      applied: ({ error }) => done(error),
-      failed: done,
-    });
+    this.#replica.proposer.propose(
+      RequestField.Compaction,
+      encodeCompactionRequest({ revision, physical: false }),
+      {
+        applied: ({ error }) => done(error),
+        failed: done,
+      },
+    );
   }
 }
 

@@ -12,7 +12,7 @@ import { RequestField } from "../requests/request.ts";
 const CHECKPOINTS_PER_BATCH = 1000;
 const BATCHES_PER_INTERVAL = 500;
 
-type Host = Pick<Replica, "lessor" | "clock" | "options" | "propose" | "proposeUnconfirmed">;
+type Host = Pick<Replica, "lessor" | "clock" | "options" | "proposer">;
 
 export class LeaseCheckpoints {
   readonly #replica: Host;
@@ -32,7 +32,7 @@ export class LeaseCheckpoints {
   remove(lease: Lease, waiter: ReadWaiter): void {
     const removed = this.#proposed.get(lease);
     const body = encodeLeaseCheckpointRequest({ checkpoints: [{ id: lease.id, remainingTtl: 0 }] });
-    this.#replica.propose(RequestField.LeaseCheckpoint, body, {
+    this.#replica.proposer.propose(RequestField.LeaseCheckpoint, body, {
       applied: () => {
         if (this.#proposed.get(lease) === removed) this.#proposed.delete(lease);
         waiter.ready();
@@ -85,7 +85,8 @@ export class LeaseCheckpoints {
     for (let at = 0; at < all.length; at += CHECKPOINTS_PER_BATCH) {
       const checkpoints = all.slice(at, at + CHECKPOINTS_PER_BATCH);
       const body = encodeLeaseCheckpointRequest({ checkpoints });
-      if (replica.proposeUnconfirmed(RequestField.LeaseCheckpoint, body, "leader") !== undefined) return;
+      if (replica.proposer.proposeUnconfirmed(RequestField.LeaseCheckpoint, body, "leader") !== undefined)
+        return;
       for (const each of checkpoints)
         if (each.remainingTtl > 0) this.#proposed.set(replica.lessor.lookup(each.id)!, each);
     }

@@ -56,10 +56,12 @@ class Leader {
       options: { ...SIM_MEMBER_OPTIONS, ...settings },
       logger: silentLogger,
       counters: new Counters(),
-      propose: (field: RequestField, body: Uint8Array, waiter: Waiter, by?: string) =>
-        this.#propose(field, body, by, waiter),
-      proposeUnconfirmed: (field: RequestField, body: Uint8Array, by?: string) =>
-        this.#propose(field, body, by),
+      proposer: {
+        propose: (field: RequestField, body: Uint8Array, waiter: Waiter, by?: string) =>
+          this.#propose(field, body, by, waiter),
+        proposeUnconfirmed: (field: RequestField, body: Uint8Array, by?: string) =>
+          this.#propose(field, body, by),
+      },
       whenCaughtUp: (waiter: ReadWaiter) =>
         pending.length > 0 ? pending.push(waiter.ready) : waiter.ready(),
       read: (waiter: ReadWaiter) => this.#prove(waiter),

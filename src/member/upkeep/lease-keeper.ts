@@ -398,7 +398,7 @@ export class LeaseKeeper implements Job {
       // Propose as "leader", so that the revocation is not held for the next leader, which might already have renewed
       // the lease.
       const body = encodeLeaseRevokeRequest({ id });
-      this.#replica.propose(RequestField.LeaseRevoke, body, waiter, "leader", {
+      this.#replica.proposer.propose(RequestField.LeaseRevoke, body, waiter, "leader", {
         observer: this.#observeExpiry?.(id),
       });
       // Only logs the failure, because the lessor reports the expired lease again after its retry interval.

@@ -22,7 +22,7 @@ function setup() {
     waiters.push(waiter);
   };
   const proposals = new Proposals();
-  const writes = new CostlyWrites({ clock, propose, proposals }, { of: () => NOBODY });
+  const writes = new CostlyWrites({ clock, proposer: { propose }, proposals }, { of: () => NOBODY });
   const send = (address: string): LocalCall => {
     const call = new LocalCall({ relay: { via: "gateway", address, commonName: undefined, userAgent: "" } });
     const body = Buffer.from(address);

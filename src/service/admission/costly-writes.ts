@@ -1,8 +1,9 @@
 // Proposes only a few costly writes at a time. Entries are applied in the order of the log, so once many of them are in
 // it, every other write and every linearizable read waits for them all (decision 046). Cheap writes never wait here.
+
 import { errors } from "../../base/errors.ts";
 import { Lanes, type Work } from "../../base/lanes.ts";
-import type { Replica } from "../../member/replica.ts";
+import type { Proposer } from "../../member/proposer.ts";
 import type { Callers } from "../../member/requests/callers.ts";
 import type { Proposals, Waiter } from "../../member/requests/proposals.ts";
 import type { RequestField } from "../../member/requests/request.ts";
@@ -32,13 +33,14 @@ type Costly = Write &
     /** The value of `#queueMillis` after which the write is late. */
     readonly queueDeadline: number;
   };
-type Proposer = Pick<Replica, "propose"> & {
+type Host = {
+  readonly proposer: Pick<Proposer, "propose">;
   readonly clock: Pick<Clock, "now" | "endOfTurn">;
   readonly proposals: Pick<Proposals, "wereStranded">;
 };
 
 export class CostlyWrites {
-  readonly #replica: Proposer;
+  readonly #replica: Host;
   readonly #callers: Pick<Callers, "of">;
   readonly #lanes = new Lanes<Costly>({ budget: LANE_BUDGET, factor: 8 });
   /** The writes that have a place in a lane. */
@@ -47,7 +49,7 @@ export class CostlyWrites {
   #queueMillis = 0;
   #advancedAt = 0;
 
-  constructor(replica: Proposer, callers: Pick<Callers, "of">) {
+  constructor(replica: Host, callers: Pick<Callers, "of">) {
     this.#replica = replica;
     this.#callers = callers;
     // A write that was lost with its leader would otherwise block its lane until it times out.
@@ -62,7 +64,7 @@ export class CostlyWrites {
     const { field, body, waiter } = write;
     const replica = this.#replica;
     if (steps < COSTLY_STEPS_MIN) {
-      replica.propose(field, body, waiter, this.#callers.of(call), call);
+      replica.proposer.propose(field, body, waiter, this.#callers.of(call), call);
       return;
     }
     const costly = {
@@ -96,7 +98,7 @@ export class CostlyWrites {
       },
     };
     if (call.done || isLate) leaving.failed(errors.timeout);
-    else this.#replica.propose(field, body, leaving, this.#callers.of(call), call);
+    else this.#replica.proposer.propose(field, body, leaving, this.#callers.of(call), call);
   }
 
   /**

@@ -89,11 +89,11 @@ export function* admitTxn(parts: AdmissionParts, request: Request): Steps<Admiss
   return { kind: "write", txn, steps };
 }
 
-/** Repeats the size check of `Replica.propose`, because etcd checks the size before the permissions. */
+/** Repeats the size check of `Proposer.propose`, because etcd checks the size before the permissions. */
 function isTooLarge(replica: Replica, length: number, caller: Caller): boolean {
   const by = replica.applyContext.access.enabled ? caller : undefined;
   const header =
-    encodeRequest(RequestField.Txn, EMPTY, replica.nextRequestId(), by).length - sizeDelimited(0);
+    encodeRequest(RequestField.Txn, EMPTY, replica.proposer.nextRequestId(), by).length - sizeDelimited(0);
   if (header + sizeDelimited(length) <= replica.options.requestBytesMax) return false;
   replica.counters.onLimit("message-size");
   return true;

@@ -346,7 +346,12 @@ test("a lease revocation is not forwarded to the next leader, which may have ren
     applied: () => said.push("applied"),
     failed: ({ message }: EtcdError) => said.push(message),
   };
-  deposed.replica.propose(RequestField.LeaseRevoke, encodeLeaseRevokeRequest({ id: 7n }), waiter, "leader");
+  deposed.replica.proposer.propose(
+    RequestField.LeaseRevoke,
+    encodeLeaseRevokeRequest({ id: 7n }),
+    waiter,
+    "leader",
+  );
   assert.deepEqual(said, ["raft proposal dropped"]);
   await cluster.pass(2000);
   assert.ok((await timeToLive(cluster, leader, 7n)) > 990);

@@ -60,7 +60,7 @@ async function survivorOf(applied: readonly Change[], stranded: readonly Change[
   const propose = async (change: Change): Promise<void> => {
     const before = log.raft.lastIndex();
     if (change === LOG_IN) token = `${TOKEN_PREFIX}.${before}`;
-    replica.propose(
+    replica.proposer.propose(
       ...change,
       { applied: ({ error }) => assert.equal(error, undefined), failed() {} },
       {

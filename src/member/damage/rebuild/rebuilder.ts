@@ -171,7 +171,7 @@ export class Rebuilder implements Job {
     if (this.#probe !== "none" || this.#parts.engine.appliedIndex === 0) return;
     this.#probe = "proposed";
     const waiter = {
-      ready: () => this.#replica.propose(RequestField.Alarm, LIST_ALARMS, waiter),
+      ready: () => this.#replica.proposer.propose(RequestField.Alarm, LIST_ALARMS, waiter),
       applied: () => {
         this.#probe = "applied";
       },
