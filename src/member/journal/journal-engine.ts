@@ -1,9 +1,8 @@
-// The replicated log in a database (docs/design/journal.md). The leader appends one row at a time, and sends each
-// acknowledged row to the other replicas. The row number provides fencing: the replica that commits the next row with a
-// higher epoch is the leader. Clocks only decide when a takeover is tried, and how long leases are renewed without
-// confirming leadership.
+// The replicated log in a database (docs/design/journal.md). The engine exchanges messages with the other replicas, follows
+// the rows, and decides which call to the database is next; writer.ts has the calls of a leader. Clocks only decide when a
+// takeover is tried, and how long leases are renewed without confirming leadership.
+
 import type { MemberId } from "../../base/brand.ts";
-import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { EntryType, NONE } from "../../core/raft/message.ts";
@@ -32,15 +31,15 @@ import { ProposalQueue } from "./proposal-queue.ts";
 import { RecentRows } from "./recent-rows.ts";
 import type { Registry } from "./registry.ts";
 import { isUnderRepair } from "./repair-marks.ts";
-import { type Hasher, nextRow, type Proposal, type Row } from "./row.ts";
+import type { Hasher, Proposal, Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
 import { SplitBrainDetector, TWO_PRIMARIES } from "./split-brain.ts";
 import type { JournalStatus } from "./status.ts";
 import { Survey } from "./survey.ts";
 import { TAKEOVER_ELECTIONS, TakeoverRule } from "./takeover.ts";
-import { Tenure } from "./tenure.ts";
 import { verify } from "./verification.ts";
+import { JournalWriter } from "./writer.ts";
 
 /** Durations, in election timeouts. */
 const Elections = {
@@ -98,8 +97,7 @@ export class JournalEngine implements Engine {
   readonly #health: DatabaseHealth;
   readonly #reads: ReadRounds;
   readonly #queue = new ProposalQueue();
-  /** Defined while this process believes that it is the leader. */
-  #tenure: Tenure | undefined;
+  readonly #writer: JournalWriter;
   #leader: MemberId = NONE;
   /** The database's last row number at the last read. */
   #lastStored = -1;
@@ -121,7 +119,10 @@ export class JournalEngine implements Engine {
     this.#replica = replica;
     this.#events = events;
     this.#health = new DatabaseHealth(replica, {
-      failed: () => this.#doubt(),
+      failed: () => {
+        this.#takeover.restart();
+        this.#writer.doubt();
+      },
       overdue: (millis) => this.#holdTimers(millis),
     });
     this.#takeover = new TakeoverRule(replica, marks.own, registry);
@@ -150,14 +151,14 @@ export class JournalEngine implements Engine {
       },
       snapshots: {
         install: async (snapshot, row, installed) => {
-          this.#stepDown();
+          this.#writer.stepDown();
           await snapshots.install(snapshot, row, installed);
           events.restored();
           registry.restored();
         },
       },
       onFollowed: () => {
-        this.#stepDown();
+        this.#writer.stepDown();
         this.#progressed();
       },
     });
@@ -182,6 +183,19 @@ export class JournalEngine implements Engine {
       onLimit: (limit) => counters.onLimit(limit),
       onSlow: () => counters.slowReadIndexes++,
       onFailed: () => counters.readIndexesFailed++,
+    });
+    this.#writer = new JournalWriter({
+      ...options,
+      chain: this.#chain,
+      health: this.#health,
+      queue: this.#queue,
+      reads: this.#reads,
+      local: this.#local,
+      send: (to, message) => this.#send(to, message),
+      onJoined: (id) => this.reportConnected(id),
+      onProved: (isProved) => events.leadershipProved(isProved),
+      onProgressed: () => this.#progressed(),
+      onRoleChanged: () => this.#reportLeader(true),
     });
   }
 
@@ -221,7 +235,8 @@ export class JournalEngine implements Engine {
   }
 
   transferLeader(to: MemberId): void {
-    if (this.#tenure !== undefined && this.progress().get(to)?.recentActive) this.#tenure.successor = to;
+    if (this.#writer.tenure !== undefined && this.progress().get(to)?.recentActive)
+      this.#writer.tenure.successor = to;
     this.#wake();
   }
 
@@ -256,7 +271,8 @@ export class JournalEngine implements Engine {
         if (!registry.hasRegisteredAfter(from, message.appliedIndex)) this.#enqueue(message.proposal, true);
         break;
       case "read":
-        if (this.#replica.membership.member(from) !== undefined) this.#tenure?.reads.set(from, message.round);
+        if (this.#replica.membership.member(from) !== undefined)
+          this.#writer.tenure?.reads.set(from, message.round);
         break;
       case "read response":
         // An index says nothing about this replica's state unless its sender wrote this replica's history.
@@ -291,11 +307,11 @@ export class JournalEngine implements Engine {
   }
 
   get isLeader(): boolean {
-    return this.#tenure !== undefined;
+    return this.#writer.tenure !== undefined;
   }
 
   get isActive(): boolean {
-    const tenure = this.#tenure;
+    const tenure = this.#writer.tenure;
     return tenure !== undefined && !tenure.isInDoubt && !this.#hasPassed(1, tenure.confirmedAt);
   }
 
@@ -401,7 +417,7 @@ export class JournalEngine implements Engine {
   }
 
   #askForReadIndex(context: Uint8Array): void {
-    if (this.#tenure !== undefined) this.#tenure.reads.set(this.#replica.localId, context);
+    if (this.#writer.tenure !== undefined) this.#writer.tenure.reads.set(this.#replica.localId, context);
     else if (this.#leader !== NONE && this.#leader !== this.#replica.localId)
       this.#send(this.#leader, { kind: "read", round: context });
   }
@@ -464,7 +480,7 @@ export class JournalEngine implements Engine {
     this.#register();
     if (this.#needsSurvey) this.#survey.ask();
     for (const removal of registry.removalsDue()) this.#enqueue(removal, true);
-    if (this.#tenure?.isInDoubt === false) snapshots.maintain(() => this.#chain.head);
+    if (this.#writer.tenure?.isInDoubt === false) snapshots.maintain(() => this.#chain.head);
     this.#wake();
   }
 
@@ -472,9 +488,9 @@ export class JournalEngine implements Engine {
   get #needsSurvey(): boolean {
     if (this.#options.marks.text === "" || this.#health.alarm !== undefined) return false;
     if (this.#survey.isWaitingForRows) return true;
-    return this.#tenure === undefined
+    return this.#writer.tenure === undefined
       ? !this.#hearsLeader
-      : this.#hasPassed(Elections.Unheard, this.#tenure.confirmedAt);
+      : this.#hasPassed(Elections.Unheard, this.#writer.tenure.confirmedAt);
   }
 
   #register(): void {
@@ -525,7 +541,7 @@ export class JournalEngine implements Engine {
 
   /** Starts the next call to the database, if one is due. */
   #nextStep(): Promise<void> | undefined {
-    const tenure = this.#tenure;
+    const tenure = this.#writer.tenure;
     const { head, needsRead } = this.#chain;
     if (head === undefined || needsRead || tenure?.needsRead || this.#isMarkWanted) return this.#read();
     if (this.#rival.isSuspected || (this.#rival.needsCheck && this.#hasPassed(Elections.Poll, this.#readAt)))
@@ -537,12 +553,12 @@ export class JournalEngine implements Engine {
     // After so long, another replica may have been the leader, and the database may have lost all its rows.
     if (this.#hasPassed(Elections.Takeover, tenure.confirmedAt) && !this.#survey.isComplete())
       return undefined;
-    if (tenure.needsRow || !this.#queue.isEmpty) return this.#append(tenure, head);
+    if (tenure.needsRow || !this.#queue.isEmpty) return this.#writer.append(tenure, head);
     if (!this.#hasPassed(Elections.Heartbeat, tenure.confirmedAt)) return undefined;
     // Even a leader without followers appends an empty row that marks its last entries as acknowledged, so that readers
     // of the journal can apply them.
     const isConfirmed = head.entries.length === 0 && head.acknowledged === head.seq - 1;
-    if (!isConfirmed || this.#options.registry.others.length > 0) return this.#append(tenure, head);
+    if (!isConfirmed || this.#options.registry.others.length > 0) return this.#writer.append(tenure, head);
     return this.#hasPassed(Elections.Heartbeat, this.#readAt) ? this.#read() : undefined;
   }
 
@@ -574,43 +590,6 @@ export class JournalEngine implements Engine {
     } else this.#replica.fatal(error);
   }
 
-  async #append(tenure: Tenure, head: Row): Promise<void> {
-    const rows = tenure.offer(head, () => this.#queue.takeBatch());
-    // An append only confirms the reads that arrived before it started.
-    const reads = [...tenure.reads];
-    const sentAt = this.#replica.clock.now();
-    if (!(await this.#commit(head, rows)) || this.#tenure !== tenure) return;
-    tenure.committed(sentAt);
-    this.#acknowledged(tenure, rows);
-    const index = this.appliedIndex;
-    for (const [from, context] of reads) {
-      if (tenure.reads.get(from) === context) tenure.reads.delete(from);
-      if (from === this.#replica.localId) this.#reads.received({ index, requestContext: context }, index);
-      else this.#send(from, { kind: "read response", round: context, readIndex: index });
-    }
-    if (rows.at(-1)!.successor !== NONE) this.#stepDown();
-  }
-
-  /** Appends the last of `rows`, which follow `head`. Returns true if they are durable and not yet applied. */
-  async #commit(head: Row, rows: readonly Row[]): Promise<boolean> {
-    const appending = this.#options.journal.append(rows.at(-1)!, (rows.at(-2) ?? head).hash);
-    return (await this.#health.watch("append", appending)) === "committed" && this.#chain.head === head;
-  }
-
-  #acknowledged(tenure: Tenure, rows: readonly Row[]): void {
-    const { registry } = this.#options;
-    const followers = registry.others;
-    for (const { id } of followers) for (const row of rows) this.#send(id, { kind: "row", row });
-    this.#chain.committed(rows);
-    if (this.#replica.stopped) return;
-    for (const { id } of registry.others)
-      if (!followers.some((known) => known.id === id)) this.reportConnected(id);
-    const wasInDoubt = tenure.isInDoubt;
-    tenure.isInDoubt = false;
-    if (wasInDoubt) this.#events.leadershipProved(true);
-    this.#progressed();
-  }
-
   async #read(): Promise<void> {
     const { marks, registry } = this.#options;
     const { clock } = this.#replica;
@@ -636,13 +615,13 @@ export class JournalEngine implements Engine {
     if (!marks.isStored) return this.#addMark();
     const { head } = this.#chain;
     if (tail === undefined || head === undefined) return;
-    if (this.#tenure?.survives(tail)) {
-      if (!this.#tenure.isInDoubt) this.#progressAt = clock.now();
+    if (this.#writer.tenure?.survives(tail)) {
+      if (!this.#writer.tenure.isInDoubt) this.#progressAt = clock.now();
       return;
     }
-    this.#stepDown();
+    this.#writer.stepDown();
     if (this.#takeover.isDue(tail.at(-1) ?? head) && this.#survey.isComplete() && !this.#chain.needsRead)
-      await this.#takeOver(head, tail);
+      await this.#writer.takeOver(head, tail);
   }
 
   async #addMark(): Promise<void> {
@@ -669,24 +648,8 @@ export class JournalEngine implements Engine {
     )
       return this.#awaitRows();
     await this.#health.diverged(error, journal, registry.hasRegistered);
-    this.#stepDown();
+    this.#writer.stepDown();
     this.#reads.failAll(errors.corrupt);
-  }
-
-  async #takeOver(head: Row, tail: readonly Row[]): Promise<void> {
-    const { marks, hasher, registry } = this.#options;
-    const { localId: writer, clock, logger } = this.#replica;
-    const newest = tail.at(-1) ?? head;
-    const epoch = newest.epoch + 1;
-    const entries = [registry.registration() ?? { type: EntryType.Normal, data: EMPTY }];
-    const content = { epoch, writer, mark: marks.own, acknowledged: head.seq, successor: NONE, entries };
-    const rows = [...tail, nextRow(newest, content, hasher)];
-    const tenure = new Tenure(clock.now(), hasher);
-    if (!(await this.#commit(head, rows))) return;
-    logger.info("became the leader of the journal", { "local-member-id": hexId(writer), epoch });
-    this.#tenure = tenure;
-    this.#acknowledged(tenure, rows);
-    this.#reportLeader(true);
   }
 
   /** Called when the head has advanced. */
@@ -699,15 +662,6 @@ export class JournalEngine implements Engine {
     this.#reads.applied(this.appliedIndex);
   }
 
-  /** Suspends lease expiry until the next row is acknowledged. All leases are extended at that point. */
-  #doubt(): void {
-    this.#takeover.restart();
-    if (this.#tenure === undefined || this.#tenure.isInDoubt) return;
-    this.#tenure.isInDoubt = true;
-    this.#queue.dropLeaderOnly();
-    this.#events.leadershipProved(false);
-  }
-
   /**
    * The time that a slow call takes beyond an election timeout counts neither for leases nor towards a takeover. Both
    * still happen on a database that is always slow.
@@ -716,16 +670,6 @@ export class JournalEngine implements Engine {
     const { lessor, clock } = this.#replica;
     if (lessor.isPrimary) lessor.extend(millis, clock.now());
     this.#takeover.postpone(millis);
-  }
-
-  #stepDown(): void {
-    if (this.#tenure === undefined) return;
-    this.#tenure = undefined;
-    this.#queue.dropLeaderOnly();
-    this.#replica.logger.info("no longer the leader of the journal", {
-      "local-member-id": hexId(this.#replica.localId),
-    });
-    this.#reportLeader(true);
   }
 
   #reportLeader(hasRoleChanged: boolean): void {
