@@ -2,13 +2,11 @@
 // to them. This class has no data logic. Services and jobs receive the components that they need, never the member.
 
 import { assert, must } from "../base/assert.ts";
-import { type EtcdError, errors } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
 import { Signal } from "../base/signal.ts";
 import { hexId } from "../core/cluster/ids.ts";
 import type { Lineage } from "../core/cluster/lineage.ts";
 import type { ClusterMember, MemberChange } from "../core/cluster/membership.ts";
-import { quorumOf } from "../core/cluster/quorum.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Cpu } from "../ports/cpu.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
@@ -38,7 +36,7 @@ import { PeerReports } from "./network/peer-reports.ts";
 import { Peers } from "./network/peers.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import { Callers } from "./requests/callers.ts";
-import { countFailure } from "./requests/proposals.ts";
+import { Timeouts } from "./timeouts.ts";
 import { AlarmRaiser, type Headroom } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
@@ -114,11 +112,8 @@ export class Member implements EngineEvents {
   readonly #jobs: Job[];
   readonly #metronome: Metronome;
   readonly #applyLoop: ApplyLoop;
+  readonly #timeouts: Timeouts;
   #peers: Peers | undefined;
-  /** When the current leader was elected. */
-  #leaderSince = 0;
-  /** The leader at the last change of role. */
-  #leader = 0n;
   #replication: Replication | undefined;
 
   constructor(parts: MemberParts) {
@@ -138,6 +133,7 @@ export class Member implements EngineEvents {
     this.signedTokens = parts.signedTokens;
     this.random = parts.random;
     this.callers = new Callers({ replica, digest: parts.digest, signedTokens: parts.signedTokens });
+    this.#timeouts = new Timeouts(replica);
     this.departure = new Departure(replica);
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
@@ -276,14 +272,8 @@ export class Member implements EngineEvents {
   }
 
   roleChanged(): void {
-    const { engine, counters, clock, proposals } = this.replica;
-    // Proposals made without a leader are held for the next one, and remain its backlog.
-    if (this.#leader !== 0n && this.#leader !== engine.leader) proposals.leaderLost();
-    // As in etcd, the same leader counts again after a time without one.
-    if (engine.leader !== this.#leader && engine.leader !== 0n) counters.leaderChanges++;
-    this.#leader = engine.leader;
-    if (engine.leader !== 0n) this.#leaderSince = clock.now();
-    if (!engine.isLeader) this.leadershipProved(false);
+    this.#timeouts.roleChanged();
+    if (!this.replica.engine.isLeader) this.leadershipProved(false);
   }
 
   leadershipProved(isProved: boolean): void {
@@ -315,19 +305,6 @@ export class Member implements EngineEvents {
     this.departure.changed(change);
   }
 
-  /** etcd's parseProposeCtxErr: the most likely reason why a proposal timed out. */
-  #timeoutReason(started: number): EtcdError {
-    const { engine, options, membership } = this.replica;
-    const lost = this.#leaderSince - 2 * options.electionMillis;
-    if (started > lost && started < this.#leaderSince) return errors.timeoutDueToLeaderFail;
-    const peers = this.#peers;
-    if (peers === undefined || engine.leader === 0n) return errors.timeout;
-    const connected = engine.isLeader
-      ? peers.connectedSince(started) >= (engine.quorum ?? quorumOf(membership.members().length))
-      : peers.isConnectedSince(engine.leader, started);
-    return connected ? errors.timeout : errors.timeoutDueToConnectionLost;
-  }
-
   #newSweep(): Job {
     const { options } = this.replica;
     let timer: Timer | undefined;
@@ -348,11 +325,9 @@ export class Member implements EngineEvents {
    * event.
    */
   #sweep(): void {
-    const { clock, proposals, appliedWaits, store } = this.replica;
+    const { clock, store } = this.replica;
     const now = clock.now();
-    for (const pending of proposals.expire(now, (began) => this.#timeoutReason(began)))
-      countFailure(this.replica, pending);
-    appliedWaits.expire(now);
+    this.#timeouts.expire(now, this.#peers);
     this.#started.guard?.poll(now);
     this.leases.tick();
     this.leaderWatch.check(now);
