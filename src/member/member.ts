@@ -125,7 +125,6 @@ export class Member implements EngineEvents {
         if (!this.departure.ignores(error)) onFatal(error);
       },
     });
-    const { options } = replica;
     this.replica = replica;
     this.#metronome = parts.metronome;
     this.digest = parts.digest;
@@ -163,8 +162,8 @@ export class Member implements EngineEvents {
       members: () => replica.membership.contacts(),
       hasJournal: parts.hasJournal,
     });
-    this.watchPacer = new WatchPacer(replica, options.watchProgressMillis, parts.random);
-    const { autoCompaction } = options;
+    this.watchPacer = new WatchPacer(replica, parts.random);
+    const { autoCompaction } = replica.options;
     this.#jobs = [
       this.#versions,
       this.health,

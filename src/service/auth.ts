@@ -6,6 +6,7 @@ import { utf8FromBytes, utf8ToBytes } from "../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import { withoutPort } from "../base/host-port.ts";
 import type { Applied } from "../core/apply/applier.ts";
+import type { Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import { type Granted, grantToken, type TokenGranter } from "../member/requests/grant-token.ts";
 import { RequestField } from "../member/requests/request.ts";
@@ -68,7 +69,11 @@ import type { Request } from "./request.ts";
 const LOGGED_NAME_MAX = 256;
 
 /** The parts of a member that this service needs. */
-type AuthParts = TokenGranter & { readonly callers: Callers; readonly passwords: Passwords };
+type AuthParts = TokenGranter & {
+  readonly replica: Pick<Replica, "counters" | "fatal" | "logger" | "read" | "timeBudget">;
+  readonly callers: Callers;
+  readonly passwords: Passwords;
+};
 
 type WithHeader = { header: ResponseHeader | undefined };
 type Recode = (request: Request) => Uint8Array;

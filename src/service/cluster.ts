@@ -29,7 +29,7 @@ import type { Request } from "./request.ts";
 
 /** The parts of a member that this service needs. */
 type ClusterParts = {
-  readonly replica: Replica;
+  readonly replica: Pick<Replica, "clock" | "membership" | "read">;
   readonly callers: Callers;
   readonly digest: Pick<Digest, "sha1">;
   readonly reconfiguration: MemberRequests;

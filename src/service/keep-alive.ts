@@ -21,7 +21,7 @@ const WAITING_BYTES = 200;
 export const OVERLAP_MAX = 64;
 
 type KeepAliveParts = {
-  readonly replica: Replica;
+  readonly replica: Pick<Replica, "applyContext" | "counters" | "store">;
   readonly callers: Callers;
   readonly leases: Pick<LeaseKeeper, "renew" | "forward" | "keepUntilRenewed">;
 };

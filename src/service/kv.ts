@@ -225,7 +225,7 @@ export class KvService {
     const waiter = new LaterRowsWaiter(
       this.#replica,
       call,
-      new TxnWaiter(this.#replica, this.#headers, call, txn),
+      new TxnWaiter(this.#replica.applyContext.budget, this.#headers, call, txn),
     );
     this.#writes.propose(request, { field: RequestField.Txn, body, waiter }, steps);
   }

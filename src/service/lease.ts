@@ -36,16 +36,18 @@ import { LEASE_COST } from "./kv.ts";
 import { LeaseKeys } from "./lease-keys.ts";
 import type { Request } from "./request.ts";
 
+type Host = Pick<Replica, "applyContext" | "counters" | "lessor" | "pacedWork" | "proposer" | "store">;
+
 /** The parts of a member that this service needs. */
 type LeaseParts = {
-  readonly replica: Replica;
+  readonly replica: Host;
   readonly callers: Callers;
   readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota" | "whenRaised">;
   readonly leases: LeaseKeeper;
 };
 
 export class LeaseService {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #parts: LeaseParts;
   readonly #headers: Headers;
   readonly #writes: CostlyWrites;

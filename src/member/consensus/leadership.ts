@@ -10,12 +10,17 @@ import { countConnected } from "../network/connectivity.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 
+type Host = Pick<
+  Replica,
+  "clock" | "engine" | "localId" | "logger" | "membership" | "network" | "options" | "stopped"
+>;
+
 /**
  * Resolves when `to` is the leader, or with the error for the client. Call only on the leader. Returns "unhealthy
  * cluster" early once `isFutile` is true.
  */
 export async function transferLeadership(
-  replica: Replica,
+  replica: Host,
   to: MemberId,
   timeoutMillis: number,
   isFutile?: () => boolean,
@@ -53,7 +58,7 @@ export async function transferLeadership(
  * would delay the shutdown by seven seconds.
  */
 export async function transferBeforeStop(
-  replica: Replica,
+  replica: Host,
   successor: () => MemberId | undefined,
 ): Promise<void> {
   const { engine, membership, logger, localId, options, clock } = replica;
@@ -82,7 +87,7 @@ export async function transferBeforeStop(
   logger.warn("leadership transfer failed", { "local-member-id": hexId(localId), error: error.message });
 }
 
-function isQuorumConnected({ engine, membership, network, localId }: Replica): boolean {
+function isQuorumConnected({ engine, membership, network, localId }: Host): boolean {
   const { voters } = membership;
   const connected = countConnected(network.transport, Number.POSITIVE_INFINITY, localId, voters);
   return connected >= (engine.quorum ?? quorumOf(voters.length));

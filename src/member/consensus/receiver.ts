@@ -17,8 +17,10 @@ import type { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { Fork } from "./history-guard.ts";
 import type { Inbox } from "./inbox.ts";
 
+type Host = Pick<Replica, "fatal" | "log" | "logger" | "membership" | "options">;
+
 export function newReceiver(
-  replica: Replica,
+  replica: Host,
   inbox: Inbox,
   snapshots: PeerSnapshots,
   { lineage, tailLost }: { readonly lineage: LineageCheck | undefined; readonly tailLost: () => void },
@@ -61,7 +63,7 @@ function report(deliver: () => void): void {
  * etcd's message and recovery steps. But if the start has cleared a torn write of the same term, that write was
  * damage, and the member takes a copy (decision 304).
  */
-function receive(replica: Replica, inbox: Inbox, message: Message, tailLost: () => void): void {
+function receive(replica: Host, inbox: Inbox, message: Message, tailLost: () => void): void {
   try {
     inbox.receive(message);
   } catch (error) {
@@ -79,7 +81,7 @@ function receive(replica: Replica, inbox: Inbox, message: Message, tailLost: () 
 }
 
 /** Returns the handler of forks. It stops the member, or logs each rejected member of the cluster once. */
-export function forkReporter(replica: Replica): (fork: Fork) => void {
+export function forkReporter(replica: Host): (fork: Fork) => void {
   const logged = new Set<MemberId>();
   return ({ peer, index, committed, isFatal }) => {
     if (!isFatal && (logged.has(peer) || replica.membership.member(peer) === undefined)) return;

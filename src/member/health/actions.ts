@@ -9,6 +9,7 @@ import type { AlarmRaiser } from "../upkeep/alarm-raiser.ts";
 import type { ConditionName } from "./conditions.ts";
 import type { Succession } from "./succession.ts";
 
+type Host = Pick<Replica, "conditions" | "logger" | "proposals" | "proposer">;
 export type Action =
   /** See Conditions.set. */
   | { readonly kind: "set"; readonly condition: ConditionName; readonly to: boolean | string }
@@ -33,7 +34,7 @@ type Parts = {
 };
 
 /** Performs the actions in their order. */
-export function perform(actions: readonly Action[], replica: Replica, parts: Parts): void {
+export function perform(actions: readonly Action[], replica: Host, parts: Parts): void {
   for (const action of actions) {
     switch (action.kind) {
       case "set":

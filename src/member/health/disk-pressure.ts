@@ -10,16 +10,17 @@ import { type DiskObservation, decideDisk, FIRST_DISK_STATE } from "./disk-polic
 import { ASK_INTERVAL_MILLIS } from "./headroom.ts";
 import type { Polling } from "./polling.ts";
 
+type Host = Pick<Replica, "clock" | "conditions" | "engine" | "fatal" | "localId" | "membership" | "stopped">;
 type Parts = { readonly polling: Polling; readonly perform: Perform };
 
 export class DiskPressure {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #parts: Parts;
   #state = FIRST_DISK_STATE;
   #isAsking = false;
   #timer: Timer | undefined;
 
-  constructor(replica: Replica, parts: Parts) {
+  constructor(replica: Host, parts: Parts) {
     this.#replica = replica;
     this.#parts = parts;
   }

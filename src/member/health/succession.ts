@@ -11,6 +11,8 @@ import type { Replica } from "../replica.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 import { leadershipWith } from "./conditions.ts";
 
+type Host = Pick<Replica, "engine" | "lessor" | "localId" | "logger" | "membership" | "network" | "options">;
+
 /** Whether a leader that cannot go on may hand over to this member. */
 export function canLead(report: Report): boolean {
   return leadershipWith(conditionsOf(report)) !== "unfit";
@@ -38,13 +40,13 @@ export function chooseSuccessor(voters: readonly ConnectedVoter[]): MemberId | u
 type Leases = Pick<LeaseKeeper, "beforeTransfer">;
 
 export class Succession {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #reports: PeerReports;
   readonly #leases: Leases;
   /** The members for which an earlier leader has vouched that they run this release. */
   #vouched: readonly MemberId[] = [];
 
-  constructor(replica: Replica, reports: PeerReports, leases: Leases) {
+  constructor(replica: Host, reports: PeerReports, leases: Leases) {
     this.#replica = replica;
     this.#reports = reports;
     this.#leases = leases;

@@ -15,6 +15,7 @@ const WAY_OUT = [
 /** A persistent failure is logged this often. */
 const LOG_INTERVAL_MILLIS = 10_000;
 
+type Host = Pick<Replica, "clock" | "engine" | "logger" | "options" | "stopped" | "store">;
 export type HealthEvents = {
   failed(): void;
   /** Reports, piece by piece, the time that a call takes beyond an election timeout. */
@@ -24,7 +25,7 @@ export type HealthEvents = {
 export class DatabaseHealth {
   /** Why the cluster is stopped; undefined while it runs. */
   alarm: string | undefined;
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #events: HealthEvents;
   /** Read and append failures are tracked separately, because a database without its standby still serves reads. */
   readonly #failures = new Map<"read" | "append", string>();
@@ -34,7 +35,7 @@ export class DatabaseHealth {
   #loggedAt: number | undefined;
   #loggedRestored = { rows: 0, entries: 0 };
 
-  constructor(replica: Replica, events: HealthEvents) {
+  constructor(replica: Host, events: HealthEvents) {
     this.#replica = replica;
     this.#events = events;
   }

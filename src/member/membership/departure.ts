@@ -13,13 +13,15 @@ import { logRemoved } from "./advice.ts";
  */
 const DELAY_MILLIS = 1000;
 
+type Host = Pick<Replica, "clock" | "localId" | "logger" | "membership" | "options">;
+
 export class Departure {
   /** Emitted when the member must stop. */
   readonly announced = new Signal();
-  readonly #replica: Replica;
+  readonly #replica: Host;
   #isAnnounced = false;
 
-  constructor(replica: Replica) {
+  constructor(replica: Host) {
     this.#replica = replica;
   }
 

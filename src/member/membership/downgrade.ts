@@ -16,6 +16,8 @@ import { encodeDowngradeInfoSetRequest } from "../../wire/generated/membershippb
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../requests/request.ts";
 
+type Host = Pick<Replica, "logger" | "membership" | "proposer" | "read">;
+
 /** Exactly one of these methods is called, once. */
 export interface DowngradeWaiter {
   /** `version` is the cluster's current version, `X.Y`. */
@@ -23,14 +25,14 @@ export interface DowngradeWaiter {
   failed(error: EtcdError): void;
 }
 
-export function validateDowngrade(replica: Replica, target: string, waiter: DowngradeWaiter): void {
+export function validateDowngrade(replica: Host, target: string, waiter: DowngradeWaiter): void {
   validate(replica, target, (outcome) => {
     if ("code" in outcome) waiter.failed(outcome);
     else waiter.done(clusterVersionOf(replica));
   });
 }
 
-export function enableDowngrade(replica: Replica, target: string, waiter: DowngradeWaiter): void {
+export function enableDowngrade(replica: Host, target: string, waiter: DowngradeWaiter): void {
   const refuse = (error: EtcdError): void => {
     replica.logger.warn("reject downgrade request", { error: error.message });
     waiter.failed(error);
@@ -49,7 +51,7 @@ export function enableDowngrade(replica: Replica, target: string, waiter: Downgr
 }
 
 /** Never fails: as in etcd, the reason why nothing was cancelled is only logged. */
-export function cancelDowngrade(replica: Replica, waiter: DowngradeWaiter): void {
+export function cancelDowngrade(replica: Host, waiter: DowngradeWaiter): void {
   const done = (): void => waiter.done(clusterVersionOf(replica));
   const refuse = (error: EtcdError): void => {
     replica.logger.warn("failed to cancel downgrade", { error: error.message });
@@ -72,7 +74,7 @@ export function cancelDowngrade(replica: Replica, waiter: DowngradeWaiter): void
 }
 
 /** Returns the parsed target or an error. Checks in etcd's order. */
-function validate(replica: Replica, text: string, then: (outcome: Version | EtcdError) => void): void {
+function validate(replica: Host, text: string, then: (outcome: Version | EtcdError) => void): void {
   const { membership } = replica;
   const target = parseTargetVersion(text);
   if (target === undefined) {
@@ -103,6 +105,6 @@ function isInProcess(
   return enabled && (targetVersion !== formatVersion(cluster) || isLess(target, OLDEST_PEER));
 }
 
-function clusterVersionOf({ membership }: Replica): string {
+function clusterVersionOf({ membership }: Host): string {
   return shortVersion(membership.version ?? "");
 }

@@ -31,7 +31,7 @@ export interface ChangeWaiter {
 
 /** Proposes a membership change. The waiter is called when the change is applied. */
 export function proposeMemberChange(
-  replica: Replica,
+  replica: Pick<Replica, "clock" | "engine" | "options" | "proposals" | "proposer">,
   change: MemberChange,
   waiter: ChangeWaiter,
   isChecked = false,

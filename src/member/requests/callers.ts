@@ -16,15 +16,19 @@ const INVALID: Caller = Object.freeze({ ...NOBODY, refusal: errors.invalidAuthTo
 /** How many characters of a token's SHA-256 are logged, as in etcd. */
 const FINGERPRINT_LENGTH = 12;
 
+type Host = Pick<
+  Replica,
+  "appliedWaits" | "applyContext" | "clock" | "engine" | "logger" | "options" | "stopped" | "timeBudget"
+>;
 export type CallersParts = {
-  readonly replica: Replica;
+  readonly replica: Host;
   readonly digest: Pick<Digest, "sha256">;
   /** Undefined if the member uses simple tokens. */
   readonly signedTokens: SignedTokens | undefined;
 };
 
 export class Callers {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #access: AccessControl;
   readonly #digest: Pick<Digest, "sha256">;
   readonly #signed: SignedTokens | undefined;

@@ -9,7 +9,7 @@ import type { Replica } from "../replica.ts";
 import { RequestField } from "./request.ts";
 
 export type TokenGranter = {
-  readonly replica: Replica;
+  readonly replica: Pick<Replica, "applyContext" | "options" | "proposer">;
   readonly random: (bound: number) => number;
   /** Undefined if the member uses simple tokens. */
   readonly signedTokens: SignedTokens | undefined;

@@ -21,6 +21,7 @@ import type { Tables } from "../checkpoint/tables.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
 import type { Replica } from "../replica.ts";
 
+type Host = Pick<Replica, "applyContext" | "engine" | "lessor" | "log" | "membership" | "reader" | "store">;
 export type Backup = {
   writer: BoltWriter;
   /** Like `writer.fill`, but leaves holes for cold values. The bytes must not be used until `complete` has returned. */
@@ -36,7 +37,7 @@ export type Backup = {
 
 /** Starts a backup of `state`, or else of the current state, in chunks of `chunkBytes`. The caller must always release it. */
 export function openBackup(
-  replica: Replica,
+  replica: Host,
   chunkBytes: number,
   reader = replica.reader,
   state?: StoppedState,
@@ -208,7 +209,7 @@ export class BackendHash implements HashJob {
   #bucket = 0;
   #crc = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: Host) {
     const { store, reader } = replica;
     this.#hold = store.hold();
     this.#revision = store.currentRevision;

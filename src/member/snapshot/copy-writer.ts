@@ -39,6 +39,8 @@ const PIECES_AHEAD = 64;
 /** Two alternating buffers, because the previous chunk may still be in transit. */
 const CHUNKS = 2;
 
+type Host = Pick<Replica, "applyContext" | "engine" | "log" | "store">;
+
 export class CopyWriter {
   readonly form = "copy";
   /** Not known in advance. */
@@ -71,7 +73,7 @@ export class CopyWriter {
    * The receiver checks every page. After it has rejected a copy, the sender sets `verifies` for the next one, so that
    * a corrupt page is detected here and reported with its file name.
    */
-  constructor({ store, log, engine, applyContext }: Replica, digest: Digest, verifies = false) {
+  constructor({ store, log, engine, applyContext }: Host, digest: Digest, verifies = false) {
     this.#digest = digest;
     this.#verifies = verifies;
     putU64(this.#index, 0, engine.appliedIndex);

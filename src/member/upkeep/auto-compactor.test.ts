@@ -7,13 +7,13 @@ import type { Revision } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { decodeCompactionRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { AutoCompaction } from "../options.ts";
-import { type FakeReplica, fakeReplica, pass } from "../testing/fake-replica.ts";
+import { fakeReplica, pass } from "../testing/fake-replica.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
 
 const MINUTE_MILLIS = 60_000;
 
 function start(mode: AutoCompaction, isLeader = true) {
-  const replica: FakeReplica = fakeReplica({
+  const replica: ReturnType<typeof fakeReplica> = fakeReplica({
     engine: { isLeader },
     store: {
       get currentRevision() {
@@ -21,7 +21,7 @@ function start(mode: AutoCompaction, isLeader = true) {
       },
     },
   });
-  const job = new AutoCompactor(replica as never, mode);
+  const job = new AutoCompactor(replica, mode);
   job.start();
   const revisions = (): number[] =>
     replica.proposed.map(({ body }) => decodeCompactionRequest(body).revision);

@@ -13,8 +13,10 @@ const REVISION_INTERVAL_MILLIS = 300_000;
 /** Samples in each compaction interval. */
 const SAMPLES_PER_INTERVAL = 10;
 
+type Host = Pick<Replica, "clock" | "engine" | "fatal" | "logger" | "proposer" | "store">;
+
 export class AutoCompactor implements Job {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #mode: AutoCompaction;
   #timer: Timer | undefined;
   /**
@@ -27,7 +29,7 @@ export class AutoCompactor implements Job {
   /** The first compaction comes after a whole period, later ones after an hour at most. */
   #intervalMillis: number;
 
-  constructor(replica: Replica, mode: AutoCompaction) {
+  constructor(replica: Host, mode: AutoCompaction) {
     this.#replica = replica;
     this.#mode = mode;
     this.#lastSuccess = replica.clock.now();

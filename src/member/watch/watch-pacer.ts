@@ -2,38 +2,18 @@
 // spreads progress notifications over time.
 
 import type { ColdDataError } from "../../base/cold-data.ts";
-import type { WatchHub } from "../../core/watch/hub.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { TimeBudget } from "../../ports/time-budget.ts";
-import type { Timings } from "../observe/timings.ts";
+import type { Replica } from "../replica.ts";
 
-export type WatchPacerParts = {
-  readonly hub: WatchHub;
-  readonly clock: Pick<Clock, "now">;
-  readonly timeBudget: TimeBudget;
-  readonly timings: Pick<Timings, "watched">;
-};
+type Host = Pick<Replica, "hub" | "clock" | "options" | "timeBudget" | "timings">;
 
 export class WatchPacer {
-  readonly #hub: WatchHub;
-  readonly #clock: Pick<Clock, "now">;
-  readonly #timeBudget: TimeBudget;
-  readonly #timings: Pick<Timings, "watched">;
-  readonly #progressMillis: number;
+  readonly #replica: Host;
   readonly #random: (bound: number) => number;
   #scheduled = false;
   #stopped = false;
 
-  constructor(
-    { hub, clock, timeBudget, timings }: WatchPacerParts,
-    progressMillis: number,
-    random: (bound: number) => number,
-  ) {
-    this.#hub = hub;
-    this.#clock = clock;
-    this.#timeBudget = timeBudget;
-    this.#timings = timings;
-    this.#progressMillis = progressMillis;
+  constructor(replica: Host, random: (bound: number) => number) {
+    this.#replica = replica;
     this.#random = random;
   }
 
@@ -41,7 +21,7 @@ export class WatchPacer {
   wake(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
-    this.#timeBudget.schedule("pastEvents", () => {
+    this.#replica.timeBudget.schedule("pastEvents", () => {
       this.#scheduled = false;
       const next = !this.#stopped && this.#catchUp();
       if (next === true) this.wake();
@@ -55,9 +35,10 @@ export class WatchPacer {
 
   /** Returns false if there was nothing to do. */
   #catchUp(): boolean | ColdDataError {
-    const [before, started] = [this.#hub.eventsTotal, this.#clock.now()];
-    const isBehind = this.#hub.catchUp();
-    this.#timings.watched(this.#hub.eventsTotal - before, this.#clock.now() - started);
+    const { hub, clock, timings } = this.#replica;
+    const [before, started] = [hub.eventsTotal, clock.now()];
+    const isBehind = hub.catchUp();
+    timings.watched(hub.eventsTotal - before, clock.now() - started);
     return isBehind;
   }
 
@@ -67,7 +48,7 @@ export class WatchPacer {
 
   /** Time until a stream's next progress notification: the configured interval plus up to a tenth. */
   progressInterval(): number {
-    const interval = this.#progressMillis;
+    const interval = this.#replica.options.watchProgressMillis;
     return interval + this.#random(Math.max(1, Math.floor(interval / 10)));
   }
 }

@@ -13,12 +13,17 @@ const INTERVAL_MILLIS = 100;
 /** How long before its deadline a request is failed, so that the response arrives while the client is still waiting. */
 const MARGIN_MILLIS = 400;
 
+type Host = Pick<
+  Replica,
+  "applyContext" | "clock" | "conditions" | "engine" | "localId" | "options" | "stopped"
+>;
+
 export class TimeoutReasons implements Stage {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   /** Whether each call only reads. */
   readonly #waiting = new Map<ServerCall, boolean>();
 
-  constructor(replica: Replica) {
+  constructor(replica: Host) {
     this.#replica = replica;
   }
 

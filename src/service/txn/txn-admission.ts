@@ -25,6 +25,7 @@ import { hasDuplicates, mayHaveDuplicates } from "./duplicate-keys.ts";
 /** A transaction up to this length is decoded and checked in one step, in a few milliseconds at worst. */
 export const SHORT_TXN_BYTES: number = 32 << 10;
 
+type Host = Pick<Replica, "applyContext" | "counters" | "options" | "pacedWork" | "proposer">;
 export type Admission =
   | { readonly kind: "read"; readonly txn: TxnRequest }
   /** `steps` is the estimated cost of applying it. */
@@ -37,7 +38,7 @@ export type Admission =
    */
   | { readonly kind: "forbidden"; readonly error: EtcdError };
 
-type AdmissionParts = QuotaParts & { readonly replica: Replica };
+type AdmissionParts = QuotaParts & { readonly replica: Host };
 
 /** `request` must be retained. */
 export function* admitTxn(parts: AdmissionParts, request: Request): Steps<Admission> {
@@ -90,7 +91,7 @@ export function* admitTxn(parts: AdmissionParts, request: Request): Steps<Admiss
 }
 
 /** Repeats the size check of `Proposer.propose`, because etcd checks the size before the permissions. */
-function isTooLarge(replica: Replica, length: number, caller: Caller): boolean {
+function isTooLarge(replica: Host, length: number, caller: Caller): boolean {
   const by = replica.applyContext.access.enabled ? caller : undefined;
   const header =
     encodeRequest(RequestField.Txn, EMPTY, replica.proposer.nextRequestId(), by).length - sizeDelimited(0);

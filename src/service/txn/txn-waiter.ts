@@ -1,9 +1,10 @@
 // Sends the response to a write transaction after it has been applied.
+
 import { assert } from "../../base/assert.ts";
 import { allocate } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Applied } from "../../core/apply/applier.ts";
-import type { Replica } from "../../member/replica.ts";
+import type { ResponseBudget } from "../../core/apply/response-budget.ts";
 import type { Waiter } from "../../member/requests/proposals.ts";
 import type { ServerCall } from "../../ports/call.ts";
 import {
@@ -20,17 +21,17 @@ import { sendReply } from "../held-reply.ts";
 const SCRATCH = new Uint8Array(128);
 
 export class TxnWaiter implements Waiter {
-  readonly #replica: Replica;
+  readonly #budget: ResponseBudget;
   readonly #headers: Headers;
   readonly #call: ServerCall;
   readonly #successOps: number;
   readonly #failureOps: number;
 
   /** `request` is what the client has sent. It is not kept, because it can take fifty times the memory of its bytes. */
-  constructor(replica: Replica, headers: Headers, call: ServerCall, request: TxnRequest) {
+  constructor(budget: ResponseBudget, headers: Headers, call: ServerCall, request: TxnRequest) {
     this.#successOps = request.success.length;
     this.#failureOps = request.failure.length;
-    this.#replica = replica;
+    this.#budget = budget;
     this.#headers = headers;
     this.#call = call;
   }
@@ -57,6 +58,6 @@ export class TxnWaiter implements Waiter {
     if (out === SCRATCH) {
       this.#call.sendCopy(out.subarray(0, size));
       this.#call.end();
-    } else sendReply(this.#call, out, this.#replica.applyContext.budget);
+    } else sendReply(this.#call, out, this.#budget);
   }
 }

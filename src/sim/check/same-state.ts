@@ -4,6 +4,8 @@ import type { Replica } from "../../member/replica.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
 
+type State = Pick<Replica, "applyContext" | "lessor" | "store">;
+
 export class SameStateCheck {
   readonly #history: Pick<History, "violation">;
   readonly #states = new Map<number, { readonly summary: string; readonly by: string }>();
@@ -33,7 +35,7 @@ export class SameStateCheck {
   }
 }
 
-function summaryOf({ store, lessor, applyContext: { alarms } }: Replica): string {
+function summaryOf({ store, lessor, applyContext: { alarms } }: State): string {
   let leases = "";
   for (const { id, ttl, keys } of lessor.unsortedLeases().sort((a, b) => (a.id < b.id ? -1 : 1)))
     leases += ` ${id}:${ttl}s:${keys.size}`;

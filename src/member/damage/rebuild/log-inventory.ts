@@ -38,6 +38,8 @@ const NEEDED_MILLIS = 2000;
 /** Beyond this, the remembered requests are forgotten. */
 const REQUESTS_MAX = 1024;
 
+type Host = Pick<Replica, "clock" | "conditions" | "log" | "membership" | "options" | "stopped">;
+
 export function logEndOf({ log: { raft } }: Pick<Replica, "log">): LogEnd {
   return { term: Number(raft.term(raft.lastIndex())), index: raft.lastIndex() };
 }
@@ -45,12 +47,12 @@ export function logEndOf({ log: { raft } }: Pick<Replica, "log">): LogEnd {
 export class LogInventory {
   /** True if another member lacks data that the set-aside log may have. As a leader, it cannot send a snapshot. */
   isNeeded = false;
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #files: PacedFiles | undefined;
   readonly #firstAsked = new Map<string, number>();
   #reading: Promise<{ readonly remains: LogPieces; readonly reach: LogEnd } | undefined> | undefined;
 
-  constructor(replica: Replica, { disk, digest, clock, logLimits }: World, lost: LostLog | undefined) {
+  constructor(replica: Host, { disk, digest, clock, logLimits }: World, lost: LostLog | undefined) {
     this.#replica = replica;
     const directory = lost && logDirectory(setAsidePath(replica.options, lost.slot), "");
     this.#files =

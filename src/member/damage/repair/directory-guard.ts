@@ -27,6 +27,10 @@ const RETRY_MILLIS = 10_000;
 /** A deletion that has removed no file for this long has ended. */
 const QUIET_MILLIS = 5000;
 
+type Host = Pick<
+  Replica,
+  "clock" | "conditions" | "fatal" | "log" | "logger" | "membership" | "options" | "stopped"
+>;
 type GuardParts = {
   readonly disk: Disk;
   readonly source: LogSource;
@@ -36,7 +40,7 @@ type GuardParts = {
 };
 
 export class DirectoryGuard implements FlushGate {
-  readonly #replica: Replica;
+  readonly #replica: Host;
   readonly #parts: GuardParts;
   /** At most the one flush that is in progress, and its vote. */
   readonly #waiting: (() => void)[] = [];
@@ -47,7 +51,7 @@ export class DirectoryGuard implements FlushGate {
   /** How many files the directory had at the last attempt, and since when. */
   #left = { count: 0, since: 0 };
 
-  constructor(replica: Replica, parts: GuardParts) {
+  constructor(replica: Host, parts: GuardParts) {
     this.#replica = replica;
     this.#parts = parts;
   }
