@@ -72,14 +72,6 @@ function numbered(count: number, valueLength: (i: number) => number): Row[] {
   });
 }
 
-test("the last key is found in an empty bucket, an inline one, and a tree of three levels", () => {
-  for (const count of [0, 2, 1000]) {
-    const rows = numbered(count, () => count);
-    const bolt = new BoltFile(bytesSource(writeContent(new Map([["key", rows]]))));
-    assert.deepEqual(bolt.lastKey(bolt.buckets()[0]!), rows.at(-1)?.key);
-  }
-});
-
 const anyRows = fc.uniqueArray(
   fc.record(
     {

@@ -166,18 +166,6 @@ export class BoltFile {
     };
   }
 
-  /** Returns the greatest key of a bucket, if it has rows. It reads only one page of each level. */
-  lastKey(bucket: Bucket): Uint8Array | undefined {
-    let page = bucket.inline ?? this.page(bucket.root);
-    for (let depth = 0; !page.leaf; depth++) {
-      if (depth >= DEPTH_MAX) malformed(page.offset, `page ${page.id}: the tree is too deep`);
-      page = this.page(readU64(page.bytes, PAGE_HEADER_BYTES + (page.count - 1) * ELEMENT_BYTES + 8));
-    }
-    let key: Uint8Array | undefined;
-    for (const rows = new BucketCursor(this, page, undefined); rows.next(); ) key = rows.key();
-    return key;
-  }
-
   /** Returns a cursor over the rows of a bucket, in key order. */
   rows(bucket: Bucket, visited: PageSet = new PageSet(this.meta.pageCount)): BucketCursor {
     return new BucketCursor(

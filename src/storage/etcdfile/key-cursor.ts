@@ -8,13 +8,6 @@ import { decodeRevision, KeyValueFields, type RowRevision } from "./key-row.ts";
 
 const NO_REVISION: RowRevision = { main: 0, sub: 0, tombstone: false };
 
-/** Returns the revision of the last row, without a scan. A store without rows is at revision 1. */
-export function lastRowRevision(file: BoltFile): number {
-  const bucket = file.buckets().find((each) => bucketName(each) === BucketName.Key);
-  const key = bucket && file.lastKey(bucket);
-  return key === undefined ? 1 : decodeRevision(key).main;
-}
-
 export class KeyCursor {
   readonly #rows: BucketCursor | undefined;
   revision: RowRevision = NO_REVISION;

@@ -20,7 +20,6 @@ test("slow flushes of large batches in the thread pool do not disable inline flu
   pace.noteInline(0.1);
   for (let i = 0; i < 100; i++) pace.notePooled(8, 1 << 20);
   assert.ok(pace.prefersInline(1000));
-  assert.ok(pace.pooledMillis > 7);
 });
 
 test("a slow disk disables inline flushes until it is quick again", () => {

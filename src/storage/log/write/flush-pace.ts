@@ -22,20 +22,11 @@ const WEIGHT = 0.2;
 
 export class FlushPace {
   readonly #inlineBytesMax: number;
+  /** The moving average of recent flushes. */
   #inlineMillis = 0;
-  #pooledMillis = 0;
 
   constructor(inlineBytesMax: number) {
     this.#inlineBytesMax = inlineBytesMax;
-  }
-
-  /** Moving averages of recent flushes. */
-  get inlineMillis(): number {
-    return this.#inlineMillis;
-  }
-
-  get pooledMillis(): number {
-    return this.#pooledMillis;
   }
 
   prefersInline(bytes: number): boolean {
@@ -48,7 +39,6 @@ export class FlushPace {
   }
 
   notePooled(millis: number, bytes: number): void {
-    this.#pooledMillis += (millis - this.#pooledMillis) * WEIGHT;
     if (bytes <= this.#inlineBytesMax && millis < this.#inlineMillis) this.noteInline(millis);
   }
 }
