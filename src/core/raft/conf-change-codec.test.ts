@@ -1,17 +1,12 @@
 // Goal: membership changes are encoded exactly as raft v3.7 writes them, and decoding accepts or rejects any bytes
 // without throwing. Method: bytes printed by go.etcd.io/raft/v3 v3.7.0, round trips, and malformed input.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { MemberId } from "../../base/brand.ts";
 import { EMPTY, hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
-import {
-  type ConfChange,
-  type ConfChangeV2,
-  confChangeAsV2,
-  confChangesFromString,
-  confChangesToString,
-} from "./conf-change.ts";
+import { type ConfChange, type ConfChangeV2, confChangeAsV2, confChangesToString } from "./conf-change.ts";
 import {
   decodeConfChange,
   decodeConfChangeEntry,
@@ -19,6 +14,7 @@ import {
   encodeConfChange,
 } from "./conf-change-codec.ts";
 import { EntryType } from "./message.ts";
+import { confChangesFromString } from "./testing/trace-format.ts";
 
 const node = (n: bigint): MemberId => n as MemberId;
 

@@ -71,7 +71,7 @@ const TRANSITION_NAMES = [
   "ConfChangeTransitionJointImplicit",
   "ConfChangeTransitionJointExplicit",
 ];
-const TYPE_LETTERS = ["v", "r", "u", "l"];
+export const TYPE_LETTERS = ["v", "r", "u", "l"];
 
 export function describeConfChangeType(type: number): string {
   return TYPE_NAMES[type] ?? String(type);
@@ -84,19 +84,4 @@ export function describeTransition(transition: number): string {
 /** Formats changes like "v1 l2 r3": make 1 a voter, 2 a learner, remove 3. "u" means update. */
 export function confChangesToString(changes: readonly ConfChangeSingle[]): string {
   return changes.map((change) => `${TYPE_LETTERS[change.type] ?? "unknown"}${change.nodeId}`).join(" ");
-}
-
-/** Parses the output of confChangesToString(). Returns an error message when the input is invalid. */
-export function confChangesFromString(text: string): ConfChangeSingle[] | string {
-  const changes: ConfChangeSingle[] = [];
-  for (const token of text.trim().split(" ")) {
-    if (token === "" && changes.length === 0) continue;
-    if (token.length < 2) return `unknown token ${token}`;
-    const type = TYPE_LETTERS.indexOf(token.charAt(0));
-    if (type < 0) return `unknown input: ${token}`;
-    if (!/^[0-9]+$/.test(token.slice(1)))
-      return `strconv.ParseUint: parsing "${token.slice(1)}": invalid syntax`;
-    changes.push({ type, nodeId: BigInt(token.slice(1)) as MemberId });
-  }
-  return changes;
 }

@@ -1,4 +1,5 @@
 // Goal: raft's data is formatted as in etcd's raft. The traces cover most formats, these tests the rest.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, utf8ToBytes } from "../../base/bytes.ts";
@@ -7,7 +8,6 @@ import {
   describeConfChange,
   describeConfStateProto,
   describeEntry,
-  describeMessage,
   describeMessageType,
 } from "./describe.ts";
 import {
@@ -18,8 +18,8 @@ import {
   newMessage,
   MessageType as T,
 } from "./message.ts";
-import { describeReady } from "./ready.ts";
 import { confState, id } from "./testing/lone-node.ts";
+import { describeMessage, describeReady } from "./testing/trace-format.ts";
 
 test("bytes are quoted as Go's %q does", () => {
   const cases: readonly (readonly [Uint8Array, string])[] = [

@@ -1,21 +1,7 @@
 // Ready: the pending work that raft hands to the application. The application must not modify it. The application owns
 // the lists until advance() or, with asynchronous storage, until it has delivered the responses.
-import {
-  describeEntries,
-  describeHardState,
-  describeMessage,
-  describeSnapshot,
-  type EntryFormatter,
-} from "./describe.ts";
-import {
-  type Entry,
-  type HardState,
-  isEmptyHardState,
-  isEmptySnapshot,
-  type Message,
-  type Snapshot,
-} from "./message.ts";
-import { describeState, type SoftState } from "./raft.ts";
+import type { Entry, HardState, Message, Snapshot } from "./message.ts";
+import type { SoftState } from "./raft.ts";
 import type { ReadState } from "./read-queue.ts";
 
 /**
@@ -46,32 +32,3 @@ export type Ready = {
 };
 
 export const NO_READ_STATES: readonly ReadState[] = [];
-
-export function describeSoftState(state: SoftState): string {
-  return `Lead:${state.lead} State:${describeState(state.state)}`;
-}
-
-export function describeReady(ready: Ready, format?: EntryFormatter): string {
-  let text = "";
-  if (ready.softState !== undefined) text += `${describeSoftState(ready.softState)}\n`;
-  if (ready.hardState !== undefined && !isEmptyHardState(ready.hardState)) {
-    text += `HardState ${describeHardState(ready.hardState)}\n`;
-  }
-  if (ready.readStates.length > 0)
-    text += `ReadStates [${ready.readStates.map(describeReadState).join(" ")}]\n`;
-  if (ready.entries.length > 0) text += `Entries:\n${describeEntries(ready.entries, format)}`;
-  if (ready.snapshot !== undefined && !isEmptySnapshot(ready.snapshot)) {
-    text += `Snapshot ${describeSnapshot(ready.snapshot)}\n`;
-  }
-  if (ready.committedEntries.length > 0) {
-    text += `CommittedEntries:\n${describeEntries(ready.committedEntries, format)}`;
-  }
-  if (ready.messages.length > 0) {
-    text += `Messages:\n${ready.messages.map((message) => `${describeMessage(message, format)}\n`).join("")}`;
-  }
-  return text === "" ? "<empty Ready>" : `Ready MustSync=${ready.mustSync}:\n${text}`;
-}
-
-function describeReadState(state: ReadState): string {
-  return `{${state.index} [${state.requestContext.join(" ")}]}`;
-}

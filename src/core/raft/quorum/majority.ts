@@ -48,37 +48,3 @@ export function majorityCommittedIndex(config: MajorityConfig, acked: AckedIndex
 export function describeMajority(config: MajorityConfig): string {
   return `(${config.map((id) => id.toString(16)).join(" ")})`;
 }
-
-export function describeIndex(index: number): string {
-  return index === Number.POSITIVE_INFINITY ? "∞" : String(index);
-}
-
-export function describeVoteResult(result: VoteResult): string {
-  switch (result) {
-    case VoteResult.Pending:
-      return "VotePending";
-    case VoteResult.Lost:
-      return "VoteLost";
-    default:
-      return "VoteWon";
-  }
-}
-
-/**
- * Draws a bar for each voter, whose length reflects its acknowledged index. Equal indexes have equal bars; "?" marks
- * voters that have not reported.
- */
-export function describeAcknowledged(config: MajorityConfig, acked: AckedIndexer): string {
-  if (config.length === 0) return "<empty majority quorum>";
-  const n = config.length;
-  const rows = config.map((id) => ({ id, index: acked.ackedIndex(id) }));
-  const byIndex = rows.map((row) => row.index ?? 0).sort((a, b) => a - b);
-  let text = `${" ".repeat(n)}    idx\n`;
-  for (const row of rows) {
-    const bar = byIndex.indexOf(row.index ?? 0);
-    const picture =
-      row.index === undefined ? `?${" ".repeat(n)}` : `${"x".repeat(bar)}>${" ".repeat(n - bar)}`;
-    text += `${picture} ${describeIndex(row.index ?? 0).padStart(5)}    (id=${row.id.toString(16)})\n`;
-  }
-  return text;
-}

@@ -1,13 +1,14 @@
 // Goal: majorities and joint majorities decide correctly for any group. Method: compare with simple second
 // implementations that try every index or every outcome.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { MemberId } from "../../../base/brand.ts";
 import { AckedMap, bruteForceCommittedIndex } from "../testing/quorum.ts";
+import { describeIndex } from "../testing/trace-format.ts";
 import { describeJoint, jointCommittedIndex, jointIds, jointVoteResult } from "./joint.ts";
 import {
-  describeIndex,
   describeMajority,
   type MajorityConfig,
   majorityCommittedIndex,

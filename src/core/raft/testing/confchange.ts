@@ -2,7 +2,6 @@
 // that starts empty. Test support only.
 
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
-import { confChangesFromString } from "../conf-change.ts";
 import {
   type ChangeBase,
   type ChangeResult,
@@ -10,8 +9,8 @@ import {
   leaveJoint,
   simpleChange,
 } from "../confchange/changer.ts";
-import { describeProgressMap } from "../tracker/progress.ts";
 import { describeConfig, EMPTY_CONFIG } from "../tracker/tracker.ts";
+import { confChangesFromString, describeProgressMap } from "./trace-format.ts";
 
 export class ConfChangeEnv {
   #base: ChangeBase = {

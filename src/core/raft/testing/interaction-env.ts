@@ -1,11 +1,11 @@
 // A cluster of RawNodes for the interaction traces: messages, disks and state machines advance only on command. The
 // state machine concatenates the data of all applied entries. Test support only.
+
 import { assert } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import { decodeConfChangeEntry } from "../conf-change-codec.ts";
 import type { Config } from "../config.ts";
-import { describeEntries, describeMessage } from "../describe.ts";
 import {
   type ConfState,
   EMPTY_SNAPSHOT,
@@ -23,9 +23,9 @@ import {
   type Snapshot,
 } from "../message.ts";
 import { RawNode } from "../raw-node.ts";
-import { describeReady } from "../ready.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 import { RedirectLogger } from "./redirect-logger.ts";
+import { describeEntries, describeMessage, describeReady } from "./trace-format.ts";
 
 export type NodeOptions = Omit<Config, "id" | "storage" | "logger" | "random">;
 

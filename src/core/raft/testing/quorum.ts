@@ -1,19 +1,18 @@
 // Runs the commands of the quorum traces: `committed` and `vote` for a majority or a joint configuration.
 // Alternative computations must give the same result; the output shows any difference. Test support only.
+
 import { assert } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
 import { argumentValues, type Directive } from "../../../base/testing/datadriven.ts";
 import { type JointConfig, jointCommittedIndex, jointIds, jointVoteResult } from "../quorum/joint.ts";
 import {
   type AckedIndexer,
-  describeAcknowledged,
-  describeIndex,
-  describeVoteResult,
   EMPTY_MAJORITY,
   type MajorityConfig,
   majorityCommittedIndex,
   majorityOf,
 } from "../quorum/majority.ts";
+import { describeAcknowledged, describeIndex, describeVoteResult } from "./trace-format.ts";
 
 export class AckedMap implements AckedIndexer {
   readonly #acked: ReadonlyMap<MemberId, number>;

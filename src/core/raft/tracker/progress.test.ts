@@ -1,10 +1,12 @@
 // Goal: a follower's progress changes correctly between probe, replicate and snapshot, and stale responses
 // have no effect.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberId } from "../../../base/brand.ts";
+import { describeProgressMap } from "../testing/trace-format.ts";
 import { Inflights } from "./inflights.ts";
-import { describeProgressMap, Progress, ProgressState } from "./progress.ts";
+import { Progress, ProgressState } from "./progress.ts";
 
 function progress(match: number, next: number): Progress {
   const one = new Progress(7n as MemberId, next, new Inflights(2, 0), false);

@@ -190,11 +190,3 @@ export class Progress {
 }
 
 export type ProgressMap = ReadonlyMap<MemberId, Progress>;
-
-/** One line per member, sorted by id, with ids in decimal. */
-export function describeProgressMap(progress: ProgressMap): string {
-  return [...progress.values()]
-    .sort((a, b) => (a.id < b.id ? -1 : 1))
-    .map((one) => `${one.id}: ${one.describe()}\n`)
-    .join("");
-}
