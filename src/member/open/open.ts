@@ -6,7 +6,6 @@ import { hexId } from "../../core/cluster/ids.ts";
 import { newLineage, Origin } from "../../core/cluster/lineage.ts";
 import { type ClusterMember, Membership } from "../../core/cluster/membership.ts";
 import type { Digest } from "../../ports/digest.ts";
-import type { Logger } from "../../ports/logger.ts";
 import { encodeMember } from "../../storage/etcdfile/member-json.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
@@ -116,76 +115,85 @@ async function findVotes(log: Log, options: MemberOptions, world: World): Promis
   return { file, stored: isOwn ? stored : undefined };
 }
 
-async function openOn(
-  { log, directory, timeBudget }: OpenedLog,
-  options: MemberOptions,
-  world: World,
-): Promise<Member> {
-  const { clock, digest, logger } = world;
+/** A first start is "new" or "join". In a rebuild, the member has given up its log, and copies the leader's data. */
+type Start = InitialCluster["kind"] | "rebuild" | "restart";
+
+type Recovered = OpenedLog & {
+  readonly start: Start;
+  readonly state: RecoveredState;
+  readonly votes: VoteKeeper;
+  /** The members until the log provides them. */
+  readonly expected: readonly ClusterMember[];
+};
+
+async function openOn(opened: OpenedLog, options: MemberOptions, world: World): Promise<Member> {
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
-  const initial = initialCluster(options, digest);
-  const cannotOpen = (error: unknown): never => {
+  const recovered = await recover(opened, options, world);
+  const lineage = await checkHistory(recovered, options, world);
+  if (!isFirst(recovered.start)) await prepareRestart(recovered, options, world);
+  return startMember(recovered, { options, lineage, skippedEntries }, world);
+}
+
+function isFirst(start: Start): boolean {
+  return start === "new" || start === "join";
+}
+
+function cannotOpen(directory: string): (error: unknown) => never {
+  return (error) => {
     throw asOpenError(error, directory);
   };
-  const found = await findVotes(log, options, world).catch(cannotOpen);
+}
+
+/** Finds out what kind of start this is, reads the checkpoint, and starts the log. */
+async function recover(opened: OpenedLog, options: MemberOptions, world: World): Promise<Recovered> {
+  const { log, directory } = opened;
+  const initial = initialCluster(options, world.digest);
+  const found = await findVotes(log, options, world).catch(cannotOpen(directory));
   const rebuilding = found.stored?.lost === undefined ? undefined : found.stored;
   const expected = rebuilding?.members ?? initial.members;
   const identity = log.identity ?? rebuilding ?? { memberId: initial.localId, clusterId: initial.clusterId };
-  const fresh = isEmpty(log) && rebuilding === undefined;
-  if (fresh) await refuseEmptiedLog(world.disk, directory).catch(cannotOpen);
-  if (fresh && options.initialCluster === undefined && options.mayBeginAlone === false) {
-    throw new NoDataError(`${directory} contains no data yet`);
+  const start = rebuilding !== undefined ? "rebuild" : isEmpty(log) ? initial.kind : "restart";
+  if (isFirst(start)) {
+    await refuseEmptiedLog(world.disk, directory).catch(cannotOpen(directory));
+    if (options.initialCluster === undefined && options.mayBeginAlone === false)
+      throw new NoDataError(`${directory} contains no data yet`);
   }
-  const state = await recoverState(
-    log,
-    new Membership(identity.clusterId, identity.memberId, options.learnersMax),
-    options,
-    world,
-  );
+  const membership = new Membership(identity.clusterId, identity.memberId, options.learnersMax);
+  const state = await recoverState(log, membership, options, world);
   if (isEmpty(log)) log.dropEntriesWithoutHardState();
-  if (fresh || rebuilding !== undefined) state.membership.expect(expected);
+  if (start !== "restart") membership.expect(expected);
   await log.start(identity);
-  const votes = await keepVotes(found, log, state.membership, logger).catch(cannotOpen);
+  const votes = await keepVotes(found, log, membership, world.logger).catch(cannotOpen(directory));
   await stampStart(directory, options, world);
-  const lineage = await checkHistory(
-    { log, directory, state, start: fresh ? initial.kind : rebuilding === undefined ? "restart" : "join" },
-    options,
-    world,
-  );
-  if (!fresh) prepareRestart(log, state, options, directory, logger);
-  if (!fresh && options.forceNewCluster === true)
-    await votes.update({ members: [], membersIndex: log.raft.lastIndex() }).catch(cannotOpen);
-  if (!fresh && (rebuilding !== undefined || votes.record.membersIndex > state.applied))
-    state.membership.remembered = votes.record.members;
-  if (!fresh && options.forceNewCluster !== true && world.peers !== undefined) {
-    const replaced = await findRestore(
-      state.membership,
-      { peers: world.peers, digest },
-      RESTORE_QUESTION_MILLIS,
-    );
-    if (replaced !== undefined) throw replaced;
-  }
+  return { ...opened, start, state, votes, expected };
+}
+
+async function startMember(
+  { log, directory, timeBudget, start, state, votes, expected }: Recovered,
+  parts: Pick<MemberParts, "options" | "lineage" | "skippedEntries">,
+  world: World,
+): Promise<Member> {
+  const { options } = parts;
+  const { clock } = world;
   const fenced = { ...world, disk: diskBeside(log, world.disk) };
   const repairHistory = await RepairHistory.read(options.dataDirectory, fenced.disk, clock);
-  const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
+  const firstRequestId = etcdRequestId(state.membership.localId, clock.wall());
   const member = newMember(state, world, {
-    options,
+    ...parts,
     log,
     timeBudget,
-    lineage,
-    skippedEntries,
     firstRequestId,
     onFatal: world.onFatal,
     takeCopy: (why) => rebuilder.takeCopy(why),
     recovery: {
-      beginsWithCopy: rebuilding !== undefined,
+      beginsWithCopy: start === "rebuild",
       takeSmallerCopy: () => rebuilder.takeSmallerCopy(),
       remember: (members) => rebuilder.remember(members),
     },
     repairHistory,
   });
   const { replica } = member;
-  replica.conditions.set("rebuilding", rebuilding !== undefined);
+  replica.conditions.set("rebuilding", start === "rebuild");
   votes.onFailure = (error) => replica.fatal(error);
   const guard = new DirectoryGuard(replica, {
     disk: world.disk,
@@ -207,7 +215,7 @@ async function openOn(
     disk: fenced.disk,
     holder,
   });
-  if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
+  if (start === "new") bootstrap(engine, expected);
   const snapshots = newSnapshots(member, engine, directory, fenced);
   const receiver = newReceiver(replica, engine.inbox, snapshots, {
     lineage: member.lineage,
@@ -233,19 +241,12 @@ async function openOn(
   return member;
 }
 
-type Opened = {
-  readonly log: Log;
-  readonly directory: string;
-  readonly state: RecoveredState;
-  readonly start: InitialCluster["kind"] | "restart";
-};
-
 /**
  * Refuses to start a new cluster history while the old cluster is still running. Returns the lineage once it is
  * durable.
  */
 async function checkHistory(
-  { log, directory, state, start }: Opened,
+  { log, directory, state, start }: Recovered,
   options: MemberOptions,
   { peers, disk, digest, random }: World,
 ): Promise<MemberParts["lineage"]> {
@@ -258,29 +259,36 @@ async function checkHistory(
   const stored = await file.read();
   if (stored !== undefined) return { file, known: stored };
   if (start === "restart" && !hasNeverHadLeader(log)) return { file, known: newLineage(Origin.Inherited) };
-  const known = start === "join" ? newLineage(Origin.Unknown) : initialLineage(log, state, digest, random);
+  const known =
+    start === "join" || start === "rebuild"
+      ? newLineage(Origin.Unknown)
+      : initialLineage(log, state, digest, random);
   await file.write(known);
   return { file, known };
 }
 
-/** Logs a restart with etcd's messages. With --force-new-cluster, modifies the log first. */
-function prepareRestart(
-  log: Log,
-  state: RecoveredState,
+/** With --force-new-cluster, modifies the log. Otherwise rejects if the cluster has been restored without this member. */
+async function prepareRestart(
+  { log, directory, start, state, votes }: Recovered,
   options: MemberOptions,
-  directory: string,
-  logger: Logger,
-): void {
-  if (options.forceNewCluster === true) {
+  { logger, peers, digest }: World,
+): Promise<void> {
+  const { membership } = state;
+  const isForced = options.forceNewCluster === true;
+  if (isForced) {
     forceNewCluster(log, state, directory, logger);
-    return;
-  }
-  const { clusterId, localId } = state.membership;
-  logger.info("restarting local member", {
-    "cluster-id": hexId(clusterId),
-    "local-member-id": hexId(localId),
-    "commit-index": log.hardState?.commit ?? 0,
-  });
+    await votes.update({ members: [], membersIndex: log.raft.lastIndex() }).catch(cannotOpen(directory));
+  } else
+    logger.info("restarting local member", {
+      "cluster-id": hexId(membership.clusterId),
+      "local-member-id": hexId(membership.localId),
+      "commit-index": log.hardState?.commit ?? 0,
+    });
+  if (start === "rebuild" || votes.record.membersIndex > state.applied)
+    membership.remembered = votes.record.members;
+  if (isForced || peers === undefined) return;
+  const replaced = await findRestore(membership, { peers, digest }, RESTORE_QUESTION_MILLIS);
+  if (replaced !== undefined) throw replaced;
 }
 
 function newEngine(
