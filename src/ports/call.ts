@@ -4,6 +4,7 @@
 // Ownership of bytes: a message passed to a handler is a view of the socket's buffer, valid until the handler returns.
 // Bytes passed to `send` belong to the call from then on. Bytes passed to `sendCopy` may be reused immediately.
 
+import type { Cancellation } from "../base/cancellation.ts";
 import type { EtcdError } from "../base/errors.ts";
 import { withoutPort } from "../base/host-port.ts";
 import type { TxnRequest } from "../wire/generated/etcdserverpb.ts";
@@ -159,6 +160,11 @@ export interface ServerCall {
   onDrain: (() => void) | undefined;
   /** Called once if the call is aborted before its handler completes it. The reason is canceled or deadlineExceeded. */
   onCancel: ((reason: EtcdError) => void) | undefined;
+  /**
+   * Canceled when the call is over, however it has ended, and possibly from within `end` or `fail`. Reading this
+   * allocates, so leave it alone on the path of a request that does not wait.
+   */
+  readonly cancellation: Cancellation;
 
   /**
    * Charges `bytes` of memory to this call; a negative value releases memory. Any remaining charge is released when the

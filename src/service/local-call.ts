@@ -1,6 +1,8 @@
 // An in-process call: runs a method without a network and stores the responses. By default all messages are read
 // immediately. If the reader pauses, the buffers grow, as they do for a slow client.
+
 import { concatBytes } from "../base/bytes.ts";
+import { Cancellation } from "../base/cancellation.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
 import { BUFFER_OVERHEAD_BYTES } from "../base/input-account.ts";
@@ -21,6 +23,7 @@ const CREDENTIALS: ReadonlySet<string> = new Set(["token", "authorization", "grp
 const LOCAL_ADDRESS = "127.0.0.1:1";
 /** The chunk size requested from a message source. */
 const CHUNK_BYTES = 64 << 10;
+const atOnce = (notify: () => void): void => notify();
 
 export type LocalCallOptions = {
   readonly onException?: CallPeer["onException"];
@@ -87,6 +90,7 @@ export class LocalCall implements ServerCall {
   observer: CallObserver | undefined;
   readonly deadline: number;
   readonly inner: ServerCall["inner"];
+  readonly cancellation = new Cancellation();
   done = false;
   /** Set to false to simulate a client that does not read. Messages are then consumed only by calling read(). */
   reading = true;
@@ -206,10 +210,10 @@ export class LocalCall implements ServerCall {
    * Cancels the call, as a client would. If the method may be in the middle of a send, `schedule` must postpone its
    * notification. The unread messages are freed immediately in any case.
    */
-  cancel(reason: EtcdError = errors.canceled, schedule = (notify: () => void): void => notify()): void {
+  cancel(reason: EtcdError = errors.canceled, schedule = atOnce): void {
     if (this.done) return;
     this.#releaseSources();
-    this.#finish(reason);
+    this.#finish(reason, schedule);
     schedule(() => this.onCancel?.(reason));
   }
 
@@ -314,11 +318,12 @@ export class LocalCall implements ServerCall {
     this.#unreadBytes = 0;
   }
 
-  #finish(error: EtcdError | undefined = this.error): void {
+  #finish(error: EtcdError | undefined = this.error, schedule = atOnce): void {
     this.keep(-this.#kept);
     this.done = true;
     if (this.#onBehalfOf === undefined) this.observer?.ended(error);
     this.#onEnd?.();
     this.#resolve();
+    schedule(() => this.cancellation.cancel(error ?? errors.canceled));
   }
 }

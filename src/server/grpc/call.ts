@@ -1,6 +1,8 @@
 // One gRPC call on one HTTP/2 stream: parses request messages, calls the method, and sends its responses. This is the
 // server's hot path: it creates no closures, promises or timers per call, and always initializes all fields.
+
 import { gunzipSync } from "node:zlib";
+import { Cancellation } from "../../base/cancellation.ts";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
@@ -89,6 +91,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   onDrain: (() => void) | undefined = undefined;
   onCancel: ((reason: EtcdError) => void) | undefined = undefined;
 
+  #cancellation: Cancellation | undefined = undefined;
   /** True if the method has completed the call, with `#status` or OK. */
   #ended = false;
   #status: EtcdError | undefined = undefined;
@@ -150,6 +153,13 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
 
   get peer(): Peer {
     return this.connection.peer as Peer;
+  }
+
+  get cancellation(): Cancellation {
+    if (this.#cancellation !== undefined) return this.#cancellation;
+    this.#cancellation = new Cancellation();
+    if (this.done) this.#cancellation.cancel(CANCELED);
+    return this.#cancellation;
   }
 
   get bufferedBytes(): number {
@@ -392,6 +402,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     this.fail(error);
     this.done = true;
     cancel?.(CANCELED);
+    this.#cancellation?.cancel(CANCELED);
   }
 
   // ── responses ──
@@ -489,6 +500,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     this.#finish(status);
     stream.owner = undefined;
     this.connection.ended(stream);
+    this.#cancellation?.cancel(CANCELED);
   }
 
   /** Called exactly once, however the call ends. */
@@ -552,6 +564,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const cancel = this.#ended ? undefined : this.onCancel;
     this.#finish(this.#ended ? this.#status : reason);
     cancel?.(reason);
+    this.#cancellation?.cancel(reason);
   }
 
   drained(): void {
