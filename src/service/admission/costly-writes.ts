@@ -79,13 +79,12 @@ export class CostlyWrites {
     if (this.#lanes.enter(costly)) this.#begin(costly, false);
     else {
       if (body === request.bytes) costly.body = request.retain().bytes;
-      call.onCancel = () => this.#lanes.withdraw(costly);
+      call.cancellation.listen(() => this.#lanes.withdraw(costly));
     }
   }
 
   #begin(write: Costly, isLate: boolean): void {
     const { call, field, body, waiter } = write;
-    call.onCancel = undefined;
     this.#running.add(write);
     const leaving: Waiter = {
       applied: (result) => {
