@@ -158,8 +158,6 @@ export interface ServerCall {
    * Called each time bufferedBytes falls back below the call's low-water mark (64 KiB). At most one listener.
    */
   onDrain: (() => void) | undefined;
-  /** Called once if the call is aborted before its handler completes it. The reason is canceled or deadlineExceeded. */
-  onCancel: ((reason: EtcdError) => void) | undefined;
   /**
    * Canceled when the call is over, however it has ended, and possibly from within `end` or `fail`. Reading this
    * allocates, so leave it alone on the path of a request that does not wait.
@@ -178,6 +176,12 @@ export interface ServerCall {
   end(): void;
   /** Completes the call with an error status (trailers-only when nothing was sent). */
   fail(error: EtcdError): void;
+}
+
+/** Fails the call, and ends the work that waits for it without waiting until the client has read its responses. */
+export function cancelCall(call: ServerCall, reason: EtcdError): void {
+  call.fail(reason);
+  call.cancellation.cancel(reason);
 }
 
 /** A method with one request and one response, or a stream of responses. `handle` gets the whole request. */

@@ -1,13 +1,17 @@
 // Password hashing and signed tokens. They need libraries and a lot of CPU time, so they are implemented in src/node.
+import type { Cancellation } from "../base/cancellation.ts";
 import type { EtcdError } from "../base/errors.ts";
 import type { Caller } from "./call.ts";
 
-/** Gives up a request's place in the queue. Its `done` may then never be called. */
-export type Withdraw = () => void;
-
+/** A request gives up its place in the queue when it is canceled. Its `done` may then never be called. */
 export interface Passwords {
   /** Hashes a password. `done` is called once, asynchronously, with a bcrypt hash in Go's format (`$2a$…`). */
-  hash(password: string, cost: number, done: (hash: string | EtcdError) => void): Withdraw;
+  hash(
+    password: string,
+    cost: number,
+    done: (hash: string | EtcdError) => void,
+    cancellation?: Cancellation,
+  ): void;
   /**
    * Checks a password against a hash; a malformed hash never matches. `done` is called once, asynchronously. Pending
    * checks are served round-robin by client host.
@@ -17,7 +21,8 @@ export interface Passwords {
     hash: string,
     host: string,
     done: (matches: boolean | EtcdError) => void,
-  ): Withdraw;
+    cancellation?: Cancellation,
+  ): void;
 }
 
 /** Tokens that contain their user and are signed, such as JWT. */

@@ -268,11 +268,12 @@ export class AuthService {
       call.fail(refused);
       return;
     }
-    call.onCancel = passwords.hash(password, replica.options.authentication.bcryptCost, (hash) => {
+    const hashed = (hash: string | EtcdError): void => {
       if (hash === errors.tooManyRequests) replica.counters.onLimit("logins", call.peer.remoteAddress);
       if (isEtcdError(hash)) call.fail(hash);
       else if (!call.done) then(base64FromBytes(utf8ToBytes(hash)));
-    });
+    };
+    passwords.hash(password, replica.options.authentication.bcryptCost, hashed, call.cancellation);
   }
 
   /** Logs a user in. As in etcd, the password is checked again if users or roles changed during the check. */
@@ -325,7 +326,7 @@ export class AuthService {
       const hash = user === undefined ? dummyHash(options.authentication.bcryptCost) : user.password;
       const matches = await new Promise<boolean | EtcdError>((resolve) => {
         const text = typeof hash === "string" ? hash : utf8FromBytes(hash);
-        call.onCancel = passwords.matches(password, text, host, resolve);
+        passwords.matches(password, text, host, resolve, call.cancellation);
       });
       if (matches === errors.tooManyRequests) replica.counters.onLimit("logins", host);
       if (isEtcdError(matches)) return matches;

@@ -59,6 +59,6 @@ export class HealthService {
     call.send(encodeHealthCheckResponse({ status: known ? this.#status : ServingStatus.SERVICE_UNKNOWN }));
     if (!known) return;
     this.#watchers.add(call);
-    call.onCancel = () => this.#watchers.delete(call);
+    call.cancellation.listen(() => this.#watchers.delete(call));
   }
 }

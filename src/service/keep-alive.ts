@@ -175,16 +175,16 @@ class KeepAliveStream implements RequestStream {
     };
     if (this.#backlog.keepAlives.push({ renewal, revision }) >= KEEP_ALIVES_QUEUED_MAX) this.busy = true;
     // The memory is no longer counted once the call has ended, but a running renewal still refers to this stream.
-    this.#call.onCancel ??= () => this.#discard();
+    this.#call.cancellation.listen(this.#discard);
     if (!this.#call.keep(WAITING_BYTES)) this.#call.fail(errors.tooManyRequests);
     this.#advance(this.#backlog);
   }
 
-  #discard(): void {
+  readonly #discard = (): void => {
     this.#backlog?.keepAlives.splice(0);
     this.#backlog?.queued.clear();
     this.#shared.competing.delete(this);
-  }
+  };
 
   forward(renewal: Renewal): void {
     this.#shared.leases.forward(renewal.id, renewal, () => this.#call.done);

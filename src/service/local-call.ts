@@ -1,6 +1,5 @@
 // An in-process call: runs a method without a network and stores the responses. By default all messages are read
 // immediately. If the reader pauses, the buffers grow, as they do for a slow client.
-
 import { concatBytes } from "../base/bytes.ts";
 import { Cancellation } from "../base/cancellation.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
@@ -95,7 +94,6 @@ export class LocalCall implements ServerCall {
   /** Set to false to simulate a client that does not read. Messages are then consumed only by calling read(). */
   reading = true;
   onDrain: (() => void) | undefined;
-  onCancel: ((reason: EtcdError) => void) | undefined;
   /** Called for each message when it is read. */
   onMessage: ((message: Uint8Array) => void) | undefined;
   readonly #onEnd: (() => void) | undefined;
@@ -214,7 +212,6 @@ export class LocalCall implements ServerCall {
     if (this.done) return;
     this.#releaseSources();
     this.#finish(reason, schedule);
-    schedule(() => this.onCancel?.(reason));
   }
 
   /** Reads up to `max` messages, or chunks of a large message. */

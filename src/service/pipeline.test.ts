@@ -29,13 +29,11 @@ function send(pipeline: Pipeline, handle: (request: Request) => void, call = new
 class Holding implements Stage {
   resume: (refusal?: EtcdError) => void = () => assert.fail("no request waits");
   bytes: Uint8Array | undefined;
-  withdrawn = 0;
 
   checkFor(): Check {
     return () => (request, resume) => {
       this.bytes = request.bytes;
       this.resume = (refusal) => resume(request, refusal);
-      return () => this.withdrawn++;
     };
   }
 }
@@ -64,13 +62,13 @@ test("a request that waits twice is copied once and keeps its deadline", () => {
   const trace = stage((request) => void keyOf(request));
   let seen: unknown;
   send(pipelineOf({ trace, queue, identify }, { clock }), (request) => {
-    seen = [keyOf(request), request.deadline, request.call.onCancel];
+    seen = [keyOf(request), request.deadline];
   });
   clock.time += 3000;
   queue.resume();
   identify.resume();
   assert.equal(queue.bytes, identify.bytes);
-  assert.deepEqual(seen, ["k", 7000, undefined]);
+  assert.deepEqual(seen, ["k", 7000]);
 });
 
 test("stages and the handler share one decoded message, which cannot be read once the buffer is reused", () => {
@@ -85,14 +83,10 @@ test("stages and the handler share one decoded message, which cannot be read onc
   assert.throws(() => keyOf(kept!), /has been retained/);
 });
 
-test("a canceled request is withdrawn from the stage that holds it, and never runs", () => {
-  const queue = stage(() => (request, resume) => {
-    resume(request);
-    return () => assert.fail("withdrawn from a stage that it has left");
-  });
+test("a request that is canceled while a stage holds it never runs", () => {
+  const queue = stage(() => (request, resume) => resume(request));
   const identify = new Holding();
   send(pipelineOf({ queue, identify }), never).cancel();
-  assert.equal(identify.withdrawn, 1);
   identify.resume();
 });
 

@@ -1,5 +1,5 @@
 // The stages that every request passes before its handler, whatever its transport. A stage only decides whether a
-// request continues, is refused or waits. The pipeline keeps its bytes, resumes it, and deals with cancellation,
+// request continues, is refused or waits. The pipeline keeps its bytes, resumes it, and deals with
 // exceptions and unreadable data. A request that does not wait must cost no promise, closure or timer.
 
 import { copyBytes, EMPTY } from "../base/bytes.ts";
@@ -43,10 +43,10 @@ export interface Stage {
 export type Check = (request: Request) => EtcdError | Wait | undefined;
 
 /**
- * Takes a retained request, and calls `resume` once, possibly before it returns. It may return a function that withdraws
- * the request instead, which is called if the client leaves first.
+ * Takes a retained request, and calls `resume` once, possibly before it returns. A stage that keeps the request in a
+ * queue listens to the cancellation of its call, and then need not call `resume`.
  */
-export type Wait = (request: Request, resume: Resume) => (() => void) | undefined;
+export type Wait = (request: Request, resume: Resume) => void;
 export type Resume = (request: Request, refusal?: EtcdError) => void;
 
 export type PipelineParts = {
@@ -109,24 +109,14 @@ export class Pipeline {
       while (verdict === undefined && request.stage < checks.length)
         verdict = checks[request.stage++]?.(request);
       if (verdict === undefined) handle(request);
-      else if (typeof verdict === "function") this.#wait(request, verdict);
+      else if (typeof verdict === "function") verdict(request.retain(), this.#resume);
       else refuse(request, verdict);
     } catch (error) {
       this.#recover(request, error);
     }
   }
 
-  #wait(request: Request, wait: Wait): void {
-    const { stage } = request;
-    request.isWaiting = true;
-    const withdraw = wait(request.retain(), this.#resume);
-    // If the request was resumed at once, a later stage or the handler may already listen for its cancellation.
-    if (request.isWaiting && request.stage === stage) request.call.onCancel = withdraw;
-  }
-
   readonly #resume: Resume = (request, refusal) => {
-    if (request.isWaiting) request.call.onCancel = undefined;
-    request.isWaiting = false;
     if (request.call.done) return;
     if (refusal === undefined) this.#run(request as Request<Route>);
     else refuse(request as Request<Route>, refusal);

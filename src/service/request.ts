@@ -32,9 +32,8 @@ export class Request<Route extends Rpc = Rpc> {
   readonly arrived: number;
   /** The length of the message in bytes. */
   readonly size: number;
-  /** The index of the next stage. Only the pipeline changes this field and the next. */
+  /** The index of the next stage. Only the pipeline changes this field. */
   stage = 0;
-  isWaiting = false;
   trace: DecodeListener | undefined = undefined;
   /** The bytes stay valid while this is set, because a request that is refused undecoded must be described too. */
   audit: DecodeListener | undefined = undefined;

@@ -209,7 +209,7 @@ class SnapshotStream {
       },
     });
     call.onDrain = () => this.resume();
-    call.onCancel = () => this.#end();
+    call.cancellation.listen(() => this.#end());
   }
 
   /**
@@ -219,10 +219,6 @@ class SnapshotStream {
   #step(): void {
     this.#waiting = false;
     if (this.#ended || this.#call.bufferedBytes > BUFFERED_BYTES_MAX) return;
-    if (this.#call.done) {
-      this.#end();
-      return;
-    }
     try {
       if (!this.#planned) this.#plan();
       else if (this.#unsent !== undefined) this.#send(this.#unsent);

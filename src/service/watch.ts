@@ -12,7 +12,7 @@ import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { WatchPacer } from "../member/watch/watch-pacer.ts";
-import type { BidiMethod, RequestStream, ServerCall } from "../ports/call.ts";
+import { type BidiMethod, cancelCall, type RequestStream, type ServerCall } from "../ports/call.ts";
 import type { Timer } from "../ports/clock.ts";
 import { DecodeError, messageDecodeError } from "../wire/decode-error.ts";
 import {
@@ -112,9 +112,9 @@ class WatchStream implements RequestStream, WatchSink {
     this.#headers = headers;
     this.#call = call;
     this.#requests = new WatchRequests(replica, call, (bytes, revision) => this.#timed(bytes, revision));
-    call.onCancel = () => this.#close();
     call.onDrain = () => watchPacer.wake();
     replica.counters.watchStreams++;
+    call.cancellation.listen(() => this.#close());
   }
 
   get full(): boolean {
@@ -145,8 +145,7 @@ class WatchStream implements RequestStream, WatchSink {
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.#replica.counters.watchReceiveFailures++;
-      this.#close();
-      this.#call.fail(messageDecodeError(error));
+      cancelCall(this.#call, messageDecodeError(error));
     }
   }
 

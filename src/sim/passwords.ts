@@ -6,10 +6,8 @@ const hashOf = (password: string): string => `hash of ${password}`;
 export const simPasswords: Passwords = {
   hash(password, _cost, done) {
     void Promise.resolve().then(() => done(hashOf(password)));
-    return () => {};
   },
   matches(password, hash, _host, done) {
     void Promise.resolve().then(() => done(hash === hashOf(password)));
-    return () => {};
   },
 };

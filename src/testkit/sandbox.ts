@@ -67,11 +67,9 @@ export class Sandbox {
 
   /** Wraps `passwords` so that simulated time waits for hashing to complete. */
   passwords(passwords: Passwords): Passwords {
-    const wait = <T>(begin: (done: (result: T) => void) => void, done: (result: T) => void) => {
+    // The cancellation is left out, because simulated time would wait forever for a withdrawn hash.
+    const wait = <T>(begin: (done: (result: T) => void) => void, done: (result: T) => void): void =>
       void this.#run(() => new Promise<T>(begin)).then(done);
-      // Simulated time would wait forever for a withdrawn hash.
-      return () => {};
-    };
     return {
       hash: (password, cost, done) => wait((ended) => passwords.hash(password, cost, ended), done),
       matches: (password, hash, host, done) =>

@@ -2,6 +2,7 @@
 // waits beside a list, and the waits for announced entries on a manual clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
 import { assertLinear } from "../../base/testing/linear-work.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
@@ -58,8 +59,9 @@ test("a withdrawn wait is never called, and the others still are", () => {
   const ended: number[] = [];
   for (let index = 1; index <= 9; index++) {
     const end = (): void => void ended.push(index);
-    const withdraw = waits.add(index, index, { ready: end, failed: end });
-    if (index % 3 !== 0) withdraw();
+    const cancellation = new Cancellation();
+    waits.add(index, index, { ready: end, failed: end }, cancellation);
+    if (index % 3 !== 0) cancellation.cancel(errors.canceled);
   }
   waits.expire(3);
   if (waits.reached(9)) waits.release();

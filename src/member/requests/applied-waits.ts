@@ -1,9 +1,10 @@
 // Tracks callers that wait until an entry is applied locally, so that their response includes everything committed
 // before their request. Each wait has a deadline.
+import type { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { Heap } from "../../base/heap.ts";
 
-/** Exactly one of these methods is called, once, unless the wait is withdrawn. */
+/** Exactly one of these methods is called, once, unless the wait is canceled. */
 export interface ReadWaiter {
   ready(): void;
   failed(error: EtcdError): void;
@@ -36,13 +37,13 @@ export class AppliedWaits {
     return this.#index;
   }
 
-  /** Returns a function that withdraws the wait. */
-  add(index: number, deadline: number, waiter: ReadWaiter): () => void {
+  /** The listener stays until the call ends, so a stream may pass its `cancellation` only once. */
+  add(index: number, deadline: number, waiter: ReadWaiter, cancellation?: Cancellation): void {
     const wait = { index, sequence: this.#sequence++, deadline, waiter };
     this.#waits.add(wait);
     this.#byIndex.push(wait);
     this.#nextIndex = Math.min(this.#nextIndex, index);
-    return () => void this.#waits.delete(wait);
+    cancellation?.listen(() => this.#waits.delete(wait));
   }
 
   /** Records an applied entry. If it returns true, call `release` before the next entry is applied. */

@@ -133,9 +133,9 @@ export class Callers {
 
   /**
    * Calls back when a signed token is verified, or when this member has applied the entry that granted a token. Many
-   * calls may wait for one token, so they continue in slices. Returns a function that withdraws the wait, if it can be.
+   * calls may wait for one token, so they continue in slices.
    */
-  whenKnown(call: ServerCall, timeoutMillis: number, then: () => void): (() => void) | undefined {
+  whenKnown(call: ServerCall, timeoutMillis: number, then: () => void): void {
     const { appliedWaits, clock, timeBudget } = this.#replica;
     const token = tokenOf(call) ?? "";
     const resume = (identify: () => Caller): void => {
@@ -150,11 +150,11 @@ export class Callers {
     };
     if (this.#signed !== undefined) {
       this.#signed.verify(token, (caller) => resume(() => this.#checked(caller, token)));
-      return undefined;
+      return;
     }
     const waited = (): void => resume(() => this.#identify(call));
     const deadline = Math.min(call.deadline, clock.now() + timeoutMillis);
-    return appliedWaits.add(tokenIndex(token) ?? 0, deadline, { ready: waited, failed: waited });
+    appliedWaits.add(tokenIndex(token) ?? 0, deadline, { ready: waited, failed: waited }, call.cancellation);
   }
 
   /** Identifies the caller of a request that another member forwards. `done` is called once, possibly immediately. */

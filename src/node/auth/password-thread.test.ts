@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { getPriority } from "node:os";
 import { test } from "node:test";
+import { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { passwordThread } from "./password-thread.ts";
 
@@ -115,7 +116,11 @@ test("an idle thread exits, and only an unknown password starts another", async 
 test("a login leaves the queue when its last caller has gone", async () => {
   const fresh = passwordThread();
   const [password, hashed] = OF_GO[0]!;
-  const abandon = (guess: string): void => fresh.matches(guess, hashed, "10.0.0.1", () => assert.fail())();
+  const abandon = (guess: string): void => {
+    const cancellation = new Cancellation();
+    fresh.matches(guess, hashed, "10.0.0.1", () => assert.fail(), cancellation);
+    cancellation.cancel(errors.canceled);
+  };
   for (let i = 0; i < 2000; i++) abandon(`guess ${i}`);
   abandon(password);
   const patient = matches(password, hashed, fresh);

@@ -1,8 +1,9 @@
 // Implements the Passwords port. One thread computes all hashes sequentially, so that a flood of logins has little
 // effect on other requests. A password that has matched once is cached until it changes.
+
 import { createHmac, randomBytes } from "node:crypto";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
-import type { Passwords, Withdraw } from "../../ports/credentials.ts";
+import type { Passwords } from "../../ports/credentials.ts";
 import { startThread, type Thread, type ThreadProgram, threadProgram } from "../process/thread.ts";
 import type { PasswordJob, PasswordResult } from "./password-worker.ts";
 
@@ -37,20 +38,23 @@ export function passwordThread(
     return { callers, dequeue };
   };
   return {
-    hash: (password, cost, done) => thread.run(NO_HOST, { password, cost }, done as Done),
-    matches(password, hash, host, done): Withdraw {
+    hash(password, cost, done, cancellation): void {
+      const dequeue = thread.run(NO_HOST, { password, cost }, done as Done);
+      cancellation?.listen(dequeue);
+    },
+    matches(password, hash, host, done, cancellation): void {
       const digest = recognized.digest(password, hash);
       if (recognized.has(digest)) {
         queueMicrotask(() => done(true));
-        return () => {};
+        return;
       }
       const check = checks.get(digest) ?? begin(digest, host, { password, hash });
       checks.set(digest, check);
       check.callers.add(done as Done);
-      return () => {
+      cancellation?.listen(() => {
         check.callers.delete(done as Done);
         if (check.callers.size === 0 && check.dequeue()) checks.delete(digest);
-      };
+      });
     },
   };
 }

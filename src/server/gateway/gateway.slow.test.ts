@@ -128,10 +128,10 @@ test("a call is canceled by its timeout, and when its client disconnects", async
     wake = resolve;
   });
   handle = (call) => {
-    call.onCancel = (reason) => {
+    call.cancellation.listen((reason) => {
       reasons.push(reason);
       if (reasons.length === 2) wake();
-    };
+    });
     if (reasons.length === 1) client.destroy();
   };
   const late = await post("/v3/kv/range", { "grpc-timeout": "20m" });
@@ -249,7 +249,7 @@ for (const protocol of ["HTTP", "WebSockets"])
     const event = eventOf(30_000);
     let canceled = 0;
     for (const call of calls) {
-      call.onCancel = () => canceled++;
+      call.cancellation.listen(() => canceled++);
       for (let i = 0; i < 35; i++) call.send(event);
     }
     const unread = calls.reduce((sum, call) => sum + call.bufferedBytes, 0);

@@ -1,6 +1,5 @@
 // One gRPC call on one HTTP/2 stream: parses request messages, calls the method, and sends its responses. This is the
 // server's hot path: it creates no closures, promises or timers per call, and always initializes all fields.
-
 import { gunzipSync } from "node:zlib";
 import { Cancellation } from "../../base/cancellation.ts";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
@@ -89,7 +88,6 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   caller: Caller | undefined = undefined;
   observer: CallObserver | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
-  onCancel: ((reason: EtcdError) => void) | undefined = undefined;
 
   #cancellation: Cancellation | undefined = undefined;
   /** True if the method has completed the call, with `#status` or OK. */
@@ -397,11 +395,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     if (this.#finished) return;
     if (error.code === Code.ResourceExhausted)
       this.connection.report(error === TOO_MANY_REQUESTS ? "request-memory" : "message-size");
-    const cancel = this.#requests !== undefined || this.#dispatched ? this.onCancel : undefined;
     this.connection.sender.discard(this.#stream);
     this.fail(error);
     this.done = true;
-    cancel?.(CANCELED);
     this.#cancellation?.cancel(CANCELED);
   }
 
@@ -561,9 +557,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   }
 
   #stop(reason: EtcdError): void {
-    const cancel = this.#ended ? undefined : this.onCancel;
     this.#finish(this.#ended ? this.#status : reason);
-    cancel?.(reason);
     this.#cancellation?.cancel(reason);
   }
 

@@ -365,7 +365,7 @@ test("a deadline fires on time, with its status, and only once", () => {
     open(1, "/t.T/Hold", [["grpc-timeout", "9000m"]]),
     frame(FrameType.Data, 1, 1, message(Buffer.alloc(0))),
   );
-  session.calls[0]!.onCancel = (reason) => canceled.push(reason.message);
+  session.calls[0]!.cancellation.listen((reason) => canceled.push(reason.message));
   session.clock.advance(8990);
   assert.deepEqual(canceled, []);
   session.clock.advance(40);
@@ -602,9 +602,9 @@ test("a running call is cancelled when its connection is lost", () => {
   const session = new PeerSession().greet();
   session.send(open(1, "/t.T/Hold"), frame(FrameType.Data, 1, 1, message(Buffer.alloc(0))));
   let told = "";
-  session.calls[0]!.onCancel = (reason) => {
+  session.calls[0]!.cancellation.listen((reason) => {
     told = reason.message;
-  };
+  });
   session.socket.emit("close");
   assert.equal(told, "context canceled");
   assert.equal(session.calls[0]!.done, true);
@@ -697,10 +697,10 @@ test("the calls of a closed connection are canceled over several turns", () => {
   peer.exchange(...Array.from({ length: 1000 }, (_, i) => call(2 * i + 1, "/t.T/Hold", Buffer.alloc(0))));
   let canceled = 0;
   for (const held of peer.calls)
-    held.onCancel = () => {
+    held.cancellation.listen(() => {
       canceled++;
       peer.clock.time += INPUT_MILLIS / 100;
-    };
+    });
   peer.socket.emit("close");
   assert(canceled > 0 && canceled < 1000, `${canceled} calls were canceled in the first turn`);
   peer.clock.settle();

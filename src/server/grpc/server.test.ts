@@ -44,10 +44,10 @@ const methods = new Map<string, Method>([
     "/t.T/Never",
     unary((call) => {
       lastCall = call;
-      call.onCancel = (reason) => {
+      call.cancellation.listen((reason) => {
         cancelReason = reason.message;
         onCanceled();
-      };
+      });
     }),
   ],
   [

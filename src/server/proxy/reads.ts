@@ -78,12 +78,12 @@ export class Reads {
 
   #join(running: Running, call: ServerCall): void {
     running.calls.add(call);
-    call.onCancel = () => {
+    call.cancellation.listen((reason) => {
       running.calls.delete(call);
       if (running.calls.size > 0) return;
       this.#close(running);
-      running.abort.abort();
-    };
+      running.abort.abort(reason);
+    });
   }
 
   /** Stops sharing a running read. Later identical reads are sent to the cluster again. */

@@ -67,7 +67,7 @@ export class Upstream {
    */
   settings(call: ServerCall, path: string): CallSettings {
     const abort = new AbortController();
-    call.onCancel = () => abort.abort();
+    call.cancellation.listen((reason) => abort.abort(reason));
     const deadline = systemClock.now() + call.deadline - this.#options.now();
     return this.detached(path, clientMetadata(call), abort.signal, deadline);
   }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY } from "../../base/bytes.ts";
+import { Cancellation } from "../../base/cancellation.ts";
 import type { ServerCall } from "../../ports/call.ts";
 import {
   createWatchCreateRequest,
@@ -21,7 +22,12 @@ function setUp() {
   const reported: number[] = [];
   const sources: WatchSource[] = [];
   const send = (bytes: Uint8Array) => reported.push(decodeWatchResponse(bytes).header!.revision);
-  const call = { keep: () => true, send, sendShared: () => {} } as unknown as ServerCall;
+  const call = {
+    cancellation: new Cancellation(),
+    keep: () => true,
+    send,
+    sendShared: () => {},
+  } as unknown as ServerCall;
   const create = (watch: Watch): void => {
     watch.source = { begin: () => {}, leave: () => {}, requestProgress: () => {} };
     sources.push(watch.source);

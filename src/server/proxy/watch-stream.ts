@@ -3,7 +3,7 @@
 // and later resume from the cluster's history.
 import { IdMap } from "../../base/client-maps.ts";
 import { errors } from "../../base/errors.ts";
-import type { RequestStream, ServerCall } from "../../ports/call.ts";
+import { cancelCall, type RequestStream, type ServerCall } from "../../ports/call.ts";
 import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
 import {
   createWatchResponse,
@@ -51,7 +51,7 @@ export class WatchStream implements RequestStream, WatchClient {
   constructor(call: ServerCall, shared: WatchSources) {
     this.call = call;
     this.#shared = shared;
-    call.onCancel = () => this.#close();
+    call.cancellation.listen(() => this.#close());
     call.onDrain = () => this.#resume();
   }
 
@@ -67,8 +67,7 @@ export class WatchStream implements RequestStream, WatchClient {
       else if (requestUnion?.case === "progressRequest") this.#progressRequested();
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.#close();
-      this.call.fail(messageDecodeError(error));
+      cancelCall(this.call, messageDecodeError(error));
     }
   }
 
@@ -171,8 +170,7 @@ export class WatchStream implements RequestStream, WatchClient {
   }
 
   fail(error: Parameters<ServerCall["fail"]>[0]): void {
-    this.#close();
-    this.call.fail(error);
+    cancelCall(this.call, error);
   }
 
   #resume(): void {

@@ -29,16 +29,16 @@ function setup() {
     applyContext: { access },
   });
   const gate = identifying(new Callers({ replica, digest: nodeDigest(), signedTokens: undefined }));
-  const send = (): { call: LocalCall; withdraw: (() => void) | undefined } => {
+  const send = (): LocalCall => {
     const call = new LocalCall({ metadata: { token: "abcdefghijklmnop.4" } });
     const request = requestOf(EMPTY, call);
     const wait = gate.checkFor(request.rpc)!(request);
     assert.ok(typeof wait === "function");
-    const withdraw = wait(request, () => {
+    wait(request, () => {
       counts.resumed++;
       clock.time++;
     });
-    return { call, withdraw };
+    return call;
   };
   const apply = (): void => {
     if (appliedWaits.reached(5)) appliedWaits.release();
@@ -60,9 +60,9 @@ test("an old request waits a whole timeout for the entry of its token", () => {
 test("the calls of one token continue in slices, without those that have ended", () => {
   const { clock, counts, send, apply } = setup();
   const [withdrawn, canceled] = Array.from({ length: 100 }, send);
-  withdrawn!.withdraw!();
+  withdrawn!.cancel();
   apply();
-  canceled!.call.cancel();
+  canceled!.cancel();
   clock.turn();
   assert.equal(counts.resumed, 4);
   clock.settle();

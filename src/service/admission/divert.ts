@@ -5,12 +5,11 @@ import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { CANNOT_KEEP_UP, type EtcdError, errors, isSentAway, NO_CONNECTION } from "../../base/errors.ts";
 import { unhealthy } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
-import type { ServerCall } from "../../ports/call.ts";
+import { cancelCall, type ServerCall } from "../../ports/call.ts";
 import { decodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { traitsOf } from "../../wire/rpcs.ts";
 import type { Check, Stage } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
-import { cancel } from "./gate.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -18,23 +17,20 @@ const RANGE = "/etcdserverpb.KV/Range";
 const AUTH_STATUS = "/etcdserverpb.Auth/AuthStatus";
 const HEALTH_KEY = utf8ToBytes("health");
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
-/** Streams that have ended are forgotten this often. */
-const SWEEP_MILLIS = 10_000;
 
-type Served = Pick<Replica, "conditions" | "clock" | "stopped">;
+type Served = Pick<Replica, "conditions">;
 
 export class Divert implements Stage {
   readonly #replica: Served;
   /** The running streams, with their paths. */
   readonly #streams = new Map<ServerCall, string>();
-  #isSweepDue = false;
 
   constructor(replica: Served) {
     this.#replica = replica;
     replica.conditions.changed.add(() => {
       for (const [call, path] of this.#streams) {
         const refusal = this.#streamRefusal(path);
-        if (refusal !== undefined && !call.done) cancel(call, refusal);
+        if (refusal !== undefined) cancelCall(call, refusal);
       }
     });
   }
@@ -63,18 +59,8 @@ export class Divert implements Stage {
 
   #track(call: ServerCall, path: string): undefined {
     this.#streams.set(call, path);
-    this.#scheduleSweep();
+    call.cancellation.listen(() => this.#streams.delete(call));
     return undefined;
-  }
-
-  #scheduleSweep(): void {
-    if (this.#isSweepDue) return;
-    this.#isSweepDue = true;
-    this.#replica.clock.after(SWEEP_MILLIS, () => {
-      this.#isSweepDue = false;
-      for (const call of this.#streams.keys()) if (call.done) this.#streams.delete(call);
-      if (this.#streams.size > 0 && !this.#replica.stopped) this.#scheduleSweep();
-    });
   }
 }
 

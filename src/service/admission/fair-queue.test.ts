@@ -167,7 +167,7 @@ test("waiting messages are limited in bytes, which are released when they are ca
     send("e", 1);
     while (clock.turn());
     assert.deepEqual(ran, ["a", "c", "e"]);
-    assert.equal(served.onCancel, undefined);
+    served.cancel();
   }
 });
 

@@ -43,6 +43,7 @@ type Waiting = {
   readonly request: Request;
   readonly resume: Resume;
   readonly flow: Flow;
+  readonly withdraw: () => void;
   older: Waiting | undefined;
   newer: Waiting | undefined;
 };
@@ -130,13 +131,7 @@ export class FairQueue implements Stage {
 
   /** Queues a read that has left the pipeline, and calls `resume` once, unless its call is canceled first. */
   addRead(request: Request, flow: string, resume: Resume): void {
-    const { call } = request;
-    const resumed: Resume = (_, refusal) => {
-      call.onCancel = undefined;
-      resume(request, refusal);
-    };
-    const withdraw = this.#wait(request, resumed, this.#flowFor(request, flow, false));
-    if (!call.done) call.onCancel = withdraw;
+    this.#wait(request, resume, this.#flowFor(request, flow, false));
   }
 
   #shareFor(client: string, writes: boolean, leases: boolean): Share {
@@ -176,19 +171,20 @@ export class FairQueue implements Stage {
     return flow;
   }
 
-  #wait(request: Request, resume: Resume, flow: Flow): () => void {
+  #wait(request: Request, resume: Resume, flow: Flow): void {
     // The queue's limit counts only the bytes of a request.
     request.dropDecoded();
     const older = flow.newest;
-    const waiting: Waiting = { request, resume, flow, older, newer: undefined };
+    const withdraw = (): void => this.#remove(waiting);
+    const waiting: Waiting = { request, resume, flow, withdraw, older, newer: undefined };
     if (older === undefined) flow.oldest = waiting;
     else older.newer = waiting;
     flow.newest = waiting;
     flow.arrived++;
     this.#count(flow, CALL_BYTES + request.size);
+    request.call.cancellation.listen(withdraw);
     while (this.#bytes > this.#options.bytesMax) this.#shed(longest(longest(this.#shares).flows).newest!);
     this.#schedule();
-    return () => this.#remove(waiting);
   }
 
   #count(flow: Flow, bytes: number): void {
@@ -197,7 +193,8 @@ export class FairQueue implements Stage {
     this.#bytes += bytes;
   }
 
-  #remove({ request, flow, older, newer }: Waiting): void {
+  #remove({ request, flow, withdraw, older, newer }: Waiting): void {
+    request.call.cancellation.unlisten(withdraw);
     if (older === undefined) flow.oldest = newer;
     else older.newer = newer;
     if (newer === undefined) flow.newest = older;

@@ -94,9 +94,9 @@ test("a running stream that requires a leader is cancelled after three checks wi
   const wanting = stream(WATCH, { hasleader: "true" });
   const content = stream(WATCH);
   let told: EtcdError | undefined;
-  wanting.onCancel = (reason) => {
+  wanting.cancellation.listen((reason) => {
     told = reason;
-  };
+  });
   member.engine.leader = 0n;
   tick();
   tick();

@@ -3,7 +3,7 @@
 // member with a leader this costs a few comparisons per call. Metadata is read only when a stream opens or while there
 // is no leader.
 import { type EtcdError, errors } from "../../base/errors.ts";
-import type { ServerCall } from "../../ports/call.ts";
+import { cancelCall, type ServerCall } from "../../ports/call.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { decodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
@@ -115,18 +115,10 @@ export class Gate implements Stage {
       const { done, value: call } = streams.next();
       if (done === true) return;
       this.#streams.delete(call);
-      if (!call.done) cancel(call, errors.noLeader);
+      if (!call.done) cancelCall(call, errors.noLeader);
     }
     this.#member.clock.after(0, () => this.#cancelStreams(streams));
   }
-}
-
-/** Cancels the call, and notifies both the client and the method. */
-export function cancel(call: ServerCall, reason: EtcdError): void {
-  const onCancel = call.onCancel;
-  call.onCancel = undefined;
-  call.fail(reason);
-  onCancel?.(reason);
 }
 
 export function wantsLeader(call: ServerCall): boolean {

@@ -44,7 +44,6 @@ export function settling(
       () => resume(request),
       (error) => resume(request, error),
     );
-    return undefined;
   };
   const check: Check = (request) => {
     if (!replica.conditions.has("starting")) return undefined;
@@ -61,7 +60,7 @@ export function settling(
     if (rpc.path === SNAPSHOT) return undefined;
     return wantsLeader(call) ? errors.noLeader : wait;
   };
-  const catchUp: Wait = (request, resume) => void afterAnnounced(replica, () => resume(request));
+  const catchUp: Wait = (request, resume) => afterAnnounced(replica, () => resume(request));
   const checkAnnounced: Check = (request) =>
     trailsAnnounced(replica) && usesLocalState(request, replica.store.currentRevision) ? catchUp : undefined;
   const both: Check = (request) => check(request) ?? checkAnnounced(request);

@@ -11,26 +11,22 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../../wire/generated/etcdserverpb.ts";
-import { LocalCall } from "../local-call.ts";
+import { LocalCall, type LocalCallOptions } from "../local-call.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
 
 export class InnerCalls {
   readonly #methods: MethodTable;
   readonly #call: ServerCall;
-  readonly #watches = new Set<InnerWatch>();
-  readonly #running = new Set<LocalCall>();
-  /** The reason why the client has stopped waiting, if it has. */
-  canceled: EtcdError | undefined;
 
   constructor(methods: MethodTable, call: ServerCall) {
     this.#methods = methods;
     this.#call = call;
-    call.onCancel = (reason) => {
-      this.canceled = reason;
-      for (const watch of this.#watches) watch.close();
-      for (const local of this.#running) local.cancel();
-    };
+  }
+
+  /** The reason why the client has stopped waiting, if it has. */
+  get canceled(): EtcdError | undefined {
+    return this.#call.cancellation.reason;
   }
 
   /** Resolves to the response. If the client disconnects, the call is canceled, but a write may still be applied. */
@@ -40,10 +36,7 @@ export class InnerCalls {
     decode: (bytes: Uint8Array) => Response,
   ): Promise<Response | EtcdError> {
     if (this.canceled !== undefined) return this.canceled;
-    const local = new LocalCall({ onBehalfOf: this.#call });
-    this.#running.add(local);
-    const response = await this.#run(local, path, message);
-    this.#running.delete(local);
+    const response = await this.#run(innerCall(this.#call), path, message);
     return this.canceled ?? (isEtcdError(response) ? response : decode(response));
   }
 
@@ -71,32 +64,31 @@ export class InnerCalls {
 
   /** The caller must close the watch after use. It is also closed when the client disconnects. */
   watch(request: Partial<WatchCreateRequest>): InnerWatch {
-    const watch = new InnerWatch(this.#methods, this.#call, request, () => this.#watches.delete(watch));
-    this.#watches.add(watch);
-    if (this.canceled !== undefined) watch.close();
-    return watch;
+    return new InnerWatch(this.#methods, this.#call, request);
   }
+}
+
+/** Returns a call that is canceled together with the client's. */
+function innerCall(outer: ServerCall, options?: LocalCallOptions): LocalCall {
+  const local = new LocalCall({ ...options, onBehalfOf: outer });
+  const cancel = (): void => local.cancel();
+  outer.cancellation.listen(cancel);
+  local.cancellation.listen(() => outer.cancellation.unlisten(cancel));
+  return local;
 }
 
 /** One watcher on a stream of its own. It reads only as fast as `next` is called. */
 export class InnerWatch {
   readonly #local: LocalCall;
-  readonly #closed: () => void;
   readonly #responses: Uint8Array[] = [];
   #parts: Uint8Array[] = [];
   #wake: () => void = () => {};
 
-  constructor(
-    methods: MethodTable,
-    call: ServerCall,
-    request: Partial<WatchCreateRequest>,
-    closed: () => void,
-  ) {
-    this.#closed = closed;
-    this.#local = new LocalCall({ onBehalfOf: call, onPart: (part, last) => this.#received(part, last) });
+  constructor(methods: MethodTable, call: ServerCall, request: Partial<WatchCreateRequest>) {
+    this.#local = innerCall(call, { onPart: (part, last) => this.#received(part, last) });
     void this.#local.ended.then(() => this.#wake());
     const method = methods.get(WATCH)!;
-    if (method.kind !== "bidi") return;
+    if (method.kind !== "bidi" || this.#local.done) return;
     const value = { ...createWatchCreateRequest(), ...request };
     method.open(this.#local).message(encodeWatchRequest({ requestUnion: { case: "createRequest", value } }));
   }
@@ -114,7 +106,6 @@ export class InnerWatch {
 
   close(): void {
     this.#local.cancel();
-    this.#closed();
   }
 
   async #nextBytes(): Promise<Uint8Array | undefined> {
