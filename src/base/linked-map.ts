@@ -1,27 +1,23 @@
 // A map in the order of insertion that finds its first entry in constant time. V8's Map and Set first skip the slots of all
 // deleted entries, so using one as a queue takes quadratic time. As with a Map, an iteration visits the entries that are
 // added meanwhile, and skips those that are deleted.
+import { type Linked, LinkedList } from "./linked-list.ts";
 
-type Link<K, V> = {
+interface Link<K, V> extends Linked<Link<K, V>> {
   readonly key: K;
   readonly value: V;
-  /** A deleted link keeps this field, so that an iteration finds its way back into the list. */
-  older: Link<K, V> | undefined;
-  newer: Link<K, V> | undefined;
-  isDeleted: boolean;
-};
+}
 
 export class LinkedMap<K, V> {
   readonly #links = new Map<K, Link<K, V>>();
-  #oldest: Link<K, V> | undefined = undefined;
-  #newest: Link<K, V> | undefined = undefined;
+  readonly #list = new LinkedList<Link<K, V>>();
 
   get size(): number {
     return this.#links.size;
   }
 
   get first(): { readonly key: K; readonly value: V } | undefined {
-    return this.#oldest;
+    return this.#list.first;
   }
 
   has(key: K): boolean {
@@ -35,11 +31,8 @@ export class LinkedMap<K, V> {
   /** Makes this the last entry, also if the key is already present. */
   append(key: K, value: V): void {
     this.delete(key);
-    const older = this.#newest;
-    const link: Link<K, V> = { key, value, older, newer: undefined, isDeleted: false };
-    if (older === undefined) this.#oldest = link;
-    else older.newer = link;
-    this.#newest = link;
+    const link: Link<K, V> = { key, value, older: undefined, newer: undefined, isRemoved: false };
+    this.#list.push(link);
     this.#links.set(key, link);
   }
 
@@ -47,23 +40,12 @@ export class LinkedMap<K, V> {
     const link = this.#links.get(key);
     if (link === undefined) return false;
     this.#links.delete(key);
-    const { older, newer } = link;
-    if (older === undefined) this.#oldest = newer;
-    else older.newer = newer;
-    if (newer === undefined) this.#newest = older;
-    else newer.older = older;
-    link.newer = undefined;
-    link.isDeleted = true;
+    this.#list.remove(link);
     return true;
   }
 
   /** Iterates over the keys. */
   *[Symbol.iterator](): Generator<K, void, undefined> {
-    let link = this.#oldest;
-    while (link !== undefined) {
-      yield link.key;
-      while (link?.isDeleted === true) link = link.older;
-      link = link === undefined ? this.#oldest : link.newer;
-    }
+    for (let link = this.#list.first; link !== undefined; link = this.#list.after(link)) yield link.key;
   }
 }

@@ -4,19 +4,7 @@
 import { Fifo } from "../base/fifo.ts";
 import type { Clock } from "./clock.ts";
 
-export type JobKind =
-  | "resumed"
-  | "calculation"
-  | "pastEvents"
-  | "intake"
-  | "transfer"
-  | "backup"
-  | "storage"
-  | "prefixes"
-  | "compaction"
-  | "lateCompaction"
-  | "urgentCompaction";
-
+/** The row of a long job. */
 type Allowance = {
   /** Once the jobs of the kind have worked for this long, no further step begins before their next slice. */
   readonly sliceMillis: number;
@@ -27,7 +15,11 @@ type Allowance = {
   readonly pause: number;
 };
 
-export const ALLOWANCES: Readonly<Record<JobKind, Allowance>> = {
+/** The row of a queue, which continues in every turn. Its slice is a time or a number of items. */
+type Slice = { readonly sliceMillis: number } | { readonly sliceItems: number; readonly sliceBytes?: number };
+
+/** The only table of slices. */
+export const ALLOWANCES = {
   /** Requests whose wait has ended together with that of many others, such as the users of one token. */
   resumed: { sliceMillis: 4, pause: 0 },
   /** Long reads, large transactions and hashes. */
@@ -52,7 +44,16 @@ export const ALLOWANCES: Readonly<Record<JobKind, Allowance>> = {
    * faster than the clients were, would need more memory than the member had before.
    */
   urgentCompaction: { sliceMillis: 20, pause: 0 },
-};
+  /** A little longer than a turn of the fair queue, so that reads which need more time reach that queue, and share it. */
+  linearizableReads: { sliceMillis: 10 },
+  /** Reads that have waited for a repair. Each may take a few milliseconds. */
+  damagedReads: { sliceItems: 16 },
+} as const satisfies Record<string, Allowance | Slice>;
+
+export type QueueKind = keyof typeof ALLOWANCES;
+export type JobKind = {
+  [Kind in QueueKind]: (typeof ALLOWANCES)[Kind] extends Allowance ? Kind : never;
+}[QueueKind];
 
 /** A turn in which requests took less than this counts as idle. */
 const IDLE_TURN_MILLIS = 0.05;
@@ -79,7 +80,9 @@ export class TimeBudget {
 
   constructor(clock: Pick<Clock, "now" | "endOfTurn">) {
     this.#clock = clock;
-    for (const [kind, { sliceMillis, pause }] of Object.entries(ALLOWANCES))
+    for (const [kind, row] of Object.entries(ALLOWANCES)) {
+      if (!("pause" in row)) continue;
+      const { sliceMillis, pause } = row;
       this.#accounts.set(kind, {
         sliceMillis,
         pause,
@@ -87,6 +90,7 @@ export class TimeBudget {
         usedMillis: 0,
         began: clock.now(),
       });
+    }
   }
 
   /** Calls `step` once, in a later slice of its kind. Steps of one kind run in the order of these calls. */
