@@ -295,7 +295,7 @@ for (const outcome of ["ready", "timed out", "refused", "stopped"])
       reads.tick();
     } else reads.releaseAll();
     const first = answers.length;
-    assert.equal(first, 11);
+    assert.equal(first, 10);
     if (outcome === "refused") reads.failAll(errors.corrupt);
     if (outcome === "stopped") reads.stop();
     else

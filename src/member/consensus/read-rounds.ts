@@ -6,22 +6,19 @@
 import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
-import { TurnTime } from "../../base/turn-time.ts";
 import { NONE } from "../../core/raft/message.ts";
 import type { ReadState } from "../../core/raft/read-queue.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import { type QueueClock, WaitQueue } from "../../ports/wait-queue.ts";
 
 /** etcd's readIndexRetryTime. */
 const RETRY_MILLIS = 500;
 /** Reads that may wait at the same time. Further ones fail with etcd's "too many requests". */
 const READERS_MAX = 200_000;
 const CONTEXT_BYTES = 8;
-/** A little longer than a turn of the fair queue, so that reads which need more time reach that queue, and share it fairly. */
-const RELEASE_MILLIS = 10;
 
 export type ReadRoundsOptions = {
-  readonly clock: Pick<Clock, "now" | "endOfTurn" | "lastOfTurn">;
+  readonly clock: QueueClock;
   readonly logger: Logger;
   /** Returns an id that is unique among the members of the cluster. The leader distinguishes requests by these ids. */
   readonly nextId: () => bigint;
@@ -39,60 +36,55 @@ export type ReadRoundsOptions = {
 type Reader = {
   readonly ready: () => void;
   readonly failed: (error: EtcdError) => void;
-  readonly deadline: number;
+  /** Reads are numbered in the order of their arrival. */
+  readonly number: number;
 };
 
 type Round = {
   readonly ids: Set<bigint>;
-  readonly readers: Reader[];
+  /** The number of the last read that began before this round. Its index is valid for all reads up to that one. */
+  readonly last: number;
   /** The leader that was asked; NONE while there is none. */
   leader: MemberId;
   askedAt: number;
 };
-type Confirmed = { readonly index: number; readonly at: number; readonly readers: readonly Reader[] };
-
-/** Reads that wait only for their slice. With an `error`, they fail. */
-type Due = { readonly readers: readonly Reader[]; next: number; error: EtcdError | undefined };
+type Confirmed = { readonly index: number; readonly at: number; readonly last: number };
 
 export class ReadRounds {
   readonly #options: ReadRoundsOptions;
-  /** Reads for the next round, by ascending deadline. */
-  #waiting: Reader[] = [];
+  readonly #readers: WaitQueue<Reader>;
+  #added = 0;
   #round: Round | undefined;
-  /** Reads whose index is known but not applied yet. */
+  /** The rounds whose index is known but not applied yet, oldest first. */
   #confirmed: Confirmed[] = [];
-  readonly #due: Due[] = [];
-  readonly #turn: TurnTime;
-  /** True while due reads are being answered, or wait for a later turn. */
-  #isAnswering = false;
-  /** All waiting reads, in any stage. */
-  #size = 0;
   #term = 0;
   #hasHadLeader = false;
 
   constructor(options: ReadRoundsOptions) {
     this.#options = options;
-    this.#turn = new TurnTime(options.clock, RELEASE_MILLIS);
+    this.#readers = new WaitQueue("linearizableReads", options.clock, {
+      itemsMax: READERS_MAX,
+      ready: (reader) => reader.ready(),
+      failed: (reader, error) => reader.failed(error),
+    });
   }
 
   add(ready: () => void, failed: (error: EtcdError) => void): void {
-    if (this.#size >= READERS_MAX) {
-      this.#options.onLimit?.("pending-reads");
-      failed(errors.tooManyRequests);
-      return;
-    }
-    this.#size++;
-    const deadline = this.#options.clock.now() + this.#options.timeoutMillis;
-    this.#waiting.push({ ready, failed, deadline });
+    const { clock, timeoutMillis, onLimit } = this.#options;
+    const reader = { ready, failed, number: ++this.#added };
+    if (this.#readers.add(reader, clock.now() + timeoutMillis) !== undefined) return;
+    this.#added--;
+    onLimit?.("pending-reads");
+    failed(errors.tooManyRequests);
   }
 
   /** Starts a round for all waiting reads, when none is in progress. */
   begin(leader: MemberId): void {
-    if (this.#waiting.length === 0 || this.#round !== undefined) return;
-    const round = { ids: new Set<bigint>(), readers: this.#waiting, leader, askedAt: 0 };
-    this.#waiting = [];
-    this.#round = round;
-    this.#ask(round);
+    const last = this.#added;
+    if (this.#readers.first === undefined || this.#round !== undefined) return;
+    if (this.#confirmed.at(-1)?.last === last) return;
+    this.#round = { ids: new Set<bigint>(), last, leader, askedAt: 0 };
+    this.#ask(this.#round);
   }
 
   /**
@@ -119,12 +111,9 @@ export class ReadRounds {
   repeatInNewTerm(term: number, committed: number): boolean {
     if (term === this.#term) return false;
     this.#term = term;
-    const doubtful = this.#confirmed.filter(({ index }) => index > committed);
+    const before = this.#confirmed.length;
     this.#confirmed = this.#confirmed.filter(({ index }) => index <= committed);
-    this.#waiting = [...doubtful.flatMap(({ readers }) => readers), ...this.#waiting].sort(
-      (a, b) => a.deadline - b.deadline,
-    );
-    return doubtful.length > 0;
+    return this.#confirmed.length < before;
   }
 
   /** For how long the oldest read with a read index has been waiting for that index to be applied; 0 if there is none. */
@@ -144,40 +133,37 @@ export class ReadRounds {
       return;
     }
     this.#round = undefined;
-    this.#confirmed.push({ index, at: this.#options.clock.now(), readers: round.readers });
+    this.#confirmed.push({ index, at: this.#options.clock.now(), last: round.last });
     this.applied(applied);
   }
 
   /** Called when all entries up to `index` have been applied locally. */
   applied(index: number): void {
     if (this.#confirmed.length === 0) return;
-    const confirmed = this.#confirmed;
-    this.#confirmed = [];
-    for (const each of confirmed) {
-      if (each.index > index) this.#confirmed.push(each);
-      else this.#answer(each.readers);
-    }
+    const count = this.#confirmed.findLastIndex((each) => each.index <= index) + 1;
+    const last = this.#confirmed.splice(0, count).at(-1)?.last ?? 0;
+    this.#readers.release(({ number }) => number <= last);
   }
 
   /** Releases all reads. Used when this member needs no quorum to prove that its state is current. */
   releaseAll(): void {
-    this.#answer(this.#takeAll());
+    this.#endRounds();
+    this.#readers.release();
   }
 
   failAll(error: EtcdError): void {
-    for (const due of this.#due) due.error ??= error;
-    this.#answer(this.#takeAll(), error);
+    this.#endRounds();
+    this.#readers.fail(error);
   }
 
-  /** Fails all reads before it returns, because a member that stops may get no further turn. */
   stop(): void {
-    this.failAll(errors.stopped);
-    while (this.#due.length > 0) this.#answerNext();
+    this.#endRounds();
+    this.#readers.stop();
   }
 
   /** Retries an overdue read index request, and fails reads that are past their deadline. */
   tick(): void {
-    if (this.#size === 0) return;
+    if (this.#readers.size === 0) return;
     const now = this.#options.clock.now();
     this.#expire(now);
     const round = this.#round;
@@ -200,66 +186,22 @@ export class ReadRounds {
   }
 
   #expire(now: number): void {
-    const late: Reader[] = [];
-    const inTime = (readers: readonly Reader[]): Reader[] => {
-      if (readers[0] === undefined || readers[0].deadline > now) return readers as Reader[];
-      for (const reader of readers) if (reader.deadline <= now) late.push(reader);
-      return readers.filter((reader) => reader.deadline > now);
-    };
-    this.#waiting = inTime(this.#waiting);
-    const round = this.#round;
-    if (round !== undefined) {
-      const readers = inTime(round.readers);
-      if (readers.length === 0) this.#options.onSlow();
-      if (readers !== round.readers) this.#round = readers.length === 0 ? undefined : { ...round, readers };
+    if (!this.#readers.expire(now)) return;
+    const oldest = this.#readers.first?.number ?? Number.POSITIVE_INFINITY;
+    this.#confirmed = this.#confirmed.filter(({ last }) => last >= oldest);
+    if (this.#round !== undefined && this.#round.last < oldest) {
+      this.#round = undefined;
+      this.#options.onSlow();
     }
-    this.#confirmed = this.#confirmed
-      .map((each) => ({ ...each, readers: inTime(each.readers) }))
-      .filter(({ readers }) => readers.length > 0);
-    if (late.length === 0) return;
     this.#options.logger.warn(
       "timed out waiting for read index response (local node might have slow network)",
       { timeout: `${this.#options.timeoutMillis / 1000}s` },
     );
-    this.#answer(late, errors.timeout);
   }
 
-  #takeAll(): Reader[] {
-    const readers = this.#confirmed.flatMap((each) => [...each.readers]);
-    for (const reader of this.#round?.readers ?? []) readers.push(reader);
-    for (const reader of this.#waiting) readers.push(reader);
+  #endRounds(): void {
     this.#confirmed = [];
     this.#round = undefined;
-    this.#waiting = [];
-    return readers;
-  }
-
-  #answer(readers: readonly Reader[], error?: EtcdError): void {
-    if (readers.length === 0) return;
-    this.#due.push({ readers, next: 0, error });
-    if (!this.#isAnswering) this.#answerSlice();
-  }
-
-  readonly #answerSlice = (): void => {
-    this.#isAnswering = true;
-    try {
-      while (this.#due.length > 0) {
-        this.#answerNext();
-        if (this.#due.length > 0 && !this.#turn.hasLeft()) break;
-      }
-    } finally {
-      this.#isAnswering = this.#due.length > 0;
-      if (this.#isAnswering) this.#options.clock.endOfTurn(this.#answerSlice);
-    }
-  };
-
-  #answerNext(): void {
-    const due = this.#due[0]!;
-    const reader = due.readers[due.next++]!;
-    if (due.next === due.readers.length) this.#due.shift();
-    this.#size--;
-    if (due.error === undefined) reader.ready();
-    else reader.failed(due.error);
   }
 }
 
