@@ -1,10 +1,11 @@
 // A value is cold if reading it now could make the thread wait for the disk. The read then throws, and has changed
 // nothing. The code that catches the error names the values that it will need next, waits, and repeats its work (decision 380).
 // A cold value is not damaged, so this error must never lead to a repair or reach a client.
+import type { Cancellation } from "./cancellation.ts";
 
 /** The call on whose behalf values are read. Owners take turns, and nothing is read for a call that has ended. */
 export type ColdCall = {
-  readonly done?: boolean;
+  readonly cancellation?: Cancellation;
   readonly peer: { readonly owner: string };
   readonly isUrgent?: boolean;
 };

@@ -240,10 +240,7 @@ export class KvService {
     const { pacedWork, store } = replica;
     const failed = (error: EtcdError): void => this.#refuse(call, error);
     const waiter: PacedWaiter<Admission> = {
-      abandoned: () => {
-        if (store.retired && !call.done) failed(errors.timeout);
-        return call.done || store.retired;
-      },
+      refusal: () => (store.retired ? errors.timeout : undefined),
       done: (admission) => {
         if (admission.kind === "refused") failed(admission.error);
         else if (admission.kind === "write") this.#proposeTxn(request, admission.txn, admission.steps);

@@ -147,7 +147,7 @@ export class LeaseService {
       },
       failed: (error) => call.fail(error),
     };
-    this.#parts.leases.timeToLive(leaseId(id), keys, waiter, () => call.done);
+    this.#parts.leases.timeToLive(leaseId(id), keys, waiter, call.cancellation);
   }
 
   #mayReadKeysOf(call: ServerCall, { keys }: Lease): EtcdError | undefined {
@@ -169,7 +169,6 @@ export class LeaseService {
   leases(call: ServerCall): void {
     if (!this.#isUser(call)) return;
     const waiter: PacedWaiter<Uint8Array | EtcdError> = {
-      abandoned: () => call.done,
       done: (response) => {
         if (!(response instanceof Uint8Array)) return call.fail(response);
         call.send(response);

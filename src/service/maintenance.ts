@@ -30,7 +30,7 @@ import { RequestField } from "../member/requests/request.ts";
 import { BackendHash } from "../member/snapshot/backup.ts";
 import { Defragmenter, type DefragmenterJobs } from "../member/upkeep/defragmenter.ts";
 import { runHash } from "../member/upkeep/hash-run.ts";
-import type { ServerCall } from "../ports/call.ts";
+import { cancelCall, type ServerCall } from "../ports/call.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Histogram } from "../ports/metrics.ts";
 import {
@@ -126,11 +126,7 @@ export class MaintenanceService {
       pacedWork.pace.left = 0;
     }
     longReads.admit(call, () =>
-      pacedWork.run(
-        steps,
-        { abandoned: () => call.done, done: () => {}, failed: (error) => call.fail(error) },
-        { call },
-      ),
+      pacedWork.run(steps, { done: () => {}, failed: (error) => call.fail(error) }, { call }),
     );
   }
 
@@ -300,21 +296,16 @@ export class MaintenanceService {
 
   #runHash(call: ServerCall, job: HashJob, durations: Histogram, reply: (hash: KeyValueHash) => void): void {
     const { longReads, store } = this.#replica;
-    let isAborted = false;
     const untrack = longReads.add({
       store,
       remoteAddress: call.peer.remoteAddress,
       abort: () => {
-        isAborted = true;
         job.cancel();
-        call.fail(READ_ABORTED);
+        cancelCall(call, READ_ABORTED);
       },
     });
     runHash(this.#replica, job, durations, {
-      abandoned: () => {
-        if (call.done) untrack();
-        return call.done || isAborted;
-      },
+      cancellation: call.cancellation,
       done: (hash) => {
         untrack();
         reply(hash);

@@ -435,8 +435,9 @@ class WatchStream implements RequestStream, WatchSink {
     }
     pacedWork.run(
       () => visitAll(pacedWork.pace),
-      { abandoned: () => false, done: (_, busyMillis) => done(busyMillis), failed: () => {} },
-      { call: this.#call },
+      { done: (_, busyMillis) => done(busyMillis), failed: () => {} },
+      // The watchers of a stream that has ended are removed in this way.
+      { call: { peer: this.#call.peer } },
     );
   }
 

@@ -3,6 +3,7 @@
 // undeliverable messages are dropped and reported, as raft expects.
 
 import type { ClusterId, LeaseId, MemberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import type { Signal } from "../../base/signal.ts";
 import type { MemoryUse, ProcessMemory } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
@@ -122,8 +123,8 @@ export interface PeerService {
   renewLeases(ids: readonly LeaseId[]): Promise<number[]>;
   /** POST /leases/internal. */
   leaseTimeToLive(id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive>;
-  /** GET /members/hashkv. Stops when `abandoned` returns true, because hashing blocks compaction. */
-  hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash>;
+  /** GET /members/hashkv. Stops when it is canceled, because hashing blocks compaction. */
+  hashKv(revision: number, cancellation?: Cancellation): Promise<PeerHash>;
   /** GET /downgrade/enabled, after a linearizable read. */
   downgradeEnabled(): Promise<boolean>;
   /** POST /cairn/copies: one result for each wanted item. Rejects if the two members have different histories. */

@@ -2,6 +2,7 @@
 // further members, except for promotions, which the leader decides.
 
 import type { LeaseId, MemberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
@@ -108,8 +109,8 @@ export class MemberPeerService implements PeerService {
     return this.#holder?.holdings(range) ?? Promise.reject(new EtcdFault(errors.notCapable));
   }
 
-  hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash> {
-    return hashByRevision(this.#replica, revision, abandoned);
+  hashKv(revision: number, cancellation?: Cancellation): Promise<PeerHash> {
+    return hashByRevision(this.#replica, revision, cancellation);
   }
 
   /**

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
 import type { Steps } from "../../base/pace.ts";
 import { TimeBudget } from "../../ports/time-budget.ts";
@@ -26,15 +27,14 @@ class Work {
   stepsMade = 0;
 
   /** Starts a calculation with the given number of steps. */
-  begin(name: string, steps: number, options: PacedOptions = {}): { left: boolean } {
-    const caller = { left: false };
+  begin(name: string, steps: number, options: PacedOptions = {}): Cancellation {
+    const cancellation = new Cancellation();
     const waiter = {
-      abandoned: () => caller.left,
       done: () => void this.ended.push(name),
       failed: ({ message }: { message: string }) => void this.ended.push(`${name}: ${message}`),
     };
-    this.paced.run(() => this.#count(name, steps), waiter, options);
-    return caller;
+    this.paced.run(() => this.#count(name, steps), waiter, { ...options, cancellation });
+    return cancellation;
   }
 
   *#count(name: string, steps: number): Steps<void> {
@@ -66,9 +66,9 @@ test("only a few large calculations collect rows at a time, and one whose caller
   const callers = Array.from({ length: 6 }, (_, i) => work.begin(`${i}`, 50_000, { size: 1 << 17 }));
   for (let turn = 0; turn < 12; turn++) work.clock.step();
   assert.deepEqual([...work.begun], ["0", "1", "2", "3"]);
-  callers[2]!.left = true;
+  callers[2]!.cancel(errors.canceled);
   while (work.clock.step());
-  assert.deepEqual(work.ended.sort(), ["0", "1", "3", "4", "5"]);
+  assert.deepEqual(work.ended.sort(), ["0", "1", `2: ${errors.canceled.message}`, "3", "4", "5"]);
 });
 
 test("a stopping member fails all calculations", () => {
@@ -104,23 +104,23 @@ test("a calculation never waits in a lane for one of four times its size, even o
   }
 });
 
-test("a waiting calculation is dropped soon after its caller has left", () => {
+test("a waiting calculation fails as soon as its caller has left", () => {
   const work = new Work();
   work.begin("running", 1e9, { size: 1e9 });
-  let [hasLeft, isReleased] = [false, false];
+  const cancellation = new Cancellation();
+  const ended: unknown[] = [];
   function* pinning(): Steps<void> {
     try {
       yield;
     } finally {
-      isReleased = true;
+      ended.push("released");
     }
   }
   work.paced.run(
     () => pinning(),
-    { abandoned: () => hasLeft, done: () => assert.fail(), failed: () => assert.fail() },
-    { size: 1e9 },
+    { done: () => assert.fail(), failed: (error) => ended.push(error) },
+    { size: 1e9, cancellation },
   );
-  hasLeft = true;
-  work.clock.step();
-  assert.ok(isReleased);
+  cancellation.cancel(errors.canceled);
+  assert.deepEqual(ended, ["released", errors.canceled]);
 });

@@ -1,13 +1,14 @@
 // Runs long calculations for requests in slices. Together they take about a millisecond per turn of the event loop,
 // regardless of the number of clients. A short calculation must never wait for a long one to end (decision 045).
 
+import type { Cancellation } from "../../base/cancellation.ts";
 import type { ColdCall } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { Lanes, type Work } from "../../base/lanes.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { type Sender, SenderTurns } from "../../base/sender-turns.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { TimeBudget } from "../../ports/time-budget.ts";
+import { type QueueClock, type Ticket, WaitQueue } from "../../ports/wait-queue.ts";
 import type { OwnDamage } from "./own-damage.ts";
 import { retryLater } from "./retry-later.ts";
 
@@ -25,20 +26,21 @@ const LANE_SIZE_MIN = 4096;
 const LANE_BUDGET = 1 << 19;
 /** A calculation can wait for one of this many times its size from each other connection of its owner. */
 const LANE_FACTOR = 4;
-/** The number of waiting calculations that are asked in each turn whether their caller has left. */
-const CHECKS_PER_TURN = 64;
 const THE_MEMBER: Sender = { owner: "the member" };
 
 export type PacedOptions = {
   /** The owners of the calls take turns. The member's own calculations count as one owner. */
   readonly call?: ColdCall;
+  /** By default that of `call`. */
+  readonly cancellation?: Cancellation | undefined;
   /** An estimate of the steps. Give it if the calculation's memory grows with them. */
   readonly size?: number;
 };
 
-/** Exactly one of `done` and `failed` is called, once; neither after `abandoned` has returned true. */
+/** Exactly one of `done` and `failed` is called, once. A canceled calculation fails before its next slice. */
 export interface PacedWaiter<T> {
-  abandoned(): boolean;
+  /** Asked before each slice. An error fails the calculation. */
+  refusal?(): EtcdError | undefined;
   /** `busyMillis` is the CPU time, without the waits between turns. */
   done(result: T, busyMillis: number): void;
   failed(error: EtcdError): void;
@@ -49,6 +51,8 @@ type Job = Work & {
   readonly options: PacedOptions;
   readonly steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
+  readonly cancellation: Cancellation | undefined;
+  ticket: Ticket<Job> | undefined;
   cold: Pace["cold"];
   slices: number;
   busyMillis: number;
@@ -57,25 +61,31 @@ type Job = Work & {
 export class PacedWork {
   /** The step budget for the calculations that are passed to `run`. */
   readonly pace: Pace = { left: 0 };
-  readonly #clock: Pick<Clock, "now">;
+  readonly #clock: QueueClock;
   readonly #timeBudget: TimeBudget;
   readonly #ownDamage: Pick<OwnDamage, "retryLater">;
   readonly #young = new SenderTurns<Job>();
   readonly #old = new SenderTurns<Job>();
   readonly #lanes = new Lanes<Job>({ budget: LANE_BUDGET, factor: LANE_FACTOR });
-  /** The calculations that wait in a lane, starting with the next to be checked. */
-  readonly #waiting = new Set<Job>();
+  /** The calculations that wait in a lane. Each holds its request and pins a revision, which must not outlast its call. */
+  readonly #waiting: WaitQueue<Job>;
   #scheduled = false;
 
-  constructor(clock: Pick<Clock, "now">, timeBudget: TimeBudget, ownDamage: Pick<OwnDamage, "retryLater">) {
+  constructor(clock: QueueClock, timeBudget: TimeBudget, ownDamage: Pick<OwnDamage, "retryLater">) {
     this.#clock = clock;
     this.#timeBudget = timeBudget;
     this.#ownDamage = ownDamage;
+    this.#waiting = new WaitQueue("calculation", clock, {
+      failed: (job, error) => {
+        this.#lanes.withdraw(job);
+        fail(job, error);
+      },
+    });
   }
 
   /** If the calculation throws because of damaged or cold data, `start` is called again later. */
   run<T>(start: () => Steps<T>, waiter: PacedWaiter<T>, options: PacedOptions = {}): void {
-    const { call, size = 0 } = options;
+    const { call, cancellation = call?.cancellation, size = 0 } = options;
     const job: Job = {
       start,
       options,
@@ -83,6 +93,8 @@ export class PacedWork {
       waiter,
       size,
       sender: call?.peer ?? THE_MEMBER,
+      cancellation,
+      ticket: undefined,
       cold: undefined,
       slices: 0,
       busyMillis: 0,
@@ -90,7 +102,7 @@ export class PacedWork {
     this.pace.left = FIRST_STEPS;
     if (this.#advance(job)) return;
     if (size < LANE_SIZE_MIN || this.#lanes.enter(job)) this.#enqueue(job);
-    else this.#waiting.add(job);
+    else job.ticket = this.#waiting.add(job, undefined, cancellation);
     this.#schedule();
   }
 
@@ -102,29 +114,19 @@ export class PacedWork {
       this.#enqueue(job);
       this.#schedule();
     };
-    if (cold !== undefined) {
-      if (cold.whenRead(resume, job.options.call)) return;
-      job.steps.return(undefined);
-      job.waiter.failed(errors.stopped);
-      return;
-    }
-    (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job);
+    if (cold === undefined) (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job);
+    else if (!cold.whenRead(resume, job.options.call)) fail(job, errors.stopped);
   }
 
   #release(job: Job): void {
     if (job.size < LANE_SIZE_MIN) return;
-    for (const next of this.#lanes.leave(job)) if (this.#waiting.delete(next)) this.#enqueue(next);
+    for (const next of this.#lanes.leave(job)) if (this.#waiting.remove(next.ticket!)) this.#enqueue(next);
   }
 
   /** Fails all calculations, because the files that they read are about to be closed. */
   stop(): void {
-    const jobs = [...this.#waiting];
-    this.#waiting.clear();
-    for (const queue of [this.#young, this.#old]) while (!queue.isEmpty) jobs.push(queue.shift()!);
-    for (const { steps, waiter } of jobs) {
-      steps.return(undefined);
-      waiter.failed(errors.stopped);
-    }
+    this.#waiting.stop();
+    for (const queue of [this.#young, this.#old]) while (!queue.isEmpty) fail(queue.shift()!, errors.stopped);
   }
 
   #schedule(): void {
@@ -132,24 +134,10 @@ export class PacedWork {
     this.#scheduled = true;
     this.#timeBudget.schedule("calculation", () => {
       this.#scheduled = false;
-      this.#dropAbandoned();
       this.#serve(this.#old);
       this.#serve(this.#young);
       if (!this.#young.isEmpty || !this.#old.isEmpty) this.#schedule();
     });
-  }
-
-  /** A waiting calculation holds its request and pins a revision, which must not outlast its call by much. */
-  #dropAbandoned(): void {
-    let checks = Math.min(CHECKS_PER_TURN, this.#waiting.size);
-    for (const job of this.#waiting) {
-      if (checks-- === 0) return;
-      this.#waiting.delete(job);
-      if (job.waiter.abandoned()) {
-        this.#lanes.withdraw(job);
-        job.steps.return(undefined);
-      } else this.#waiting.add(job);
-    }
   }
 
   #serve(queue: SenderTurns<Job>): void {
@@ -167,8 +155,9 @@ export class PacedWork {
   /** Runs until the pace is used up. Returns true when the job has completed. */
   #advance(job: Job): boolean {
     const { steps, waiter } = job;
-    if (waiter.abandoned()) {
-      steps.return(undefined);
+    const refused = job.cancellation?.reason ?? waiter.refusal?.();
+    if (refused !== undefined) {
+      fail(job, refused);
       return true;
     }
     const started = this.#clock.now();
@@ -191,4 +180,9 @@ export class PacedWork {
     if (result.done === true) waiter.done(result.value, job.busyMillis);
     return result.done === true;
   }
+}
+
+function fail({ steps, waiter }: Job, error: EtcdError): void {
+  steps.return(undefined);
+  waiter.failed(error);
 }

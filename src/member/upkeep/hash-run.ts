@@ -1,13 +1,15 @@
 // Hashes the key space in slices, for HashKV and the corruption checks. A hash that meets damaged data
 // continues after the repair.
 import type { Revision } from "../../base/brand.ts";
-import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
+import { errors, isEtcdError } from "../../base/errors.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
 import type { KeyValueHash } from "../../core/mvcc/key-value-hash.ts";
 import type { Histogram } from "../../ports/metrics.ts";
 import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { PeerHash } from "../network/transport.ts";
+import type { PacedWaiter } from "../reads/paced-work.ts";
 import type { Replica } from "../replica.ts";
 import { EtcdFault } from "../requests/fault.ts";
 
@@ -17,12 +19,7 @@ const ROWS_PER_STEP = 50;
 /** The cost of one hash step in PacedWork's units. It allows 40 steps per turn for all hashes together. */
 const STEP_COST = 205;
 
-/** Exactly one of `done` and `failed` is called, once; neither after `abandoned` has returned true. */
-export interface HashWaiter {
-  abandoned(): boolean;
-  done(hash: KeyValueHash): void;
-  failed(error: EtcdError): void;
-}
+type HashWaiter = PacedWaiter<KeyValueHash> & { readonly cancellation: Cancellation | undefined };
 
 export function runHash(
   replica: Pick<Replica, "clock" | "reader" | "pacedWork">,
@@ -45,28 +42,24 @@ export function runHash(
     return job.result!;
   }
   const paced: HashWaiter = {
-    abandoned: () => {
-      if (!waiter.abandoned()) return false;
-      job.cancel();
-      return true;
-    },
-    done: (hash) => {
+    ...waiter,
+    done: (hash, busyMillis) => {
       durations.observe((clock.now() - started) / 1000);
-      waiter.done(hash);
+      waiter.done(hash, busyMillis);
     },
     failed: (error) => {
       job.cancel();
       waiter.failed(error);
     },
   };
-  pacedWork.run(steps, paced);
+  pacedWork.run(steps, paced, { cancellation: waiter.cancellation });
 }
 
 /** Hashes this member's key space at a revision; 0 means the current one. */
 export function hashByRevision(
   replica: Replica,
   revision: number,
-  abandoned?: () => boolean,
+  cancellation?: Cancellation,
 ): Promise<PeerHash> {
   const { store, localId, membership, timings } = replica;
   const { clusterId } = membership;
@@ -74,13 +67,9 @@ export function hashByRevision(
   if (isEtcdError(job)) return Promise.reject(new EtcdFault(job));
   const current = store.currentRevision;
   return new Promise((resolve, reject) => {
-    const failed = (error: EtcdError): void => reject(new EtcdFault(error));
     runHash(replica, job, timings.hashKv, {
-      abandoned: () => {
-        if (!replica.stopped && abandoned?.() !== true) return false;
-        failed(replica.stopped ? errors.stopped : errors.timeout);
-        return true;
-      },
+      cancellation,
+      refusal: () => (replica.stopped ? errors.stopped : undefined),
       done: ({ hash, compactRevision, revision: hashRevision }) => {
         const { term } = replica.engine;
         resolve({
@@ -93,7 +82,7 @@ export function hashByRevision(
           term,
         });
       },
-      failed,
+      failed: (error) => reject(new EtcdFault(error)),
     });
   });
 }

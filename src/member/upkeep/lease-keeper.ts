@@ -1,7 +1,9 @@
 // Expires and renews leases. Proposes revocations of expired leases and checkpoints of long leases, and handles
 // keepalives, locally or through the leader. A member revokes or renews leases only after it has confirmed its
 // leadership.
+
 import type { LeaseId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import { IdMap } from "../../base/client-maps.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
@@ -197,18 +199,18 @@ export class LeaseKeeper implements Job {
   }
 
   /** Queries the leader for the remaining time of a lease. */
-  timeToLive(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
+  timeToLive(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, cancellation?: Cancellation): void {
     const failed = (error: EtcdError): void =>
       error === errors.leaderChanged
-        ? this.#askLeader(id, withKeys, waiter, abandoned)
+        ? this.#askLeader(id, withKeys, waiter, cancellation)
         : waiter.failed(error);
-    if (!this.#replica.engine.isLeader) this.#askLeader(id, withKeys, waiter, abandoned);
-    else this.timeToLiveHere(id, withKeys, { found: (lease) => waiter.found(lease), failed }, abandoned);
+    if (!this.#replica.engine.isLeader) this.#askLeader(id, withKeys, waiter, cancellation);
+    else this.timeToLiveHere(id, withKeys, { found: (lease) => waiter.found(lease), failed }, cancellation);
   }
 
-  #askLeader(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
+  #askLeader(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, cancellation?: Cancellation): void {
     this.#forwarder.timeToLive(id, withKeys, {
-      abandoned,
+      abandoned: () => cancellation?.isCanceled === true,
       done: (lease) => waiter.found(lease),
       failed: (error) => (error === errors.leaseNotFound ? waiter.found(NO_LEASE) : waiter.failed(error)),
     });
@@ -221,14 +223,19 @@ export class LeaseKeeper implements Job {
     });
   }
 
-  timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned = () => false): void {
-    const lookUp = (): void => this.#lookUp(id, withKeys, waiter, abandoned);
+  timeToLiveHere(
+    id: LeaseId,
+    withKeys: boolean,
+    waiter: TimeToLiveWaiter,
+    cancellation?: Cancellation,
+  ): void {
+    const lookUp = (): void => this.#lookUp(id, withKeys, waiter, cancellation);
     // An announced entry can change the keys of a lease, but not its TTL.
     if (withKeys) afterAnnounced(this.#replica, lookUp);
     else lookUp();
   }
 
-  #lookUp(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
+  #lookUp(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, cancellation?: Cancellation): void {
     const { lessor, clock } = this.#replica;
     this.#replica.whenCaughtUp({
       ready: () => {
@@ -245,11 +252,10 @@ export class LeaseKeeper implements Job {
           pacedWork.run(
             keys,
             {
-              abandoned,
               done: (found) => waiter.found({ ttl, grantedTtl: lease.ttl, keys: found }),
               failed: (error) => waiter.failed(error),
             },
-            { size: withKeys ? KEY_COST * lease.keys.size : 0 },
+            { cancellation, size: withKeys ? KEY_COST * lease.keys.size : 0 },
           );
         }
       },

@@ -7,6 +7,7 @@ import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { type LeaseId, memberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
 import { InputAccount } from "../../base/input-account.ts";
 import { MessageType } from "../../core/raft/message.ts";
@@ -293,17 +294,17 @@ test("a body that stalls or is cut never reaches raft, but a slow one does", asy
 test("a hash is abandoned when the requesting member has timed out", async (t) => {
   const network = new MemoryNetwork(t);
   const member = network.member(0xbn);
-  let abandoned: (() => boolean) | undefined;
+  let cancellation: Cancellation | undefined;
   member.hashKv = (_revision, given) => {
-    abandoned = given;
+    cancellation = given;
     return new Promise(() => {});
   };
   const link = network.begin(member, "GET /members/hashkv", {}, 2, Buffer.from("{}"));
   await network.advance();
-  assert.equal(abandoned!(), false);
+  assert.equal(cancellation!.isCanceled, false);
   link.client.destroy();
   await network.advance();
-  assert.equal(abandoned!(), true);
+  assert.equal(cancellation!.isCanceled, true);
 });
 
 test("bodies share one memory limit, and return their share however they end", async () => {

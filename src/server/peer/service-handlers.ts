@@ -3,6 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type LeaseId, memberId } from "../../base/brand.ts";
+import { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../../base/go/json.ts";
@@ -234,8 +235,11 @@ export async function handleHashKv(
     return;
   }
   host.access.record(request, { method: "PeerHash" });
+  const cancellation = new Cancellation();
+  response.once("close", () => cancellation.cancel(errors.timeout));
+  if (response.destroyed) cancellation.cancel(errors.timeout);
   try {
-    const hash = await host.service.hashKv(revision, () => response.destroyed);
+    const hash = await host.service.hashKv(revision, cancellation);
     setClusterId(host, response);
     // Only the fields that etcd's handler sets, without zero values.
     const zero = (value: number): number | undefined => (value === 0 ? undefined : value);

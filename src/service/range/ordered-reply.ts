@@ -100,13 +100,9 @@ class OrderedReply implements PacedWaiter<Prepared> {
     logWait(this.#reply);
   }
 
-  abandoned(): boolean {
+  refusal(): EtcdError | undefined {
     const { call, callers } = this.#reply;
-    const refused = callers.recheckAuth(call) ?? (this.#store.retired ? errors.compacted : undefined);
-    if (refused !== undefined) call.fail(refused);
-    else if (!call.done) return false;
-    this.#end();
-    return true;
+    return callers.recheckAuth(call) ?? (this.#store.retired ? errors.compacted : undefined);
   }
 
   done(prepared: Prepared, busyMillis: number): void {

@@ -102,13 +102,8 @@ class List implements PacedWaiter<Measured> {
     this.#pin = store.pin(reply.at);
   }
 
-  abandoned(): boolean {
-    const { call, callers } = this.#reply;
-    const refused = callers.recheckAuth(call);
-    if (refused !== undefined) call.fail(refused);
-    else if (!call.done) return false;
-    this.#end();
-    return true;
+  refusal(): EtcdError | undefined {
+    return this.#reply.callers.recheckAuth(this.#reply.call);
   }
 
   done(measured: Measured, busyMillis: number): void {
@@ -129,10 +124,6 @@ class List implements PacedWaiter<Measured> {
 
   failed(error: EtcdError): void {
     this.#reply.call.fail(error);
-    this.#end();
-  }
-
-  #end(): void {
     this.#reply.replica.rangeTimer.endStreamed(0);
     this.#pin.release();
   }

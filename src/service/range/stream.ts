@@ -71,10 +71,6 @@ function count(
   const pin = store.pin(at);
   const steps = () => countRows({ view: store, reader, at }, key, rangeEnd, pacedWork.pace);
   const waiter: PacedWaiter<number> = {
-    abandoned: () => {
-      if (call.done) pin.release();
-      return call.done;
-    },
     done: (found) => {
       pin.release();
       done(found);
@@ -144,10 +140,6 @@ class ChunkStream {
     const call = this.#call;
     const { pacedWork } = this.#replica;
     const waiter: PacedWaiter<void> = {
-      abandoned: () => {
-        if (call.done) this.#holes.discard();
-        return call.done;
-      },
       done: () => {
         this.#isRunning = false;
       },

@@ -65,12 +65,8 @@ export class LaterRowsWaiter implements Waiter {
       else if (!this.#call.done) this.#next.failed(error);
     };
     const waiter: PacedWaiter<EtcdError | undefined> = {
-      abandoned: () => {
-        // If a snapshot has replaced the store, the rows are gone even though the write was applied.
-        if (!this.#call.done && !store.retired) return false;
-        end(errors.timeout);
-        return true;
-      },
+      // If a snapshot has replaced the store, the rows are gone even though the write was applied.
+      refusal: () => (store.retired ? errors.timeout : undefined),
       done: end,
       failed: end,
     };

@@ -112,14 +112,9 @@ export function serveLongTxn(
       prepared.push(yield* prepare(range.rows, range.request, pace));
     return { succeeded, prepared };
   }
+  const refusal = () => callers.recheckAuth(call) ?? (store.retired ? errors.compacted : undefined);
   const waiter: PacedWaiter<Outcome> = {
-    abandoned: () => {
-      const refused = callers.recheckAuth(call) ?? (store.retired ? errors.compacted : undefined);
-      if (refused !== undefined) call.fail(refused);
-      else if (!call.done) return false;
-      releaseAll();
-      return true;
-    },
+    refusal,
     done: ({ succeeded, prepared }, busyMillis) => {
       const { ranges, refused } = succeeded ? success : failure;
       if (refused !== undefined) {
@@ -144,7 +139,7 @@ export function serveLongTxn(
     },
     failed: (error) => {
       releaseAll();
-      observed(error, 0);
+      if (!call.done && error !== refusal()) observed(error, 0);
       call.fail(error);
     },
   };

@@ -3,6 +3,7 @@
 
 import { join } from "node:path";
 import { type ClusterId, type LeaseId, type MemberId, memberId } from "../../../base/brand.ts";
+import type { Cancellation } from "../../../base/cancellation.ts";
 import { errors } from "../../../base/errors.ts";
 import { SERVER_VERSION } from "../../../base/version.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
@@ -211,7 +212,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     return withKeys ? this.lease : { ...this.lease, keys: [] };
   }
 
-  async hashKv(_revision: number, _abandoned?: () => boolean): Promise<PeerHash> {
+  async hashKv(_revision: number, _cancellation?: Cancellation): Promise<PeerHash> {
     if (this.hash instanceof EtcdFault) throw this.hash;
     return this.hash;
   }

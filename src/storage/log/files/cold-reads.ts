@@ -209,7 +209,8 @@ export class ColdReads {
     const { bytesMax } = this.#options;
     const isFull = (): boolean =>
       lane.bytes >= RESERVED_SHARE * bytesMax && this.bytes - this.#spentBytes >= COMMON_SHARE * bytesMax;
-    if (isFull()) for (const fetch of this.#complete) if (fetch.call?.done === true) this.#spend(fetch);
+    if (isFull())
+      for (const fetch of this.#complete) if (fetch.call?.cancellation?.isCanceled) this.#spend(fetch);
     return !isFull();
   }
 
@@ -218,7 +219,7 @@ export class ColdReads {
     const { bytesMax, clock } = this.#options;
     let room = Math.max(STEP_BYTES, fetch.neededBytes, (bytesMax - this.bytes + this.#spentBytes) / 2);
     const [kept, missing]: [ValueLocation[], ValueLocation[]] = [[], []];
-    for (const location of fetch.call?.done === true ? [] : fetch.locations) {
+    for (const location of fetch.call?.cancellation?.isCanceled ? [] : fetch.locations) {
       if (room <= 0) break;
       const held = this.#held.get(location.file)?.get(location.offset);
       if (held?.value instanceof Uint8Array && held.length >= location.length) {
@@ -267,7 +268,7 @@ export class ColdReads {
       this.#lanes.delete(lane);
       this.#lanes.add(lane);
       const fetch = lane.reading.shift()!;
-      if (fetch.call?.done === true) fetch.unfinished -= fetch.reads.splice(1).length;
+      if (fetch.call?.cancellation?.isCanceled) fetch.unfinished -= fetch.reads.splice(1).length;
       const read = fetch.reads.pop()!;
       if (fetch.reads.length > 0) fetch.lane.reading.add(fetch.owner, fetch);
       this.#running++;
@@ -365,7 +366,8 @@ export class ColdReads {
     this.#complete.add(fetch);
     fetch.isTouched = true;
     const { call } = fetch;
-    const isUnwanted = call !== undefined && (call.done === true || this.#lastOfCall.get(call) !== fetch);
+    const isUnwanted =
+      call !== undefined && (call.cancellation?.isCanceled || this.#lastOfCall.get(call) !== fetch);
     if (fetch.unused === 0 || isUnwanted) this.#spend(fetch);
     this.#sweep ??= clock.after(SWEEP_MILLIS, this.#dropIdle);
     this.onWaited?.(clock.now() - fetch.began, fetch.locations.length);
