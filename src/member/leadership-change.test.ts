@@ -32,9 +32,7 @@ test("leases are timed by the current leader alone, whichever member is asked, a
   );
   assert.ok(Number.isFinite(next.member.replica.lessor.lookup(LEASE)!.checkpointAt));
   const renew = (id: LeaseId) =>
-    new Promise((renewed, failed) =>
-      old.member.leases.forward(id, { renewed, failed, notPrimary: failed }, () => false),
-    );
+    new Promise((renewed, failed) => old.member.leases.forward(id, { renewed, failed, notPrimary: failed }));
   const timeToLive = async (id: bigint) => {
     const request = encodeLeaseTimeToLiveRequest({ id, keys: false });
     return (await cluster.call(third, "Lease/LeaseTimeToLive", request, decodeLeaseTimeToLiveResponse)).ttl;

@@ -48,6 +48,8 @@ export const ALLOWANCES = {
   linearizableReads: { sliceMillis: 10 },
   /** Reads that have waited for a repair. Each may take a few milliseconds. */
   damagedReads: { sliceItems: 16 },
+  /** Calls that are forwarded to the leader, whether they are sent or fail. */
+  forwardedCalls: { sliceItems: 256 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

@@ -105,7 +105,7 @@ export class ClusterService {
     if (!this.#mayChange(call)) return;
     const waiter = this.#waiter(call, encodeMemberPromoteResponse);
     const token = this.#parts.callers.tokenOf(call);
-    this.#parts.reconfiguration.promote(memberId(id), waiter, () => call.done, token);
+    this.#parts.reconfiguration.promote(memberId(id), waiter, call.cancellation, token);
   }
 
   update(request: Request): void {

@@ -187,7 +187,7 @@ class KeepAliveStream implements RequestStream {
   };
 
   forward(renewal: Renewal): void {
-    this.#shared.leases.forward(renewal.id, renewal, () => this.#call.done);
+    this.#shared.leases.forward(renewal.id, renewal, this.#call.cancellation);
   }
 
   /** Called when a renewal has its result. */

@@ -73,7 +73,7 @@ function promote(replica: Replica, reconfiguration: JoiningParts["reconfiguratio
       changed: () => resolve(),
       failed: (error: EtcdFault["etcdError"]) => reject(new EtcdFault(error)),
     };
-    reconfiguration.promote(replica.localId, waiter, () => replica.stopped);
+    reconfiguration.promote(replica.localId, waiter);
   });
 }
 

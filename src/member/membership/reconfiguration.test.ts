@@ -78,8 +78,8 @@ function setup({ members, connected = {}, matches, probed = {}, leader = 1, stri
         queueMicrotask(callback);
         return { cancel() {} };
       },
-      endOfTurn: (callback) => callback(),
-      lastOfTurn: (callback) => callback(),
+      endOfTurn: queueMicrotask,
+      lastOfTurn: queueMicrotask,
       yield: async () => {},
     },
     stopped: false,
@@ -170,7 +170,7 @@ test("the last voter cannot be removed, even without strict checks", async () =>
 test("a learner becomes a voter when it passes the probe, whatever it has acknowledged before", async () => {
   const members = [member(1), member(4, { isLearner: true })];
   const promote = (matches: Record<number, number>, n = 4): Promise<Outcome> =>
-    ask((waiter) => setup({ members, matches }).reconfiguration.promote(id(n), waiter, () => false));
+    ask((waiter) => setup({ members, matches }).reconfiguration.promote(id(n), waiter));
   assert.equal(await promote({ 1: 100, 4: 0 }), errors.learnerNotReady);
   assert.equal(await promote({ 1: 100, 4: 50 }), 2);
   for (const result of ["impaired", "failed"] as const) {
@@ -180,10 +180,7 @@ test("a learner becomes a voter when it passes the probe, whatever it has acknow
       probed: { 4: result },
       strict: false,
     });
-    assert.equal(
-      await ask((waiter) => reconfiguration.promote(id(4), waiter, () => false)),
-      errors.learnerNotReady,
-    );
+    assert.equal(await ask((waiter) => reconfiguration.promote(id(4), waiter)), errors.learnerNotReady);
   }
   assert.equal(await promote({ 1: 100, 4: 90 }, 1), errors.memberNotLearner);
   assert.equal(await promote({ 1: 100, 4: 90 }, 7), errors.memberNotFound);
@@ -195,7 +192,7 @@ test("a learner becomes a voter when it passes the probe, whatever it has acknow
   ];
   const given = { members: unstarted, matches: { 1: 100, 4: 100 } };
   assert.equal(
-    await ask((waiter) => setup(given).reconfiguration.promote(id(4), waiter, () => false)),
+    await ask((waiter) => setup(given).reconfiguration.promote(id(4), waiter)),
     errors.memberNotEnoughStarted,
   );
 });
@@ -210,9 +207,7 @@ test("a follower forwards a promotion to the leader, retries when it is unreacha
     return "code" in answer ? Promise.reject(new EtcdFault(answer)) : Promise.resolve(answer);
   };
   const start = (): Promise<Outcome> =>
-    ask((waiter) =>
-      setup({ members, leader: 2, promote }).reconfiguration.promote(id(4), waiter, () => false),
-    );
+    ask((waiter) => setup({ members, leader: 2, promote }).reconfiguration.promote(id(4), waiter));
   assert.equal(await start(), 3);
   assert.deepEqual(asked, [["http://10.0.0.2:2380"], ["http://10.0.0.2:2380"]]);
   answers.push(errors.learnerNotReady);
@@ -222,5 +217,5 @@ test("a follower forwards a promotion to the leader, retries when it is unreacha
 test("without a leader a promotion fails after the request timeout, not earlier", async () => {
   const members = [member(1), member(4, { isLearner: true })];
   const { reconfiguration } = setup({ members, leader: 0 });
-  assert.equal(await ask((waiter) => reconfiguration.promote(id(4), waiter, () => false)), errors.noLeader);
+  assert.equal(await ask((waiter) => reconfiguration.promote(id(4), waiter)), errors.noLeader);
 });

@@ -2,6 +2,7 @@
 // started and of connected members must remain) and then with a write probe, so that it never relies on a member that is
 // down, stalled or silent. The response is sent once member-change.ts has applied the change.
 import type { MemberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember, MemberChange } from "../../core/cluster/membership.ts";
@@ -151,7 +152,7 @@ export class Reconfiguration {
   }
 
   /** Only the leader knows a learner's progress, so other members forward the request, with the client's token. */
-  promote(id: MemberId, waiter: MembersWaiter, abandoned: () => boolean, token?: string): void {
+  promote(id: MemberId, waiter: MembersWaiter, cancellation?: Cancellation, token?: string): void {
     const { counters } = this.#host;
     this.promoteHere(id, {
       changed: (members) => {
@@ -160,7 +161,7 @@ export class Reconfiguration {
       },
       failed: (error) => {
         if (error === errors.notLeader) {
-          this.#forwardPromotion(id, waiter, abandoned, token);
+          this.#forwardPromotion(id, waiter, cancellation, token);
           return;
         }
         const reason = REASONS.get(error) ?? error.message;
@@ -182,17 +183,12 @@ export class Reconfiguration {
     });
   }
 
-  #forwardPromotion(
-    id: MemberId,
-    waiter: MembersWaiter,
-    abandoned: () => boolean,
-    token: string | undefined,
-  ): void {
+  #forwardPromotion(id: MemberId, waiter: MembersWaiter, cancellation?: Cancellation, token?: string): void {
     this.#promotions.add({
       id,
       token,
       deadline: forwardingDeadline(this.#host),
-      abandoned,
+      cancellation,
       done: (members) => waiter.changed(members),
       failed: (error) => waiter.failed(error),
     });

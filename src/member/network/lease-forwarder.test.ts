@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LeaseId, memberId } from "../../base/brand.ts";
+import { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
-import type { Signal } from "../../base/signal.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { EtcdFault } from "../requests/fault.ts";
-import { CALLS_PER_TURN } from "./leader-calls.ts";
 import { FORWARDED_REQUESTS_MAX, LeaseForwarder } from "./lease-forwarder.ts";
 import { RENEW_ALONE } from "./transport.ts";
 
@@ -24,10 +24,12 @@ class Follower {
   readonly results: (number | EtcdError)[][] = [];
   readonly open = { batches: 0, renewals: 0, queries: 0 };
   readonly sent = { batches: 0, renewals: 0, queries: 0 };
-  readonly gone = new Set<number>();
+  readonly #callers = new Map<number, Cancellation>();
   readonly #behaviors = new Map<string, Behavior>();
   readonly #forwarder: LeaseForwarder;
+  /** The calls that have ended in this turn, besides those that their own caller has canceled. */
   #ended = 0;
+  #mostEnded = 0;
 
   constructor() {
     const { clock } = this;
@@ -74,7 +76,7 @@ class Follower {
       url: string | undefined;
       ids: readonly LeaseId[];
       millis: number;
-      canceled: Signal | undefined;
+      canceled: Cancellation | undefined;
     },
     result: T,
   ): Promise<T> {
@@ -82,7 +84,7 @@ class Follower {
     assert.equal(url, `${this.engine.leader}`);
     this.sent[kind]++;
     this.#mostOpen[kind] = Math.max(this.#mostOpen[kind], this.open[kind] + 1);
-    this.#sentInVain += ids.filter((id) => this.gone.has(Number(id))).length;
+    this.#sentInVain += ids.filter((id) => this.callerOf(Number(id)).isCanceled).length;
     this.open[kind]++;
     const behavior = this.#behaviors.get(url!);
     return new Promise((resolve, reject) => {
@@ -93,7 +95,7 @@ class Follower {
         if (isAnswered) resolve(result);
         else reject(new EtcdFault(errors.timeout));
       };
-      canceled?.add(() => end(false));
+      canceled?.listen(() => end(false));
       if (behavior === "frozen" || (kind === "renewals" && ids[0]! < 0n))
         this.clock.after(millis, () => end(false));
       else this.clock.endOfTurn(() => end(behavior !== "dead"));
@@ -102,6 +104,11 @@ class Follower {
 
   readonly #mostOpen = { batches: 0, renewals: 0, queries: 0 };
   #sentInVain = 0;
+
+  callerOf(id: number): Cancellation {
+    if (!this.#callers.has(id)) this.#callers.set(id, new Cancellation());
+    return this.#callers.get(id)!;
+  }
 
   elect(id: number, behavior: Behavior): void {
     this.engine.leader = memberId(BigInt(id));
@@ -112,10 +119,12 @@ class Follower {
   call(id: number, isQuery = false): (number | EtcdError)[] {
     const results: (number | EtcdError)[] = [];
     const end = (result: number | EtcdError): void => {
-      this.#ended++;
       results.push(result);
+      if (result === errors.requestCanceled) return;
+      if (this.#ended === 0) this.clock.lastOfTurn(() => (this.#ended = 0));
+      this.#mostEnded = Math.max(this.#mostEnded, ++this.#ended);
     };
-    const caller = { abandoned: () => this.gone.has(id), failed: end };
+    const caller = { cancellation: this.callerOf(id), failed: end };
     const lease = BigInt(id) as LeaseId;
     if (isQuery) this.#forwarder.timeToLive(lease, false, { ...caller, done: ({ ttl }) => end(ttl) });
     else this.#forwarder.renew(lease, { ...caller, done: end });
@@ -128,12 +137,11 @@ class Follower {
     for (let left = millis; left > 0; left -= 50) {
       this.clock.time += 50;
       for (let isBusy = true; isBusy; ) {
-        this.#ended = 0;
         isBusy = this.clock.turn();
         if (!isBusy) this.clock.advance(0);
         await new Promise(setImmediate);
         isBusy ||= this.clock.turn();
-        assert.ok(this.#ended <= 8 * CALLS_PER_TURN, "calls end in slices");
+        assert.ok(this.#mostEnded <= 8 * ALLOWANCES.forwardedCalls.sliceItems, "calls end in slices");
         assert.equal(this.#sentInVain, 0, "nothing is sent for a caller that has gone");
         for (const kind of ["batches", "renewals", "queries"] as const)
           assert.ok(this.#mostOpen[kind] <= FORWARDED_REQUESTS_MAX[kind], kind);
@@ -153,12 +161,13 @@ test("after any outage, the waiting calls reach the new leader at once, on a bou
     for (let outage = random.below(3); outage >= 0; outage--) {
       follower.elect(random.below(3) === 0 ? 0 : 10 + outage, random.below(2) === 0 ? "dead" : "frozen");
       await follower.pass(100 + random.below(400));
-      for (const id of upTo(count)) if (random.below(5) === 0) follower.gone.add(id);
+      for (const id of upTo(count))
+        if (random.below(5) === 0) follower.callerOf(id).cancel(errors.requestCanceled);
     }
     assert.ok(follower.sent.queries + follower.sent.batches < 400, `seed ${seed}: failed dials are rare`);
     follower.elect(seed % 3 === 0 ? LOCAL : 2, seed % 3 === 1 ? "etcd" : "cairn");
     await follower.pass(150);
-    const expected = upTo(count).map((id) => [follower.gone.has(id) ? errors.requestCanceled : id]);
+    const expected = upTo(count).map((id) => [follower.callerOf(id).reason ?? id]);
     assert.deepEqual(follower.results, expected, `seed ${seed}`);
     assert.deepEqual(follower.open, { batches: 0, renewals: 0, queries: 0 });
   }
@@ -195,9 +204,9 @@ test("renewals that wait for revocations do not delay those of live leases", asy
 test("without a leader, abandoned calls do not pile up, and the others time out in slices", async () => {
   const follower = new Follower();
   const patient = upTo(5000).map(() => follower.call(1));
-  follower.gone.add(2);
   const abandoned = upTo(30_000).map(() => follower.call(2));
-  assert.ok(abandoned.filter((results) => results.length === 0).length <= 3 * patient.length);
+  follower.callerOf(2).cancel(errors.requestCanceled);
+  assert.ok(abandoned.every((results) => results.length === 1));
   await follower.pass(7100);
   assert.deepEqual(new Set(patient.map(([result]) => result)), new Set([errors.noLeader]));
   assert.equal(follower.clock.pendingTimers, 0);

@@ -64,16 +64,16 @@ export class LeaseForwarder {
     });
   }
 
-  renew(id: LeaseId, { abandoned, done, failed }: Caller<number>): void {
+  renew(id: LeaseId, { cancellation, done, failed }: Caller<number>): void {
     const deadline = forwardingDeadline(this.#host);
-    const renewAlone = (): void => this.#renewals.add({ id, deadline, abandoned, done, failed });
+    const renewAlone = (): void => this.#renewals.add({ id, deadline, cancellation, done, failed });
     const batched = (ttl: number): void => (ttl === RENEW_ALONE ? renewAlone() : done(ttl));
     if (this.#isUnbatched(this.#host.engine.leader)) renewAlone();
-    else this.#batches.add({ id, deadline, abandoned, done: batched, failed });
+    else this.#batches.add({ id, deadline, cancellation, done: batched, failed });
   }
 
-  timeToLive(id: LeaseId, withKeys: boolean, { abandoned, done, failed }: Caller<LeaseTimeToLive>): void {
-    this.#queries.add({ id, withKeys, deadline: forwardingDeadline(this.#host), abandoned, done, failed });
+  timeToLive(id: LeaseId, withKeys: boolean, { cancellation, done, failed }: Caller<LeaseTimeToLive>): void {
+    this.#queries.add({ id, withKeys, deadline: forwardingDeadline(this.#host), cancellation, done, failed });
   }
 
   #isUnbatched(leader: MemberId): boolean {
@@ -82,7 +82,7 @@ export class LeaseForwarder {
 
   async #sendBatch(calls: readonly Renewal[], attempt: Attempt): Promise<readonly number[]> {
     const { clock, network, options } = this.#host;
-    const { leader, timeoutMillis, canceled } = attempt;
+    const { leader, timeoutMillis, cancellation } = attempt;
     const ids = calls.map(({ id }) => id);
     if (attempt.isLocal) return await this.#local.renewAll(ids);
     if (!this.#isUnbatched(leader.id)) {
@@ -90,21 +90,27 @@ export class LeaseForwarder {
       // request timeout. A repeated batch gets as long as it has waited, in case the network is merely slow.
       const waited = requestTimeoutMillis(options) - timeoutMillis;
       const millis = Math.min(timeoutMillis, Math.max(2 * options.electionMillis, waited));
-      const ttls = await network.peers.renewLeases(leader.peerUrls, ids, millis, canceled);
+      const ttls = await network.peers.renewLeases(leader.peerUrls, ids, millis, cancellation);
       if (ttls !== undefined) return ttls;
       this.#unbatched = { leader: leader.id, until: clock.now() + UNBATCHED_MILLIS };
     }
     return ids.map(() => RENEW_ALONE);
   }
 
-  #sendRenewal({ id }: Renewal, { leader, isLocal, timeoutMillis, canceled }: Attempt): Promise<number> {
+  #sendRenewal({ id }: Renewal, { leader, isLocal, timeoutMillis, cancellation }: Attempt): Promise<number> {
     if (isLocal) return this.#local.renew(id);
-    return this.#host.network.peers.renewLease(leader.peerUrls, id, timeoutMillis, canceled);
+    return this.#host.network.peers.renewLease(leader.peerUrls, id, timeoutMillis, cancellation);
   }
 
   #sendQuery({ id, withKeys }: Query, attempt: Attempt): Promise<LeaseTimeToLive> {
-    const { leader, timeoutMillis, canceled } = attempt;
+    const { leader, timeoutMillis, cancellation } = attempt;
     if (attempt.isLocal) return this.#local.timeToLive(id, withKeys);
-    return this.#host.network.peers.leaseTimeToLive(leader.peerUrls, id, withKeys, timeoutMillis, canceled);
+    return this.#host.network.peers.leaseTimeToLive(
+      leader.peerUrls,
+      id,
+      withKeys,
+      timeoutMillis,
+      cancellation,
+    );
   }
 }

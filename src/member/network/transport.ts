@@ -4,7 +4,6 @@
 
 import type { ClusterId, LeaseId, MemberId } from "../../base/brand.ts";
 import type { Cancellation } from "../../base/cancellation.ts";
-import type { Signal } from "../../base/signal.ts";
 import type { MemoryUse, ProcessMemory } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
@@ -254,21 +253,21 @@ export interface PeerClient {
     peerUrls: readonly string[],
     id: LeaseId,
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<number>;
   /** Resolves to undefined if the member does not know this request, because it runs etcd or an older Cairn. */
   renewLeases(
     peerUrls: readonly string[],
     ids: readonly LeaseId[],
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<number[] | undefined>;
   leaseTimeToLive(
     peerUrls: readonly string[],
     id: LeaseId,
     withKeys: boolean,
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<LeaseTimeToLive>;
   hashKv(peerUrls: readonly string[], revision: number, timeoutMillis: number): Promise<PeerHash>;
   downgradeEnabled(peerUrls: readonly string[], timeoutMillis: number): Promise<boolean>;

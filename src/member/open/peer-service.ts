@@ -82,7 +82,7 @@ export class MemberPeerService implements PeerService {
       const waiter = { changed: resolve, failed: rejecting(reject) };
       callers.ofToken(token, (caller) => {
         const refused = this.#replica.applyContext.access.mayAdminister(caller);
-        if (refused === undefined) reconfiguration.promote(id, waiter, () => false, token);
+        if (refused === undefined) reconfiguration.promote(id, waiter, undefined, token);
         else waiter.failed(refused);
       });
     });

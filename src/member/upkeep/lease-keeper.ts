@@ -1,7 +1,6 @@
 // Expires and renews leases. Proposes revocations of expired leases and checkpoints of long leases, and handles
 // keepalives, locally or through the leader. A member revokes or renews leases only after it has confirmed its
 // leadership.
-
 import type { LeaseId } from "../../base/brand.ts";
 import type { Cancellation } from "../../base/cancellation.ts";
 import { IdMap } from "../../base/client-maps.ts";
@@ -142,9 +141,9 @@ export class LeaseKeeper implements Job {
   }
 
   /** Renews a lease through the leader. */
-  forward(id: LeaseId, waiter: RenewWaiter, abandoned: () => boolean): void {
+  forward(id: LeaseId, waiter: RenewWaiter, cancellation?: Cancellation): void {
     this.#forwarder.renew(id, {
-      abandoned,
+      cancellation,
       done: (ttl) => waiter.renewed(ttl),
       failed: (error) => (error === errors.leaseNotFound ? waiter.renewed(0) : waiter.failed(error)),
     });
@@ -210,7 +209,7 @@ export class LeaseKeeper implements Job {
 
   #askLeader(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, cancellation?: Cancellation): void {
     this.#forwarder.timeToLive(id, withKeys, {
-      abandoned: () => cancellation?.isCanceled === true,
+      cancellation,
       done: (lease) => waiter.found(lease),
       failed: (error) => (error === errors.leaseNotFound ? waiter.found(NO_LEASE) : waiter.failed(error)),
     });

@@ -6,8 +6,8 @@ import type { RequestListener } from "node:http";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type LeaseId, memberId } from "../../base/brand.ts";
+import { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
-import { Signal } from "../../base/signal.ts";
 import { newEntry } from "../../core/raft/message.ts";
 import {
   type PeerClient,
@@ -356,16 +356,16 @@ test("requests to a silent member share a bounded pool, and end in time or when 
   const network = new MemoryNetwork(t);
   const { client } = network.member(0xan).network;
   const urls = [network.serve("silent", () => {}), "http://next:2380"];
-  const canceled = new Signal();
-  const send = (signal?: Signal) =>
+  const canceled = new Cancellation();
+  const send = (cancellation?: Cancellation) =>
     Array.from({ length: LIMITED_SOCKETS_MAX }, () =>
-      client.renewLease(urls, LEASE, TIMEOUT, signal).catch(({ etcdError }: EtcdFault) => etcdError),
+      client.renewLease(urls, LEASE, TIMEOUT, cancellation).catch(({ etcdError }: EtcdFault) => etcdError),
     );
   const start = network.clock.now();
   const [first, second] = [send(canceled), send()];
   await network.advance();
   assert.equal(network.links.length, LIMITED_SOCKETS_MAX);
-  canceled.emit();
+  canceled.cancel(errors.requestCanceled);
   assert.deepEqual(new Set(await network.result(Promise.all(first))), new Set([errors.requestCanceled]));
   assert.ok(network.clock.now() - start < TIMEOUT);
   assert.deepEqual(new Set(await network.result(Promise.all(second))), new Set([errors.timeout]));

@@ -3,12 +3,12 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import { type ClusterId, clusterId, type LeaseId, type MemberId, memberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import { errorText } from "../../base/error-text.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { parseBool, strconvError } from "../../base/go/values.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
-import type { Signal } from "../../base/signal.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { LEASE_TTL_SECONDS_MAX } from "../../core/lease/lessor.ts";
@@ -63,7 +63,7 @@ type PeerRequest = {
    * closes, the sender cannot tell whether the request arrived.
    */
   readonly once: boolean;
-  readonly canceled?: Signal | undefined;
+  readonly cancellation?: Cancellation | undefined;
 };
 
 type PeerResponse = {
@@ -146,7 +146,7 @@ export class HttpPeerClient implements PeerClient {
     peerUrls: readonly string[],
     id: LeaseId,
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<number> {
     const request = createLeaseKeepAliveRequest();
     request.id = id;
@@ -156,7 +156,7 @@ export class HttpPeerClient implements PeerClient {
       PROTOBUF,
       LEASE_RESPONSE_BYTES_MAX,
     );
-    return this.#request(peerUrls, timeoutMillis, { ...peerRequest, canceled }, ({ status, body }) => {
+    return this.#request(peerUrls, timeoutMillis, { ...peerRequest, cancellation }, ({ status, body }) => {
       const refused = leaseRefusal(status, body);
       if (refused === "notFound") return value(0);
       if (refused !== undefined) return failed(refused);
@@ -169,11 +169,11 @@ export class HttpPeerClient implements PeerClient {
     peerUrls: readonly string[],
     ids: readonly LeaseId[],
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<number[] | undefined> {
     const peerRequest = {
       ...post(LEASE_BATCH_PATH, encodeLeaseBatch(ids), {}, SMALL_BODY_BYTES_MAX),
-      canceled,
+      cancellation,
     };
     return this.#request<number[] | undefined>(peerUrls, timeoutMillis, peerRequest, ({ status, body }) => {
       if (status === 404) return value(undefined);
@@ -192,7 +192,7 @@ export class HttpPeerClient implements PeerClient {
     id: LeaseId,
     withKeys: boolean,
     timeoutMillis: number,
-    canceled?: Signal,
+    cancellation?: Cancellation,
   ): Promise<LeaseTimeToLive> {
     const request = createLeaseTimeToLiveRequest();
     request.id = id;
@@ -202,7 +202,7 @@ export class HttpPeerClient implements PeerClient {
     return this.#request<LeaseTimeToLive>(
       peerUrls,
       timeoutMillis,
-      { ...peerRequest, canceled },
+      { ...peerRequest, cancellation },
       ({ status, body }) => {
         const refused = leaseRefusal(status, body);
         if (refused === "notFound") return value({ ttl: -1, grantedTtl: 0, keys: [] });
@@ -355,13 +355,14 @@ export class HttpPeerClient implements PeerClient {
         call.destroy(error);
       };
       const timer = setTimeout(() => giveUp(new Error("context deadline exceeded")), timeoutMillis).unref();
-      const forget = peerRequest.canceled?.add(() => giveUp(CANCELED));
+      const cancel = (): void => giveUp(CANCELED);
       call.once("close", () => {
         clearTimeout(timer);
-        forget?.();
+        peerRequest.cancellation?.unlisten(cancel);
         if (!answered) reject(new Error("connection closed"));
       });
       call.end(body);
+      peerRequest.cancellation?.listen(cancel);
     });
   }
 }

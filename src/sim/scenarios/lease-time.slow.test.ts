@@ -137,7 +137,7 @@ test("a renewal that follows the checkpoint of a transfer is not overridden by i
   leader.member.leases.beforeTransfer();
   leader.member.replica.engine.transferLeader(follower.id);
   const renewal = new Promise((renewed, failed) =>
-    leader.member.leases.forward(LEASE, { renewed, failed, notPrimary: failed }, () => false),
+    leader.member.leases.forward(LEASE, { renewed, failed, notPrimary: failed }),
   );
   assert.equal(await cluster.finish("the renewal", renewal), 60);
   assert.ok((await expiry(cluster, follower, 70_000)) >= sentAt + 60_000);
