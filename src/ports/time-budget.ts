@@ -50,6 +50,8 @@ export const ALLOWANCES = {
   damagedReads: { sliceItems: 16 },
   /** Calls that are forwarded to the leader, whether they are sent or fail. */
   forwardedCalls: { sliceItems: 256 },
+  /** Streams that require a leader. Canceling one ends its watches or renewals, and writes a response. */
+  leaderlessStreams: { sliceItems: 256 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

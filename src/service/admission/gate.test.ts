@@ -4,29 +4,27 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { BidiMethod } from "../../ports/call.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
 import { createRangeRequest, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { LocalCall } from "../local-call.ts";
 import { pipelineOf } from "../testing/requests.ts";
-import { CANCELS_PER_TURN, Gate } from "./gate.ts";
+import { Gate } from "./gate.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const WATCH = "/etcdserverpb.Watch/Watch";
+const CANCELS_PER_TURN = ALLOWANCES.leaderlessStreams.sliceItems;
 const EMPTY: Uint8Array = new Uint8Array(0);
 
 function setup() {
-  const timers: (() => void)[] = [];
+  const clock = new ManualClock();
   const member = {
     engine: { leader: 1n },
     membership: {
       version: "3.7.0" as string | undefined,
       local: { isLearner: false } as { isLearner: boolean } | undefined,
     },
-    clock: {
-      after: (_: number, callback: () => void) => {
-        timers.push(callback);
-        return { cancel() {} };
-      },
-    },
+    clock,
     options: { electionMillis: 1000 },
     stopped: false,
   };
@@ -45,10 +43,8 @@ function setup() {
     method.open(call);
     return call;
   };
-  const tick = (): void => {
-    for (const timer of timers.splice(0)) timer();
-  };
-  return { member, unary, stream, tick, timers };
+  const tick = (): void => clock.advance(1000);
+  return { member, unary, stream, tick, clock };
 }
 
 const bidi: BidiMethod = { kind: "bidi", open: () => ({ message() {}, requestsEnded() {} }) };
@@ -113,21 +109,28 @@ test("a running stream that requires a leader is cancelled after three checks wi
 });
 
 test("streams are canceled in slices, and no longer once there is a leader", () => {
-  const { member, stream, timers } = setup();
+  const { member, stream, tick, clock } = setup();
   const streams = Array.from({ length: 3 * CANCELS_PER_TURN }, () => stream(WATCH, { hasleader: "true" }));
-  const canceledAfterTimer = (): number => {
-    timers.shift()!();
-    return streams.filter(({ done }) => done).length / CANCELS_PER_TURN;
-  };
+  const canceledSlices = (): number => streams.filter(({ done }) => done).length / CANCELS_PER_TURN;
   member.engine.leader = 0n;
-  assert.deepEqual([1, 2, 3, 4].map(canceledAfterTimer), [0, 0, 1, 2]);
+  tick();
+  tick();
+  clock.fireTimer();
+  clock.turn();
+  assert.equal(canceledSlices(), 1);
+  clock.turn();
+  assert.equal(canceledSlices(), 2);
   member.engine.leader = 1n;
-  assert.deepEqual([1, 2].map(canceledAfterTimer), [2, 2]);
+  tick();
+  assert.equal(canceledSlices(), 2);
+  member.engine.leader = 0n;
+  for (let checks = 0; checks < 3; checks++) tick();
+  assert.equal(canceledSlices(), 3, "the spared streams still require a leader");
 });
 
 test("the checks stop when no stream requires a leader", () => {
-  const { stream, tick, timers } = setup();
+  const { stream, tick, clock } = setup();
   stream(WATCH, { hasleader: "true" }).end();
   tick();
-  assert.equal(timers.length, 0);
+  assert.equal(clock.pendingTimers, 0);
 });

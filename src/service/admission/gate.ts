@@ -4,7 +4,8 @@
 // is no leader.
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { cancelCall, type ServerCall } from "../../ports/call.ts";
-import type { Timer } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import { type QueueClock, WaitQueue } from "../../ports/wait-queue.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { decodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { traitsOf } from "../../wire/rpcs.ts";
@@ -18,7 +19,7 @@ export interface GateMember {
     readonly version: string | undefined;
     readonly local: { readonly isLearner: boolean } | undefined;
   };
-  readonly clock: { after(delay: number, callback: () => void): Timer };
+  readonly clock: QueueClock & Pick<Clock, "after">;
   readonly options: { readonly electionMillis: number };
   readonly stopped: boolean;
 }
@@ -28,15 +29,13 @@ export interface GateMember {
  * short wait (etcd's maxNoLeaderCnt).
  */
 const NO_LEADER_CHECKS = 3;
-/** Canceling a stream ends its watches or renewals and writes a response, so thousands are canceled in slices. */
-export const CANCELS_PER_TURN = 256;
 /** Cluster versions that support this API. */
 const CAPABLE = /^3\.[0-7]\./;
 
 export class Gate implements Stage {
   readonly #member: GateMember;
-  /** Running streams that require a leader. Closed streams are removed by the next check. */
-  readonly #streams = new Set<ServerCall>();
+  /** Running streams that require a leader. */
+  readonly #streams: WaitQueue<ServerCall>;
   #timer: Timer | undefined;
   #checksWithoutLeader = 0;
   #version: string | undefined;
@@ -44,6 +43,10 @@ export class Gate implements Stage {
 
   constructor(member: GateMember) {
     this.#member = member;
+    this.#streams = new WaitQueue("leaderlessStreams", member.clock, {
+      // The remaining streams are spared if a leader is elected between two slices.
+      ready: (call) => (member.engine.leader === 0n ? cancelCall(call, errors.noLeader) : this.#track(call)),
+    });
   }
 
   checkFor({ path, kind }: Rpc): Check {
@@ -84,40 +87,23 @@ export class Gate implements Stage {
       return errors.notSupportedForLearner;
     if (!wantsLeader(call)) return undefined;
     if (this.#isLeaderless) return errors.noLeader;
-    this.#streams.add(call);
-    if (this.#timer === undefined) this.#scheduleCheck();
+    this.#track(call);
     return undefined;
+  }
+
+  #track(call: ServerCall): void {
+    this.#streams.add(call, undefined, call.cancellation);
+    if (this.#timer === undefined) this.#scheduleCheck();
   }
 
   #scheduleCheck(): void {
     this.#timer = this.#member.clock.after(this.#member.options.electionMillis, () => {
       this.#timer = undefined;
-      this.#check();
+      if (this.#member.engine.leader !== 0n) this.#checksWithoutLeader = 0;
+      else if (++this.#checksWithoutLeader >= NO_LEADER_CHECKS) this.#streams.release();
       if (this.#streams.size > 0 && !this.#member.stopped) this.#scheduleCheck();
       else this.#checksWithoutLeader = 0;
     });
-  }
-
-  #check(): void {
-    for (const call of this.#streams) if (call.done) this.#streams.delete(call);
-    if (this.#member.engine.leader !== 0n) {
-      this.#checksWithoutLeader = 0;
-      return;
-    }
-    if (++this.#checksWithoutLeader < NO_LEADER_CHECKS) return;
-    this.#cancelStreams(this.#streams.values());
-  }
-
-  /** Spares the remaining streams if a leader is elected meanwhile. */
-  #cancelStreams(streams: Iterator<ServerCall>): void {
-    if (this.#member.engine.leader !== 0n) return;
-    for (let count = 0; count < CANCELS_PER_TURN; count++) {
-      const { done, value: call } = streams.next();
-      if (done === true) return;
-      this.#streams.delete(call);
-      if (!call.done) cancelCall(call, errors.noLeader);
-    }
-    this.#member.clock.after(0, () => this.#cancelStreams(streams));
   }
 }
 
