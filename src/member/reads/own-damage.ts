@@ -3,7 +3,7 @@
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { Signal } from "../../base/signal.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { type QueueClock, WaitQueue } from "../../ports/wait-queue.ts";
 import { CorruptionError, MissingFileError } from "../../storage/log/errors.ts";
 import type { LogFile } from "../../storage/log/files/log-file.ts";
 
@@ -24,26 +24,23 @@ const REFUSALS: Readonly<Record<RepairStatus, EtcdError | undefined>> = {
   lost: errors.corrupt,
 };
 
-/** A repeated read may take a few milliseconds. */
-const RETRIES_PER_TURN = 16;
-
 export class OwnDamage {
   /** Emitted when a damaged file has been replaced. */
   readonly repaired: Signal = new Signal();
-  readonly #clock: Pick<Clock, "endOfTurn">;
+  readonly #clock: QueueClock;
   readonly #files: () => readonly LogFile[];
   readonly #liveBytesOf: (file: FileNumber) => number;
   readonly #statuses = new WeakMap<LogFile, RepairStatus>();
   /** Bounded by the limit on concurrent calls, because a retry whose call has ended does not wait again. */
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting: WaitQueue<() => void>;
   #stopped = false;
 
-  constructor(
-    clock: Pick<Clock, "endOfTurn">,
-    files: () => readonly LogFile[],
-    liveBytesOf: (file: FileNumber) => number,
-  ) {
+  constructor(clock: QueueClock, files: () => readonly LogFile[], liveBytesOf: (file: FileNumber) => number) {
     this.#clock = clock;
+    this.#waiting = new WaitQueue("damagedReads", clock, {
+      ready: (retry) => retry(),
+      failed: (retry) => retry(),
+    });
     this.#files = files;
     this.#liveBytesOf = liveBytesOf;
   }
@@ -80,20 +77,12 @@ export class OwnDamage {
 
   /** Repeats all work that is waiting. */
   wake(): void {
-    const retries = [...this.#waiting];
-    let taken = 0;
-    const next = (): void => {
-      for (const retry of retries.slice(taken, taken + RETRIES_PER_TURN))
-        if (this.#waiting.delete(retry)) retry();
-      taken += RETRIES_PER_TURN;
-      if (taken < retries.length) this.#clock.endOfTurn(next);
-    };
-    if (retries.length > 0) this.#clock.endOfTurn(next);
+    if (this.#waiting.size > 0) this.#clock.endOfTurn(() => this.#waiting.release());
   }
 
   /** Repeats the waiting work for the last time, while the files are still open. */
   stop(): void {
     this.#stopped = true;
-    for (const retry of this.#waiting) if (this.#waiting.delete(retry)) retry();
+    this.#waiting.stop();
   }
 }
