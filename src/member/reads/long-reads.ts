@@ -12,6 +12,7 @@ import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { MessageSource, ServerCall } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { WaitQueue } from "../../ports/wait-queue.ts";
 import type { Counters } from "../observe/counters.ts";
 import type { MemberOptions } from "../options.ts";
 
@@ -78,12 +79,12 @@ export class LongReads {
   blockedMillis = 0;
   readonly #replica: ReplicaState;
   readonly #reads = new Map<LongRead, Tracked>();
-  /** Bounded by the limit on running requests, because each check drops the calls that have ended. */
-  readonly #waiting = new Map<ServerCall, () => void>();
+  readonly #waiting: WaitQueue<() => void>;
   #blocked: Blocked | undefined;
 
   constructor(replica: ReplicaState) {
     this.#replica = replica;
+    this.#waiting = new WaitQueue("calculation", replica.clock, { ready: (begin) => begin() });
   }
 
   /** Returns the function to call when the read has ended. It returns false if the read is no longer tracked. */
@@ -130,7 +131,7 @@ export class LongReads {
 
   /** Begins a call that blocks compaction: now, or after the compaction for which other reads were aborted. */
   admit(call: ServerCall, begin: () => void): void {
-    if (this.#blocked?.hasPriority === true) this.#waiting.set(call, begin);
+    if (this.#blocked?.hasPriority === true) this.#waiting.add(begin, undefined, call.cancellation);
     else begin();
   }
 
@@ -150,12 +151,7 @@ export class LongReads {
       counters.onLimit("long-reads", read.remoteAddress);
     }
     // A slow read that was spared must not make all new ones wait for it.
-    const mustWait = this.#blocked?.hasPriority === true && this.blockedMillis === 0;
-    for (const [call, begin] of this.#waiting) {
-      if (mustWait && !call.done) continue;
-      this.#waiting.delete(call);
-      if (!call.done) begin();
-    }
+    if (this.#blocked?.hasPriority !== true || this.blockedMillis > 0) this.#waiting.release();
   }
 
   /** Also records the read's progress, and how long it has held back compaction. */
