@@ -179,10 +179,10 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     to: '    membership.apply(meant);\n    if (meant.kind === "promote")\n        membership.apply({ kind: "remove", id: change.nodeId });',
   },
   {
-    name: "a proposal that waited for a leader is sent twice",
+    name: "a batch of proposals is sent twice",
     file: "member/consensus/proposal-batch.js",
-    from: "if (!this.#propose(part))",
-    to: "if (entries.length > 1)\n                this.#propose(part);\n            if (!this.#propose(part))",
+    from: "if (!isOffered || !this.#propose(part))",
+    to: "if (isOffered && entries.length > 1)\n                this.#propose(part);\n            if (!isOffered || !this.#propose(part))",
   },
   {
     name: "a leader that was paused renews a lease without contacting a quorum",

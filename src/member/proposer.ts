@@ -2,13 +2,14 @@
 
 import type { RequestId } from "../base/brand.ts";
 import { copyBytes } from "../base/bytes.ts";
+import type { Cancellation } from "../base/cancellation.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
 import { isSafeWhileBehind, mustCheckBeforeProposing } from "../core/apply/older-versions.ts";
 import { refusalOf } from "../core/apply/refusal.ts";
 import type { Caller, WriteObserver } from "../ports/call.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
-import type { Engine } from "./consensus/engine.ts";
+import type { Engine, Withdrawal } from "./consensus/engine.ts";
 import { type MemberOptions, requestTimeoutMillis } from "./options.ts";
 import { countFailure, type Meters, type Proposals, type Waiter } from "./requests/proposals.ts";
 import { encodeRequest, type RequestField, requestName } from "./requests/request.ts";
@@ -31,6 +32,7 @@ type Author = Caller | "member" | "leader";
 type Origin = {
   readonly observer?: WriteObserver | undefined;
   readonly done?: boolean;
+  readonly cancellation?: Cancellation;
   readonly inner?: "request" | "cleanup" | undefined;
 };
 
@@ -110,8 +112,13 @@ export class Proposer {
       waiter.failed(errors.requestTooLarge);
       return;
     }
-    const isWithdrawn = call !== undefined && engine.holdsProposals ? this.#withdrawal(id, call) : undefined;
-    const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data, isWithdrawn);
+    const cancellation = engine.holdsProposals ? call?.cancellation : undefined;
+    if (cancellation?.isCanceled === true) {
+      waiter.failed(errors.canceled);
+      return;
+    }
+    const withdrawal = cancellation && this.#withdrawal(id, cancellation);
+    const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data, withdrawal);
     if (refused !== undefined) {
       // etcd does not propose the decisions of a leader that is in doubt, so they do not count as failed.
       if (by !== "leader") counters.proposalsFailed++;
@@ -129,13 +136,12 @@ export class Proposer {
     observer?.proposed();
   }
 
-  #withdrawal(id: RequestId, call: Origin): () => boolean {
-    return () => {
-      if (call.done !== true) return false;
+  #withdrawal(id: RequestId, cancellation: Cancellation): Withdrawal {
+    const withdrawn = (): void => {
       const pending = this.#replica.proposals.take(id);
       if (pending !== undefined) countFailure(this.#replica, pending);
       pending?.waiter.failed(errors.canceled);
-      return true;
     };
+    return { cancellation, withdrawn };
   }
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, memberId } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
+import { Cancellation } from "../base/cancellation.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { AlarmType } from "../core/cluster/alarms.ts";
 import { Store } from "../core/mvcc/store.ts";
@@ -15,6 +16,7 @@ import { SimClock } from "../sim/clock.ts";
 import { SIM_MEMBER_OPTIONS } from "../sim/machine.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import { encodePutRequest } from "../wire/generated/etcdserverpb.ts";
+import type { Withdrawal } from "./consensus/engine.ts";
 import { LONE_NETWORK } from "./network/network.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import { RequestField } from "./requests/request.ts";
@@ -29,11 +31,11 @@ class RecordingEngine {
   appliedIndex = 10;
   committedIndex = 10;
   refusal: EtcdError | undefined;
-  readonly log: { data: Uint8Array; asLeader: boolean; isWithdrawn?: (() => boolean) | undefined }[] = [];
+  readonly log: { data: Uint8Array; asLeader: boolean; withdrawal?: Withdrawal | undefined }[] = [];
   readonly barriers: { ready(): void; failed(error: EtcdError): void }[] = [];
 
-  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {
-    this.log.push({ data, asLeader: false, isWithdrawn });
+  propose(data: Uint8Array, withdrawal?: Withdrawal): EtcdError | undefined {
+    this.log.push({ data, asLeader: false, withdrawal });
     return this.refusal;
   }
 
@@ -123,13 +125,17 @@ test("a request that is refused as too large or too many is not in the log, and 
 
 test("a write that waits for a leader is withdrawn when its call has ended, and not before", () => {
   const { replica, engine, waiter, outcomes } = prepared();
-  const call = { done: false };
+  const call = { cancellation: new Cancellation() };
   engine.holdsProposals = true;
   replica.proposer.propose(RequestField.Put, putOf(""), waiter, NOBODY, call);
-  const { isWithdrawn } = engine.log[0]!;
-  assert.deepEqual([isWithdrawn!(), outcomes.length], [false, 0]);
-  call.done = true;
-  assert.deepEqual([isWithdrawn!(), outcomes, replica.proposals.size], [true, [errors.canceled], 0]);
+  const { withdrawal } = engine.log[0]!;
+  assert.equal(withdrawal!.cancellation, call.cancellation);
+  call.cancellation.cancel(errors.canceled);
+  assert.deepEqual([outcomes, replica.proposals.size], [[], 1], "only the engine knows whether it has left");
+  withdrawal!.withdrawn();
+  assert.deepEqual([outcomes, replica.proposals.size], [[errors.canceled], 0]);
+  replica.proposer.propose(RequestField.Put, putOf(""), waiter, NOBODY, call);
+  assert.deepEqual([outcomes.length, engine.log.length], [2, 1], "a call that has ended proposes nothing");
 });
 
 for (const meanwhile of ["nothing", "the alarm is disarmed", "the call ends"] as const)

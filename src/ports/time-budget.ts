@@ -52,6 +52,8 @@ export const ALLOWANCES = {
   forwardedCalls: { sliceItems: 256 },
   /** Streams that require a leader. Canceling one ends its watches or renewals, and writes a response. */
   leaderlessStreams: { sliceItems: 256 },
+  /** Messages for a new leader. They fill a small part of the queue of a peer's stream. */
+  heldProposals: { sliceItems: 128, sliceBytes: 4 << 20 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

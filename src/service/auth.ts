@@ -299,6 +299,7 @@ export class AuthService {
     if (call.done) return errors.canceled;
     // The call's observer is left out, because a login is not reported as a write.
     const origin = {
+      cancellation: call.cancellation,
       get done(): boolean {
         return call.done;
       },

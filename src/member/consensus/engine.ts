@@ -1,6 +1,7 @@
 // The interface of the replicated log: it takes proposals, delivers committed entries in order, and confirms that a
 // read is linearizable. RaftEngine and JournalEngine implement it. Services depend only on this file.
 import type { EncodedRequest, MemberId } from "../../base/brand.ts";
+import type { Cancellation } from "../../base/cancellation.ts";
 import type { ColdDataError } from "../../base/cold-data.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import type { Announcements } from "../../core/raft/early-commit.ts";
@@ -93,12 +94,15 @@ export interface RaftState {
   readonly earlyCommit: Announcements;
 }
 
+/** Lets a caller take back a proposal that has not left this member. */
+export type Withdrawal = { readonly cancellation: Cancellation; withdrawn(): void };
+
 export interface Engine {
   /**
    * Queues an entry for the end of this turn. An error means that the entry was not proposed. Success does not
-   * guarantee that it will be committed. An entry that has waited for a leader is dropped if `isWithdrawn` returns true.
+   * guarantee that it will be committed. An entry that waits for a leader is dropped when it is withdrawn.
    */
-  propose(data: EncodedRequest, isWithdrawn?: () => boolean): EtcdError | undefined;
+  propose(data: EncodedRequest, withdrawal?: Withdrawal): EtcdError | undefined;
   /**
    * Like `propose`, for decisions that only this leader may make: the entry is never held for another leader
    * or forwarded to one.

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { Cancellation } from "../../base/cancellation.ts";
+import { errors } from "../../base/errors.ts";
 import { type Entry, EntryType, newEntry } from "../../core/raft/message.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
 import { ProposalBatch } from "./proposal-batch.ts";
 
 const TIMEOUT = 1000;
@@ -13,10 +16,14 @@ const REMOVAL = Uint8Array.of(0x10, 1, 0x18, 2);
 class Raft {
   takes = true;
   readonly proposed: string[][] = [];
-  readonly batch = new ProposalBatch((entries) => {
-    if (this.takes) this.proposed.push(entries.map(({ data }) => utf8FromBytes(data).slice(0, 10)));
-    return this.takes;
-  }, TIMEOUT);
+  readonly batch = new ProposalBatch(
+    new ManualClock(),
+    (entries) => {
+      if (this.takes) this.proposed.push(entries.map(({ data }) => utf8FromBytes(data).slice(0, 10)));
+      return this.takes;
+    },
+    TIMEOUT,
+  );
 
   add(text: string): void {
     this.batch.add(EntryType.Normal, utf8ToBytes(text));
@@ -94,10 +101,14 @@ test("up to 256 MiB of forwarded proposals are held; sent and expired ones free 
 test("a message is filled up to exactly one mebibyte, and only a refused message is held", () => {
   const sizes: number[][] = [];
   let refusals = 1;
-  const batch = new ProposalBatch((entries) => {
-    sizes.push(entries.map(({ data }) => data.length));
-    return refusals-- <= 0;
-  }, TIMEOUT);
+  const batch = new ProposalBatch(
+    new ManualClock(),
+    (entries) => {
+      sizes.push(entries.map(({ data }) => data.length));
+      return refusals-- <= 0;
+    },
+    TIMEOUT,
+  );
   for (const size of [1_048_575, 1, 1, 2]) batch.add(EntryType.Normal, new Uint8Array(size));
   for (const now of [0, 1, 2]) batch.flush(true, now);
   assert.deepEqual(sizes, [
@@ -109,13 +120,22 @@ test("a message is filled up to exactly one mebibyte, and only a refused message
 
 test("a held proposal is dropped if its caller has withdrawn it, and nothing is offered without a leader", () => {
   const raft = new Raft();
-  raft.batch.add(EntryType.Normal, utf8ToBytes("withdrawn"), () => true);
-  raft.batch.add(EntryType.Normal, utf8ToBytes("wanted"), () => false);
+  const withdrawn: string[] = [];
+  const callers = ["withdrawn", "wanted"].map((text) => {
+    const cancellation = new Cancellation();
+    raft.batch.add(EntryType.Normal, utf8ToBytes(text), {
+      cancellation,
+      withdrawn: () => withdrawn.push(text),
+    });
+    return cancellation;
+  });
   raft.batch.flush(false, 0);
+  callers[0]!.cancel(errors.canceled);
   raft.batch.flush(false, 1);
   assert.deepEqual(raft.proposed, []);
   raft.batch.flush(true, 2);
-  assert.deepEqual(raft.proposed, [["wanted"]]);
+  callers[1]!.cancel(errors.canceled);
+  assert.deepEqual([raft.proposed, withdrawn], [[["wanted"]], ["withdrawn"]]);
 });
 
 test("own and forwarded proposals are held until exactly their timeout", () => {
@@ -137,15 +157,18 @@ test("each limit of forwarded proposals is reported, and is free again when they
   const mebibyte = newEntry(0, 0, EntryType.Normal, new Uint8Array(1 << 20));
   for (const full of [new Array<Entry>(10_000).fill(normal("")), new Array<Entry>(256).fill(mebibyte)]) {
     const limits: string[] = [];
+    const clock = new ManualClock();
     const batch = new ProposalBatch(
+      clock,
       () => true,
       TIMEOUT,
       (limit) => limits.push(limit),
     );
     batch.holdForwarded(full, 0);
-    batch.flush(true, 0);
+    while (batch.flush(true, 0));
     batch.holdForwarded(full, 0);
     batch.expire(TIMEOUT);
+    clock.settle();
     batch.holdForwarded(full, TIMEOUT);
     assert.equal(limits.length, 0);
     batch.holdForwarded([normal("x")], TIMEOUT);

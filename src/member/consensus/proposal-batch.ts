@@ -4,7 +4,10 @@
 import type { OnLimit } from "../../base/limits.ts";
 import { decodeConfChangeEntry } from "../../core/raft/conf-change-codec.ts";
 import { EntryType, newEntry } from "../../core/raft/message.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
+import { type QueueClock, type Ticket, WaitQueue } from "../../ports/wait-queue.ts";
 import type { Entry } from "../../storage/log/contract.ts";
+import type { Withdrawal } from "./engine.ts";
 
 /** Payload bytes in one message. */
 const MESSAGE_BYTES_MAX = 1 << 20;
@@ -12,35 +15,37 @@ const MESSAGE_BYTES_MAX = 1 << 20;
 const HELD_FORWARDED_MAX = 10_000;
 /** The maximum size of held entries forwarded by other members. It equals the limit for a member's own clients. */
 const HELD_FORWARDED_BYTES_MAX = 256 << 20;
-/** One slice of held proposals ends at either limit. Its messages fill a small part of the queue of a peer's stream. */
-const SLICE_MESSAGES_MAX = 128;
-const SLICE_BYTES_MAX = 4 << 20;
 
-/** The proposals of one turn, or of one message. */
-type Held = { readonly entries: readonly Entry[]; readonly deadline: number };
+/** Entries with the same `message` are offered together. It is a number, so that a withdrawn entry is freed. */
+type Held = { readonly entry: Entry; readonly message: number; readonly withdrawal: Withdrawal | undefined };
 
 export class ProposalBatch {
   /** Passes entries to raft. Returns false if raft did not accept them. */
   readonly #propose: (entries: readonly Entry[]) => boolean;
   readonly #timeoutMillis: number;
   readonly #onLimit: OnLimit | undefined;
-  readonly #withdrawals = new WeakMap<Entry, () => boolean>();
+  readonly #withdrawals = new WeakMap<Entry, Withdrawal>();
   #batch: Entry[] = [];
-  #held: Held[] = [];
-  #heldEntries = 0;
-  #heldBytes = 0;
+  readonly #held: WaitQueue<Held>;
+  #heldMessages = 0;
 
-  constructor(propose: (entries: readonly Entry[]) => boolean, timeoutMillis: number, onLimit?: OnLimit) {
+  constructor(
+    clock: QueueClock,
+    propose: (entries: readonly Entry[]) => boolean,
+    timeoutMillis: number,
+    onLimit?: OnLimit,
+  ) {
     this.#onLimit = onLimit;
     this.#propose = propose;
     this.#timeoutMillis = timeoutMillis;
+    this.#held = new WaitQueue<Held>("heldProposals", clock, { failed: reportIfWithdrawn });
   }
 
   /** The leader assigns term and index. Until then, the index of a membership change says when it was checked. */
-  add(type: EntryType, data: Uint8Array, isWithdrawn?: () => boolean, checkedIndex = 0): void {
+  add(type: EntryType, data: Uint8Array, withdrawal?: Withdrawal, checkedIndex = 0): void {
     const entry = newEntry(0, checkedIndex, type, data);
     this.#batch.push(entry);
-    if (isWithdrawn !== undefined) this.#withdrawals.set(entry, isWithdrawn);
+    if (withdrawal !== undefined) this.#withdrawals.set(entry, withdrawal);
   }
 
   /**
@@ -48,8 +53,8 @@ export class ProposalBatch {
    */
   holdForwarded(entries: readonly Entry[], now: number): void {
     if (
-      this.#heldEntries + entries.length > HELD_FORWARDED_MAX ||
-      this.#heldBytes + bytesOf(entries) > HELD_FORWARDED_BYTES_MAX
+      this.#held.size + entries.length > HELD_FORWARDED_MAX ||
+      this.#held.bytes + bytesOf(entries) > HELD_FORWARDED_BYTES_MAX
     ) {
       this.#onLimit?.("peer-entries");
       return;
@@ -57,7 +62,7 @@ export class ProposalBatch {
     const readable = entries.filter(
       ({ type, data }) => type === EntryType.Normal || decodeConfChangeEntry(type, data) !== undefined,
     );
-    this.#hold({ entries: readable, deadline: now + this.#timeoutMillis });
+    this.#proposeAll(readable, false, now);
   }
 
   /**
@@ -65,51 +70,40 @@ export class ProposalBatch {
    * Returns true if the next turn must call it again.
    */
   flush(taken: boolean, now: number): boolean {
-    const hasMore = taken && this.#held.length > 0 && this.#releaseSlice();
+    const hasMore = taken && this.#held.first !== undefined && this.#releaseSlice();
     if (this.#batch.length === 0) return hasMore;
-    const batch = { entries: this.#batch, deadline: now + this.#timeoutMillis };
+    const batch = this.#batch;
     this.#batch = [];
-    if (taken && !hasMore) this.#proposeAll(batch);
-    else this.#hold(batch);
+    this.#proposeAll(batch, taken && !hasMore, now);
     return hasMore;
   }
 
-  /** Returns true if raft has accepted something, and has not been offered everything yet. */
+  /** Returns true if raft has accepted something, and has not been offered everything yet. What it refuses stays. */
   #releaseSlice(): boolean {
-    const held = this.#held;
-    const entriesBefore = this.#heldEntries;
-    this.#held = [];
-    let count = 0;
-    for (
-      let bytes = 0;
-      count < held.length && count < SLICE_MESSAGES_MAX && bytes < SLICE_BYTES_MAX;
-      count++
-    ) {
-      const { entries, deadline } = held[count]!;
-      const size = bytesOf(entries);
-      bytes += size;
-      this.#heldEntries -= entries.length;
-      this.#heldBytes -= size;
-      this.#proposeAll({ entries: entries.filter((entry) => !this.#withdrawals.get(entry)?.()), deadline });
+    const { sliceItems, sliceBytes } = ALLOWANCES.heldProposals;
+    const sizeBefore = this.#held.size;
+    let [messages, bytes] = [0, 0];
+    let tickets: Ticket<Held>[] = [];
+    for (const ticket of this.#held) {
+      if (messages === sliceItems || bytes >= sliceBytes) return this.#held.size < sizeBefore;
+      tickets.push(ticket);
+      if (ticket.newer?.item.message === ticket.item.message) continue;
+      const entries = tickets.map(({ item }) => item.entry);
+      if (this.#propose(entries)) for (const each of tickets) this.#held.remove(each);
+      messages++;
+      bytes += bytesOf(entries);
+      tickets = [];
     }
-    const hasProgressed = this.#held.length === 0 || this.#heldEntries < entriesBefore;
-    this.#held = this.#held.concat(held.slice(count));
-    return count < held.length && hasProgressed;
+    return false;
   }
 
   /** Drops proposals whose callers have already timed out. */
   expire(now: number): void {
-    const first = this.#held[0];
-    if (first === undefined || first.deadline > now) return;
-    const held = this.#held;
-    this.#held = [];
-    this.#heldEntries = 0;
-    this.#heldBytes = 0;
-    for (const one of held) if (one.deadline > now) this.#hold(one);
+    this.#held.expire(now);
   }
 
-  /** Splits the entries into messages of bounded size. */
-  #proposeAll({ entries, deadline }: Held): void {
+  /** Splits the entries into messages of bounded size, and holds those that raft does not get or accept. */
+  #proposeAll(entries: readonly Entry[], isOffered: boolean, now: number): void {
     for (let from = 0; from < entries.length; ) {
       let bytes = entries[from]!.data.length;
       let to = from + 1;
@@ -118,16 +112,28 @@ export class ProposalBatch {
         if (bytes > MESSAGE_BYTES_MAX) break;
       }
       const part = from === 0 && to === entries.length ? entries : entries.slice(from, to);
-      if (!this.#propose(part)) this.#hold({ entries: part, deadline });
+      if (!isOffered || !this.#propose(part)) this.#hold(part, now);
       from = to;
     }
   }
 
-  #hold(held: Held): void {
-    this.#held.push(held);
-    this.#heldEntries += held.entries.length;
-    this.#heldBytes += bytesOf(held.entries);
+  #hold(entries: readonly Entry[], now: number): void {
+    const message = this.#heldMessages++;
+    for (const entry of entries) {
+      const withdrawal = this.#withdrawals.get(entry);
+      this.#held.add(
+        { entry, message, withdrawal },
+        now + this.#timeoutMillis,
+        withdrawal?.cancellation,
+        entry.data.length,
+      );
+    }
   }
+}
+
+/** The caller of a proposal that has expired has a timeout of its own. */
+export function reportIfWithdrawn({ withdrawal }: { readonly withdrawal: Withdrawal | undefined }): void {
+  if (withdrawal?.cancellation.isCanceled === true) withdrawal.withdrawn();
 }
 
 function bytesOf(entries: readonly Entry[]): number {

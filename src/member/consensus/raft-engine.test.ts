@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Index } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
+import { Cancellation } from "../../base/cancellation.ts";
 import { errors, OUT_OF_MEMORY } from "../../base/errors.ts";
 import { decodeSummary } from "../../core/cluster/term-history.ts";
 import { ConfChangeType } from "../../core/raft/conf-change.ts";
@@ -220,7 +221,9 @@ test("without a leader, own and forwarded proposals are held until there is one,
   const member = new LoneEngine().start();
   propose(member, "expired");
   member.pass(700);
-  member.engine.propose(request("withdrawn"), () => true);
+  const cancellation = new Cancellation();
+  member.engine.propose(request("withdrawn"), { cancellation, withdrawn: () => {} });
+  cancellation.cancel(errors.canceled);
   propose(member, "own");
   member.receive(T.MsgProp, { term: 0, entries: [entry(0, 0, "forwarded")] });
   assert.deepEqual(withData(member.receive(T.MsgHeartbeat)), [

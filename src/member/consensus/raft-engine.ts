@@ -45,6 +45,7 @@ import type {
   MemoryPressure,
   RaftState,
   ReplicationLag,
+  Withdrawal,
 } from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { Inbox } from "./inbox.ts";
@@ -238,7 +239,7 @@ export class RaftEngine implements Engine, RaftState {
         entries.length === 0 || (this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined)
       );
     };
-    this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, onLimit);
+    this.#proposals = new ProposalBatch(clock, take, options.requestTimeoutMillis, onLimit);
     this.#node = new RawNode({
       id: options.id,
       ...elections(options.electionTicks, options.preVote),
@@ -319,11 +320,11 @@ export class RaftEngine implements Engine, RaftState {
     this.#reads.stop();
   }
 
-  propose(data: EncodedRequest, isWithdrawn?: () => boolean): EtcdError | undefined {
+  propose(data: EncodedRequest, withdrawal?: Withdrawal): EtcdError | undefined {
     // If this member is the only voter, it sends no messages, so batching proposals would only add overhead.
     if (this.#isSoleVoter && this.isLeader) return this.proposeAsLeader(data);
     if (this.#stopped) return errors.stopped;
-    this.#proposals.add(EntryType.Normal, data, isWithdrawn);
+    this.#proposals.add(EntryType.Normal, data, withdrawal);
     this.#wake();
     return undefined;
   }

@@ -10,7 +10,7 @@ import type { Timer } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
 import type { Metronome } from "../../ports/metronome.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Engine, EngineEvents, EngineProblem, MemberProgress } from "../consensus/engine.ts";
+import type { Engine, EngineEvents, EngineProblem, MemberProgress, Withdrawal } from "../consensus/engine.ts";
 import { ReadRounds } from "../consensus/read-rounds.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
@@ -215,8 +215,8 @@ export class JournalEngine implements Engine {
     this.#reads.stop();
   }
 
-  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {
-    return this.#enqueue({ type: EntryType.Normal, data }, false, isWithdrawn);
+  propose(data: Uint8Array, withdrawal?: Withdrawal): EtcdError | undefined {
+    return this.#enqueue({ type: EntryType.Normal, data }, false, withdrawal);
   }
 
   proposeAsLeader(data: Uint8Array): EtcdError | undefined {
@@ -405,12 +405,12 @@ export class JournalEngine implements Engine {
     return count * this.#replica.options.electionMillis;
   }
 
-  #enqueue(proposal: Proposal, isLeaderOnly: boolean, isWithdrawn?: () => boolean): EtcdError | undefined {
+  #enqueue(proposal: Proposal, isLeaderOnly: boolean, withdrawal?: Withdrawal): EtcdError | undefined {
     const { clock, options, counters } = this.#replica;
     const refusal = this.#refusal ?? (isLeaderOnly && !this.isLeader ? errors.notLeader : undefined);
     if (refusal !== undefined) return refusal;
     this.#wake();
-    if (this.#queue.add(proposal, clock.now() + requestTimeoutMillis(options), isLeaderOnly, isWithdrawn))
+    if (this.#queue.add(proposal, clock.now() + requestTimeoutMillis(options), isLeaderOnly, withdrawal))
       return undefined;
     counters.onLimit("pending-writes");
     return errors.tooManyRequests;

@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { Cancellation } from "../../base/cancellation.ts";
+import { errors } from "../../base/errors.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
 import { proposal } from "./testing/rows.ts";
@@ -37,8 +39,13 @@ test("batches have exactly the proposals that are still wanted, and one that exc
           model = model.filter((each) => each.kind !== "leader only");
         } else {
           const entry = { ...proposal(), data: BYTES.subarray(now, now + size) };
-          assert.ok(queue.add(entry, now + 5, kind === "leader only", () => kind === "withdrawn"));
-          if (kind !== "withdrawn") model.push({ at: now, kind });
+          const withdrawal = {
+            cancellation: new Cancellation(),
+            withdrawn: () => assert.equal(kind, "withdrawn"),
+          };
+          assert.ok(queue.add(entry, now + 5, kind === "leader only", withdrawal));
+          if (kind === "withdrawn") withdrawal.cancellation.cancel(errors.canceled);
+          else model.push({ at: now, kind });
         }
       }
       while (!queue.isEmpty) take();

@@ -1,5 +1,6 @@
 // Proposals that wait for the next journal row, or for a leader to be forwarded to. A proposal leaves the queue once
 // and is never retried, so nothing is applied twice.
+import type { Withdrawal } from "../consensus/engine.ts";
 import type { Proposal } from "./row.ts";
 
 /** The maximum size of a row or message, unless a single entry is larger. A row is applied in one turn. */
@@ -13,7 +14,7 @@ type Queued = {
   readonly entry: Proposal;
   readonly deadline: number;
   readonly isLeaderOnly: boolean;
-  readonly isWithdrawn: (() => boolean) | undefined;
+  readonly withdrawal: Withdrawal | undefined;
 };
 
 export class ProposalQueue {
@@ -25,14 +26,9 @@ export class ProposalQueue {
   }
 
   /** Deadlines must not decrease. Returns false if the queue is full. */
-  add(
-    { type, data }: Proposal,
-    deadline: number,
-    isLeaderOnly: boolean,
-    isWithdrawn?: () => boolean,
-  ): boolean {
+  add({ type, data }: Proposal, deadline: number, isLeaderOnly: boolean, withdrawal?: Withdrawal): boolean {
     if (this.#queued.length >= QUEUED_MAX || this.#bytes + data.length > QUEUED_BYTES_MAX) return false;
-    this.#queued.push({ entry: { type, data }, deadline, isLeaderOnly, isWithdrawn });
+    this.#queued.push({ entry: { type, data }, deadline, isLeaderOnly, withdrawal });
     this.#bytes += data.length;
     return true;
   }
@@ -41,12 +37,13 @@ export class ProposalQueue {
     const batch: Proposal[] = [];
     let bytes = 0;
     let taken = 0;
-    for (const { entry, isWithdrawn } of this.#queued) {
+    for (const { entry, withdrawal } of this.#queued) {
       if (batch.length === BATCH_ENTRIES_MAX || (bytes > 0 && bytes + entry.data.length > BATCH_BYTES_MAX))
         break;
       bytes += entry.data.length;
       taken++;
-      if (!isWithdrawn?.()) batch.push(entry);
+      if (withdrawal?.cancellation.isCanceled === true) withdrawal.withdrawn();
+      else batch.push(entry);
     }
     this.#queued.splice(0, taken);
     this.#bytes -= bytes;

@@ -1,5 +1,6 @@
 // Grants a token to a user whose credentials were checked. The grant goes through the log, so that all members know the
 // token, and the token is signed if signed tokens are configured.
+import type { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import type { Applied } from "../../core/apply/applier.ts";
 import { NOBODY } from "../../ports/call.ts";
@@ -24,7 +25,7 @@ const PREFIX_LENGTH = 16;
 export async function grantToken(
   granter: TokenGranter,
   user: string,
-  call?: { readonly done: boolean },
+  call?: { readonly done: boolean; readonly cancellation: Cancellation },
 ): Promise<Granted | EtcdError> {
   const { replica, random, signedTokens } = granter;
   const { tokens: kind } = replica.options.authentication;
