@@ -54,6 +54,8 @@ export const ALLOWANCES = {
   leaderlessStreams: { sliceItems: 256 },
   /** Messages for a new leader. They fill a small part of the queue of a peer's stream. */
   heldProposals: { sliceItems: 128, sliceBytes: 4 << 20 },
+  /** One row or message of the journal, unless a single entry is larger. A row is applied in one turn. */
+  journalProposals: { sliceItems: 2048, sliceBytes: 1 << 20 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

@@ -1,6 +1,6 @@
 // `npm run sim -- --backlog`: plays a seed's outage with N and with 4 N waiting clients, and checks the rules for waiting
 // work (docs/limits.md). It judges by counted steps and virtual time, never by a real clock.
-import { BATCH_ENTRIES_MAX } from "../../../src/member/journal/proposal-queue.ts";
+import { ALLOWANCES } from "../../../src/ports/time-budget.ts";
 import type { Mixed } from "../../../src/sim/etcd-member.ts";
 import { FULL_TURN_MILLIS, STEP_MILLIS } from "./event-loop.ts";
 import { describe, drawPlan, type Plan } from "./plan.ts";
@@ -14,7 +14,7 @@ const PLACE_GROWTH_MAX = 8;
 const PLACE_STEPS_PER_CLIENT = 50;
 const TURN_GROWTH_MAX = 1.5;
 /** Only a part of a crowd has a proposal under way at one time. This many clients fill a row of the journal. */
-const CLIENTS_FOR_FULL_ROW = 4 * BATCH_ENTRIES_MAX;
+const CLIENTS_FOR_FULL_ROW = 4 * ALLOWANCES.journalProposals.sliceItems;
 const CONNECTIONS_MAX = 256;
 const BYSTANDER_MILLIS_MAX = 2000;
 /** Enough to remove a waiter from its queue, and too little to read a key and respond. */

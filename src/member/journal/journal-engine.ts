@@ -96,7 +96,7 @@ export class JournalEngine implements Engine {
   readonly #takeover: TakeoverRule;
   readonly #health: DatabaseHealth;
   readonly #reads: ReadRounds;
-  readonly #queue = new ProposalQueue();
+  readonly #queue: ProposalQueue;
   readonly #writer: JournalWriter;
   #leader: MemberId = NONE;
   /** The database's last row number at the last read. */
@@ -174,6 +174,7 @@ export class JournalEngine implements Engine {
         if (this.#survey.missesRows) this.#sendPosition(to);
       },
     });
+    this.#queue = new ProposalQueue(clock);
     this.#reads = new ReadRounds({
       clock,
       logger,

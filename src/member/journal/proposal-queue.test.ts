@@ -6,6 +6,7 @@ import fc from "fast-check";
 import { Cancellation } from "../../base/cancellation.ts";
 import { errors } from "../../base/errors.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
 import { proposal } from "./testing/rows.ts";
 
@@ -19,7 +20,7 @@ test("batches have exactly the proposals that are still wanted, and one that exc
   });
   fc.assert(
     fc.property(fc.array(step, { minLength: 20 }), (steps) => {
-      const queue = new ProposalQueue();
+      const queue = new ProposalQueue(new ManualClock());
       let model: { at: number; kind: string }[] = [];
       const take = (): void => {
         const batch = queue.takeBatch();
