@@ -56,6 +56,8 @@ export const ALLOWANCES = {
   heldProposals: { sliceItems: 128, sliceBytes: 4 << 20 },
   /** One row or message of the journal, unless a single entry is larger. A row is applied in one turn. */
   journalProposals: { sliceItems: 2048, sliceBytes: 1 << 20 },
+  /** The TLS handshakes of one listener. */
+  handshakes: { sliceMillis: 5 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

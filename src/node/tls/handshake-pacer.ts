@@ -9,6 +9,7 @@ import { errorText } from "../../base/error-text.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { errnoText } from "../../base/go/errno.ts";
 import { BUFFER_OVERHEAD_BYTES } from "../../base/input-account.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import { contain } from "../net/containment.ts";
 import { ClientFlight } from "./client-flight.ts";
 
@@ -19,8 +20,6 @@ const HANDSHAKE_BYTES_MAX = 32 << 10;
 const CHUNK_BYTES = 4 << 10;
 /** Measured memory use of a TLS socket that has sent its first handshake messages. */
 const TLS_SOCKET_BYTES = 64 << 10;
-/** Handshakes yield to other work after this time. */
-const SLICE_MILLIS = 5;
 /** etcd's tlsHandshakeTimeout. */
 const HANDSHAKE_TIMEOUT_MILLIS = 10_000;
 /** The first byte of a record with a ClientHello. */
@@ -119,7 +118,7 @@ export class HandshakePacer {
       this.#queues.delete(name);
       if (queue.size > 0) this.#queues.set(name, queue);
       contain(handshake.connection, () => handshake.step());
-      if (handshake.isLeftToNode || performance.now() - started >= SLICE_MILLIS) break;
+      if (handshake.isLeftToNode || performance.now() - started >= ALLOWANCES.handshakes.sliceMillis) break;
     }
     this.#acceptUntil = 2 * performance.now() - started;
   }
