@@ -9,6 +9,7 @@ import { errorText } from "../../base/error-text.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { errnoText } from "../../base/go/errno.ts";
 import { BUFFER_OVERHEAD_BYTES } from "../../base/input-account.ts";
+import { RoundRobin } from "../../base/round-robin.ts";
 import { ALLOWANCES } from "../../ports/time-budget.ts";
 import { contain } from "../net/containment.ts";
 import { ClientFlight } from "./client-flight.ts";
@@ -54,15 +55,12 @@ export type HandshakeSteps = {
   readonly fail: (reason: string) => void;
 };
 
-/** Handshakes that wait for their next step, oldest first. */
-type Queue = Set<Handshake>;
-
 export class HandshakePacer {
   /**
    * The queues are served round-robin. Each address has one queue for new handshakes and one for started handshakes. A
    * flood therefore delays only its own address, and a started handshake never waits behind new ones again.
    */
-  readonly #queues = new Map<string, Queue>();
+  readonly #queues = new RoundRobin<Handshake, string>();
   readonly #canFeed: boolean;
   #isScheduled = false;
   #hasAccepted = false;
@@ -79,21 +77,14 @@ export class HandshakePacer {
   pace(below: Socket, steps: HandshakeSteps): void {
     this.#hasAccepted = true;
     const handshake = new Handshake(below, steps, this.#canFeed, () => this.#enqueue(handshake));
-    below.once("close", () => this.#dequeue(handshake));
+    below.once("close", () => this.#queues.delete(handshake.queueName, handshake));
     this.#enqueue(handshake);
   }
 
   #enqueue(handshake: Handshake): void {
-    const name = handshake.queueName;
-    this.#queues.set(name, (this.#queues.get(name) ?? new Set<Handshake>()).add(handshake));
+    this.#queues.add(handshake.queueName, handshake);
     if (!this.#isScheduled) setImmediate(() => this.#turn());
     this.#isScheduled = true;
-  }
-
-  #dequeue(handshake: Handshake): void {
-    const name = handshake.queueName;
-    const queue = this.#queues.get(name);
-    if (queue?.delete(handshake) && queue.size === 0) this.#queues.delete(name);
   }
 
   /**
@@ -105,18 +96,14 @@ export class HandshakePacer {
     if (!this.#hasAccepted || performance.now() >= this.#acceptUntil)
       withoutBufferPool(() => this.#runSlice());
     this.#hasAccepted = false;
-    this.#isScheduled = this.#queues.size > 0;
+    this.#isScheduled = !this.#queues.isEmpty;
     if (this.#isScheduled) setImmediate(() => this.#turn());
   }
 
   #runSlice(): void {
     const started = performance.now();
-    // Reinserting a queue moves it to the end of the map, where this loop visits it again.
-    for (const [name, queue] of this.#queues) {
-      const handshake = queue.values().next().value!;
-      queue.delete(handshake);
-      this.#queues.delete(name);
-      if (queue.size > 0) this.#queues.set(name, queue);
+    while (!this.#queues.isEmpty) {
+      const handshake = this.#queues.shift()!;
       contain(handshake.connection, () => handshake.step());
       if (handshake.isLeftToNode || performance.now() - started >= ALLOWANCES.handshakes.sliceMillis) break;
     }
