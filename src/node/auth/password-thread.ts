@@ -1,8 +1,8 @@
 // Implements the Passwords port. One thread computes all hashes sequentially, so that a flood of logins has little
 // effect on other requests. A password that has matched once is cached until it changes.
-
 import { createHmac, randomBytes } from "node:crypto";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import { RoundRobin } from "../../base/round-robin.ts";
 import type { Passwords } from "../../ports/credentials.ts";
 import { startThread, type Thread, type ThreadProgram, threadProgram } from "../process/thread.ts";
 import type { PasswordJob, PasswordResult } from "./password-worker.ts";
@@ -86,8 +86,8 @@ class RecognizedPasswords {
 
 class PasswordThread {
   readonly #program: ThreadProgram;
-  /** The waiting jobs of each client host, in round-robin order. No list is empty. */
-  readonly #queues = new Map<string, Waiting[]>();
+  /** The client hosts take turns. */
+  readonly #queues = new RoundRobin<Waiting, string>();
   #running: Waiting | undefined;
   #worker: Thread | undefined;
   #idle: NodeJS.Timeout | undefined;
@@ -98,49 +98,34 @@ class PasswordThread {
 
   /** Returns a function that removes the job if it is still waiting, and reports whether it was. */
   run(host: string, job: PasswordJob, done: Done): () => boolean {
-    const own = this.#queues.get(host) ?? [];
     const waiting = { job, done };
-    own.push(waiting);
-    this.#queues.set(host, own);
+    this.#queues.add(host, waiting);
     this.#refuseExcess(host);
     if (this.#running === undefined) this.#next();
-    return () => {
-      const at = this.#queues.get(host)?.indexOf(waiting) ?? -1;
-      if (at < 0) return false;
-      own.splice(at, 1);
-      if (own.length === 0) this.#queues.delete(host);
-      return true;
-    };
+    return () => this.#queues.delete(host, waiting);
   }
 
   /** When the queue is over its limit, rejects the newest job of the host with the most waiting jobs. */
   #refuseExcess(newest: string): void {
-    let count = this.#running === undefined ? 0 : 1;
-    let longest = { host: newest, jobs: this.#queues.get(newest)! };
-    for (const [host, jobs] of this.#queues) {
-      count += jobs.length;
-      if (jobs.length > longest.jobs.length) longest = { host, jobs };
-    }
-    if (count <= WAITING_MAX) return;
-    const { done } = longest.jobs.pop()!;
-    if (longest.jobs.length === 0) this.#queues.delete(longest.host);
-    queueMicrotask(() => done(errors.tooManyRequests));
+    const queues = this.#queues;
+    if (queues.size + (this.#running === undefined ? 0 : 1) <= WAITING_MAX) return;
+    let longest = newest;
+    for (const host of queues.owners())
+      if (queues.itemsOf(host).size > queues.itemsOf(longest).size) longest = host;
+    const refused = [...queues.itemsOf(longest)].at(-1)!;
+    queues.delete(longest, refused);
+    queueMicrotask(() => refused.done(errors.tooManyRequests));
   }
 
   #next(): void {
     clearTimeout(this.#idle);
-    const [first] = this.#queues;
-    if (first === undefined) {
-      this.#running = undefined;
+    this.#running = this.#queues.shift();
+    if (this.#running === undefined) {
       // A thread without work does not keep the process alive.
       this.#worker?.unref();
       this.#idle = setTimeout(() => this.#end(), IDLE_MILLIS).unref();
       return;
     }
-    const [host, jobs] = first;
-    this.#running = jobs.shift()!;
-    this.#queues.delete(host);
-    if (jobs.length > 0) this.#queues.set(host, jobs);
     this.#worker ??= this.#start();
     this.#worker.ref();
     this.#worker.postMessage(this.#running.job);
@@ -165,10 +150,10 @@ class PasswordThread {
 
   /** The next request starts another thread. */
   #fail(error: Error): void {
-    const failed = [this.#running, ...this.#queues.values()].flat();
+    const failed = [this.#running];
+    while (!this.#queues.isEmpty) failed.push(this.#queues.shift());
     this.#worker = undefined;
     this.#running = undefined;
-    this.#queues.clear();
     const failure = etcdError(Code.Unavailable, `etcdserver: cannot check passwords: ${error.message}`);
     for (const each of failed) each?.done(failure);
   }
