@@ -58,6 +58,10 @@ export const ALLOWANCES = {
   journalProposals: { sliceItems: 2048, sliceBytes: 1 << 20 },
   /** The TLS handshakes of one listener. */
   handshakes: { sliceMillis: 5 },
+  /** Committed entries. The engine then yields to network I/O. */
+  entries: { sliceMillis: 4 },
+  /** Committed rows of the journal. It is longer than with Raft, because the rows that are left may be read again. */
+  journalRows: { sliceMillis: 50 },
 } as const satisfies Record<string, Allowance | Slice>;
 
 export type QueueKind = keyof typeof ALLOWANCES;

@@ -26,6 +26,7 @@ import { describeStatus } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome } from "../../ports/metronome.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
 import { confStateToBytes } from "../checkpoint/conf-state.ts";
 import type { Transport } from "../network/transport.ts";
@@ -60,13 +61,9 @@ import { Responses } from "./responses.ts";
 import { StaleProgress } from "./stale-progress.ts";
 import { Ticker } from "./ticker.ts";
 
-/**
- * The maximum size of the entries in one MsgApp and in one apply batch, and the time after which the engine yields to
- * network I/O.
- */
+/** The maximum size of the entries in one MsgApp and in one apply batch. */
 const BATCH_BYTES_MAX = 1 << 20;
 const APPLY_BYTES_MAX = 64 << 10;
-const TURN_MILLIS_MAX = 4;
 const INFLIGHT_MESSAGES_MAX = 512;
 /** Half of a stream's queue, whose overflow would make raft send everything in flight again. */
 const INFLIGHT_BYTES_MAX = 32 << 20;
@@ -544,7 +541,7 @@ export class RaftEngine implements Engine, RaftState {
     // A single member serves no clients before its first linearizable read, so a blocking fsync and a long turn are
     // harmless.
     const unserved = this.#readableTerm === 0 && this.#isSoleVoter;
-    const turnEnds = unserved ? Number.POSITIVE_INFINITY : clock.now() + TURN_MILLIS_MAX;
+    const turnEnds = unserved ? Number.POSITIVE_INFINITY : clock.now() + ALLOWANCES.entries.sliceMillis;
     if (this.#proposals.flush(this.#takesProposals, clock.now())) this.#wake();
     if (!this.#isSoleVoter) this.#reads.begin(this.leader);
     else if (this.canReadNow) this.#reads.releaseAll();

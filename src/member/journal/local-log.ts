@@ -9,6 +9,7 @@ import { ColdDataError } from "../../base/cold-data.ts";
 import { formatBigJson, jsonObject, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { repeatWhileCold } from "../reads/retry-later.ts";
@@ -20,8 +21,6 @@ const FLUSH_BYTES = 4 << 20;
 /** Unsynced bytes stay in memory. Above this limit, the replica accepts no more rows. */
 const BACKLOG_BYTES_MAX = 64 << 20;
 const REPLAY_BYTES = 256 << 10;
-/** Time for applying rows in one turn. It is longer than with Raft, because the rows that are left may be read again. */
-const TURN_MILLIS = 50;
 
 /** Identifies a row by its number and `shortHash`. */
 export type Position = { readonly seq: number; readonly hash: bigint };
@@ -75,7 +74,7 @@ export class LocalLog {
   constructor(options: LocalLogOptions) {
     this.#options = options;
     const { log, clock } = options;
-    this.#turn = new TurnTime(clock, TURN_MILLIS);
+    this.#turn = new TurnTime(clock, ALLOWANCES.journalRows.sliceMillis);
     this.position = storedPosition(log);
     this.appliedIndex = log.checkpointMeta?.appliedIndex ?? 0;
     this.appliedTerm = log.checkpointMeta?.appliedTerm ?? 0;
@@ -108,7 +107,7 @@ export class LocalLog {
       });
       if (entries === undefined || this.#stopped) return;
       assert(typeof entries !== "string", "the log has the entries after its checkpoint");
-      this.#apply(entries, clock.now() + TURN_MILLIS);
+      this.#apply(entries, clock.now() + ALLOWANCES.journalRows.sliceMillis);
       await clock.yield();
     }
   }
