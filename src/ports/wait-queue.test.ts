@@ -125,10 +125,10 @@ class Pair {
     },
     remove: (nth: number) => {
       const [waiting, visited] = [this.waiting, [] as Item[]];
-      for (const ticket of this.queue) {
-        if (visited.push(ticket.item) % nth !== 0) continue;
-        assert.deepEqual([this.queue.remove(ticket), this.queue.remove(ticket)], [true, false]);
-        this.items.splice(this.items.indexOf(ticket.item), 1);
+      for (const node of this.queue) {
+        if (visited.push(node.item) % nth !== 0) continue;
+        assert.deepEqual([this.queue.remove(node), this.queue.remove(node)], [true, false]);
+        this.items.splice(this.items.indexOf(node.item), 1);
       }
       assert.ok(visited.length === waiting.length && visited.every((item, at) => item === waiting[at]));
     },

@@ -21,7 +21,7 @@ export type WaitQueueOptions<T> = {
 };
 
 /** An item's place in its queue. */
-export interface Ticket<T> extends Linked<Ticket<T>> {
+export interface QueueNode<T> extends Linked<QueueNode<T>> {
   readonly item: T;
   readonly deadline: number;
   readonly bytes: number;
@@ -35,9 +35,9 @@ export class WaitQueue<T> {
   readonly #clock: QueueClock;
   readonly #options: WaitQueueOptions<T>;
   readonly #slice: TurnTime;
-  readonly #tickets = new LinkedList<Ticket<T>>();
+  readonly #nodes = new LinkedList<QueueNode<T>>();
   /** The first item that still waits. The items before it are due: they only wait for their slice. */
-  #next: Ticket<T> | undefined = undefined;
+  #next: QueueNode<T> | undefined = undefined;
   #size = 0;
   #bytes = 0;
   /** The items that have left within slices. It is the clock of a slice that is a number of items. */
@@ -74,9 +74,9 @@ export class WaitQueue<T> {
     deadline = Number.POSITIVE_INFINITY,
     cancellation?: Cancellation,
     bytes = 0,
-  ): Ticket<T> | undefined {
+  ): QueueNode<T> | undefined {
     if (this.#size === this.#options.itemsMax) return undefined;
-    const ticket: Ticket<T> = {
+    const node: QueueNode<T> = {
       item,
       deadline,
       bytes,
@@ -88,44 +88,44 @@ export class WaitQueue<T> {
       newer: undefined,
       isRemoved: false,
     };
-    this.#tickets.push(ticket);
-    this.#next ??= ticket;
+    this.#nodes.push(node);
+    this.#next ??= node;
     this.#size++;
     this.#bytes += bytes;
-    if (cancellation !== undefined) this.#listen(ticket, cancellation);
-    return ticket;
+    if (cancellation !== undefined) this.#listen(node, cancellation);
+    return node;
   }
 
-  #listen(ticket: Ticket<T>, cancellation: Cancellation): void {
-    ticket.listener = (reason) => this.#end(ticket, reason);
-    cancellation.listen(ticket.listener);
+  #listen(node: QueueNode<T>, cancellation: Cancellation): void {
+    node.listener = (reason) => this.#end(node, reason);
+    cancellation.listen(node.listener);
   }
 
-  /** The tickets of the items that still wait. The queue may change during the iteration. */
-  *[Symbol.iterator](): Generator<Ticket<T>, void, undefined> {
-    for (let ticket = this.#next; ticket !== undefined; ticket = this.#tickets.after(ticket))
-      if (!ticket.isDue) yield ticket;
+  /** The nodes of the items that still wait. The queue may change during the iteration. */
+  *[Symbol.iterator](): Generator<QueueNode<T>, void, undefined> {
+    for (let node = this.#next; node !== undefined; node = this.#nodes.after(node))
+      if (!node.isDue) yield node;
   }
 
   /** Takes an item out without a callback. Returns false if it has already left. */
-  remove(ticket: Ticket<T>): boolean {
-    if (ticket.isRemoved) return false;
-    if (ticket === this.#next) this.#next = ticket.newer;
-    this.#tickets.remove(ticket);
+  remove(node: QueueNode<T>): boolean {
+    if (node.isRemoved) return false;
+    if (node === this.#next) this.#next = node.newer;
+    this.#nodes.remove(node);
     this.#size--;
-    this.#bytes -= ticket.bytes;
-    ticket.cancellation?.unlisten(ticket.listener!);
+    this.#bytes -= node.bytes;
+    node.cancellation?.unlisten(node.listener!);
     return true;
   }
 
   /** Takes the first item, however old it is. Returns undefined if there is none, or this turn's slice is used up. */
   take(): T | undefined {
-    const ticket = this.#next;
-    if (ticket === undefined) return undefined;
+    const node = this.#next;
+    if (node === undefined) return undefined;
     if (!this.#slice.hasLeft()) return void this.wake();
     this.#served++;
-    this.remove(ticket);
-    return ticket.item;
+    this.remove(node);
+    return node.item;
   }
 
   /** Releases the items from the first one on, while `isReady` holds. They can no longer expire. */
@@ -144,15 +144,14 @@ export class WaitQueue<T> {
 
   /** Fails all items, also those that were released and wait for their slice. */
   fail(error: EtcdError): void {
-    for (let ticket = this.#tickets.first; ticket !== undefined; ticket = ticket.newer)
-      ticket.error ??= error;
+    for (let node = this.#nodes.first; node !== undefined; node = node.newer) node.error ??= error;
     this.release();
   }
 
   /** Fails all items before it returns, because a member that stops may get no further turn. */
   stop(): void {
     this.fail(errors.stopped);
-    while (this.#tickets.first !== this.#next) this.#end(this.#tickets.first!);
+    while (this.#nodes.first !== this.#next) this.#end(this.#nodes.first!);
   }
 
   /** Continues at the end of this turn, once for any number of calls. */
@@ -167,31 +166,31 @@ export class WaitQueue<T> {
     this.#options.serve?.();
   };
 
-  #makeDue(ticket: Ticket<T>, error?: EtcdError): void {
-    ticket.isDue = true;
-    ticket.error ??= error;
-    this.#next = ticket.newer;
+  #makeDue(node: QueueNode<T>, error?: EtcdError): void {
+    node.isDue = true;
+    node.error ??= error;
+    this.#next = node.newer;
   }
 
   #endDue(): void {
     if (this.#isEnding) return;
     this.#isEnding = true;
     try {
-      for (let ticket = this.#tickets.first; ticket !== this.#next; ticket = this.#tickets.first) {
+      for (let node = this.#nodes.first; node !== this.#next; node = this.#nodes.first) {
         // Most releases have only one item, which is not worth reading the clock for.
-        if (ticket!.newer !== this.#next && !this.#slice.hasLeft()) break;
+        if (node!.newer !== this.#next && !this.#slice.hasLeft()) break;
         this.#served++;
-        this.#end(ticket!);
+        this.#end(node!);
       }
     } finally {
       this.#isEnding = false;
-      if (this.#tickets.first !== this.#next) this.wake();
+      if (this.#nodes.first !== this.#next) this.wake();
     }
   }
 
-  #end(ticket: Ticket<T>, error = ticket.error): void {
-    this.remove(ticket);
-    if (error === undefined) this.#options.ready?.(ticket.item);
-    else this.#options.failed?.(ticket.item, error);
+  #end(node: QueueNode<T>, error = node.error): void {
+    this.remove(node);
+    if (error === undefined) this.#options.ready?.(node.item);
+    else this.#options.failed?.(node.item, error);
   }
 }

@@ -5,7 +5,7 @@ import type { OnLimit } from "../../base/limits.ts";
 import { decodeConfChangeEntry } from "../../core/raft/conf-change-codec.ts";
 import { EntryType, newEntry } from "../../core/raft/message.ts";
 import { ALLOWANCES } from "../../ports/time-budget.ts";
-import { type QueueClock, type Ticket, WaitQueue } from "../../ports/wait-queue.ts";
+import { type QueueClock, type QueueNode, WaitQueue } from "../../ports/wait-queue.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import type { Withdrawal } from "./engine.ts";
 
@@ -83,16 +83,16 @@ export class ProposalBatch {
     const { sliceItems, sliceBytes } = ALLOWANCES.heldProposals;
     const sizeBefore = this.#held.size;
     let [messages, bytes] = [0, 0];
-    let tickets: Ticket<Held>[] = [];
-    for (const ticket of this.#held) {
+    let nodes: QueueNode<Held>[] = [];
+    for (const node of this.#held) {
       if (messages === sliceItems || bytes >= sliceBytes) return this.#held.size < sizeBefore;
-      tickets.push(ticket);
-      if (ticket.newer?.item.message === ticket.item.message) continue;
-      const entries = tickets.map(({ item }) => item.entry);
-      if (this.#propose(entries)) for (const each of tickets) this.#held.remove(each);
+      nodes.push(node);
+      if (node.newer?.item.message === node.item.message) continue;
+      const entries = nodes.map(({ item }) => item.entry);
+      if (this.#propose(entries)) for (const each of nodes) this.#held.remove(each);
       messages++;
       bytes += bytesOf(entries);
-      tickets = [];
+      nodes = [];
     }
     return false;
   }

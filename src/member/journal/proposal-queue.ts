@@ -41,11 +41,11 @@ export class ProposalQueue {
     const { sliceItems, sliceBytes } = ALLOWANCES.journalProposals;
     const batch: Proposal[] = [];
     let bytes = 0;
-    for (const ticket of this.#queued) {
-      if (batch.length === sliceItems || (bytes > 0 && bytes + ticket.bytes > sliceBytes)) break;
-      bytes += ticket.bytes;
-      this.#queued.remove(ticket);
-      batch.push(ticket.item.entry);
+    for (const node of this.#queued) {
+      if (batch.length === sliceItems || (bytes > 0 && bytes + node.bytes > sliceBytes)) break;
+      bytes += node.bytes;
+      this.#queued.remove(node);
+      batch.push(node.item.entry);
     }
     return batch;
   }
@@ -56,6 +56,6 @@ export class ProposalQueue {
   }
 
   dropLeaderOnly(): void {
-    for (const ticket of this.#queued) if (ticket.item.isLeaderOnly) this.#queued.remove(ticket);
+    for (const node of this.#queued) if (node.item.isLeaderOnly) this.#queued.remove(node);
   }
 }

@@ -8,7 +8,7 @@ import { Lanes, type Work } from "../../base/lanes.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { type Sender, SenderTurns } from "../../base/sender-turns.ts";
 import type { TimeBudget } from "../../ports/time-budget.ts";
-import { type QueueClock, type Ticket, WaitQueue } from "../../ports/wait-queue.ts";
+import { type QueueClock, type QueueNode, WaitQueue } from "../../ports/wait-queue.ts";
 import type { OwnDamage } from "./own-damage.ts";
 import { retryLater } from "./retry-later.ts";
 
@@ -52,7 +52,7 @@ type Job = Work & {
   readonly steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
   readonly cancellation: Cancellation | undefined;
-  ticket: Ticket<Job> | undefined;
+  node: QueueNode<Job> | undefined;
   cold: Pace["cold"];
   slices: number;
   busyMillis: number;
@@ -94,7 +94,7 @@ export class PacedWork {
       size,
       sender: call?.peer ?? THE_MEMBER,
       cancellation,
-      ticket: undefined,
+      node: undefined,
       cold: undefined,
       slices: 0,
       busyMillis: 0,
@@ -102,7 +102,7 @@ export class PacedWork {
     this.pace.left = FIRST_STEPS;
     if (this.#advance(job)) return;
     if (size < LANE_SIZE_MIN || this.#lanes.enter(job)) this.#enqueue(job);
-    else job.ticket = this.#waiting.add(job, undefined, cancellation);
+    else job.node = this.#waiting.add(job, undefined, cancellation);
     this.#schedule();
   }
 
@@ -120,7 +120,7 @@ export class PacedWork {
 
   #release(job: Job): void {
     if (job.size < LANE_SIZE_MIN) return;
-    for (const next of this.#lanes.leave(job)) if (this.#waiting.remove(next.ticket!)) this.#enqueue(next);
+    for (const next of this.#lanes.leave(job)) if (this.#waiting.remove(next.node!)) this.#enqueue(next);
   }
 
   /** Fails all calculations, because the files that they read are about to be closed. */
