@@ -235,7 +235,7 @@ export const cases: readonly Case[] = [
     name: "overload: a member with 512 MiB survives more load than it can serve, and rejects requests cleanly",
     needs: [CGROUPS],
     alone: true,
-    run: ({ subject, quick }) => withSmallMemory(subject, (server) => tenTimes(server, quick ? 5 : 15)),
+    run: ({ subject, quick }) => withSmallMemory(subject, (server) => tenTimes(server, quick ? 8 : 15)),
   },
   {
     name: "overload: no write fails during 5,000 events per second",

@@ -337,7 +337,7 @@ export class Sender {
     let left = size;
     while (left > 0) {
       const item = items[stream.itemAt]!;
-      const bytes = item instanceof QueuedSource ? item.chunks[item.chunkAt]! : item;
+      const bytes = item instanceof QueuedSource ? item.chunks.first! : item;
       const from = stream.itemOffset;
       const to = Math.min(bytes.length, from + left);
       this.output.put(bytes, from, to);
@@ -357,7 +357,8 @@ export class Sender {
 
   #itemDone(stream: Stream): void {
     const items = stream.items!;
-    stream.itemAt++;
+    // A sent item is no longer counted, so it must not stay in memory.
+    items[stream.itemAt++] = NO_ROOM;
     if (stream.itemAt === items.length) {
       stream.items = undefined;
       stream.itemAt = 0;

@@ -1,6 +1,7 @@
 // One HTTP/2 stream: flow-control windows, state, and the queue of data to send. Connection and Sender change
 // its state; the gRPC call or plain HTTP request above it is its StreamOwner. All fields are always set, so
 // that all streams have the same object shape.
+import { Fifo } from "../../base/fifo.ts";
 import type { MessageSource } from "../../ports/call.ts";
 
 /** The gRPC call or HTTP request on a stream. No method is called after `reset`. */
@@ -28,12 +29,8 @@ export class QueuedSource {
   readonly source: MessageSource;
   /** Bytes not yet requested from the source. */
   remaining: number;
-  /**
-   * Chunks read from the source but not fully sent (from index `chunkAt` on), and their total length. A partly sent
-   * chunk counts in full.
-   */
-  readonly chunks: Uint8Array[] = [];
-  chunkAt = 0;
+  /** Chunks read from the source but not fully sent, and their total length. A partly sent chunk counts in full. */
+  readonly chunks = new Fifo<Uint8Array>();
   readyBytes = 0;
   readonly wake: () => void;
   constructor(source: MessageSource, wake: () => void) {
@@ -50,11 +47,7 @@ export class QueuedSource {
 
   /** Removes the first chunk, which is sent. */
   shift(): void {
-    this.readyBytes -= this.chunks[this.chunkAt]!.length;
-    this.chunkAt++;
-    if (this.chunkAt < this.chunks.length) return;
-    this.chunks.length = 0;
-    this.chunkAt = 0;
+    this.readyBytes -= this.chunks.shift()!.length;
   }
 }
 
