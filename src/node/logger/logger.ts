@@ -50,7 +50,8 @@ export interface NodeLogger extends Logger {
    * example `member/member.ts`.
    */
   named(caller: string, name?: string): NodeLogger;
-  write(level: LevelName, message: string, fields?: Fields): void;
+  /** A function for the `fields` is called only if the line is not dropped by sampling. */
+  write(level: LevelName, message: string, fields?: Fields | (() => Fields)): void;
   /**
    * Toggles the level between debug and the configured level for all loggers that share these outputs, and logs the
    * change.
@@ -83,7 +84,13 @@ class LogCore {
     this.#sinks = sinks;
   }
 
-  write(level: LevelName, name: string, caller: string, message: string, fields: Fields | undefined): void {
+  write(
+    level: LevelName,
+    name: string,
+    caller: string,
+    message: string,
+    fields: Fields | (() => Fields) | undefined,
+  ): void {
     const monotonic = performance.now();
     if (!this.#sampled(level, message, monotonic)) return;
     const line = this.#line(
@@ -92,7 +99,7 @@ class LogCore {
       name,
       caller,
       message,
-      fields && shortenFields(fields, FIELD_LENGTH_MAX),
+      fields && shortenFields(typeof fields === "function" ? fields() : fields, FIELD_LENGTH_MAX),
     );
     if (line === "") return;
     for (const sink of this.#sinks) sink.write(line);
@@ -164,7 +171,7 @@ class NamedLogger implements NodeLogger {
     return new NamedLogger(this.#core, caller, name);
   }
 
-  write(level: LevelName, message: string, fields?: Fields): void {
+  write(level: LevelName, message: string, fields?: Fields | (() => Fields)): void {
     if (levelNumber(level) < this.#core.threshold) return;
     this.#core.write(level, this.#name, this.#caller, message, fields);
   }

@@ -213,7 +213,7 @@ function grpcServer(
  */
 function slowUnaryLine(logger: NodeLogger): CallHost["slowUnary"] {
   return (call, millis, responseBytes) =>
-    logger.warn("request stats", {
+    logger.write("warn", "request stats", () => ({
       "start time": new Date(Date.now() - millis).toISOString(),
       "time spent": goDuration(millis),
       remote: call.peer.remoteAddress,
@@ -223,7 +223,7 @@ function slowUnaryLine(logger: NodeLogger): CallHost["slowUnary"] {
       "response count": -1,
       "response size": responseBytes,
       "request content": "",
-    });
+    }));
 }
 
 function httpOptions(options: ClientEdgeOptions, gateway: Gateway): HttpOptions {

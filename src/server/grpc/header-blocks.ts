@@ -3,9 +3,9 @@
 // trailers. connection.encoderState records what was added: 0 for nothing, 1 for content-type, 2 for both, and -1 if
 // the client's table is too small, so that literals must be used. Blocks must be written in the order in which they are
 // sent.
-import type { EtcdError } from "../../base/errors.ts";
+import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Connection } from "../http2/connection.ts";
-import { encodeMessage } from "./status.ts";
+import { DEADLINE_EXCEEDED, encodeMessage } from "./status.ts";
 
 const SIZE_UPDATE_0 = 0x20;
 const STATUS_200 = 0x88;
@@ -82,6 +82,16 @@ export function writeTrailers(connection: Connection, streamId: number, error: E
   connection.sender.headers(streamId, withShrink(connection, Uint8Array.from(statusFields(error))), true);
 }
 
+function trailersOnly(error: EtcdError, httpStatus: number): Uint8Array {
+  const status = httpStatus === 200 ? [STATUS_200] : [0x08, ...hpackString(String(httpStatus))];
+  return Uint8Array.from([...status, ...CONTENT_TYPE_LITERAL, ...statusFields(error)]);
+}
+
+/** Under overload, the cost of these errors decides how much time is left for answers. */
+const PREBUILT = new Map(
+  [errors.tooManyRequests, DEADLINE_EXCEEDED].map((error) => [error, trailersOnly(error, 200)]),
+);
+
 /**
  * Writes an error as the whole response: headers and trailers in one block. `httpStatus` differs from 200 only for
  * requests that grpc-go rejects before they reach a method.
@@ -92,8 +102,7 @@ export function writeTrailersOnly(
   error: EtcdError,
   httpStatus: number,
 ): void {
-  const status = httpStatus === 200 ? [STATUS_200] : [0x08, ...hpackString(String(httpStatus))];
-  const block = Uint8Array.from([...status, ...CONTENT_TYPE_LITERAL, ...statusFields(error)]);
+  const block = PREBUILT.get(error) ?? trailersOnly(error, httpStatus);
   connection.sender.headers(streamId, withShrink(connection, block), true);
 }
 
