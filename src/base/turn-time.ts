@@ -16,10 +16,10 @@ export class TurnTime {
   }
 
   /** Whether this turn has time left. The first call in a turn starts the timer. */
-  hasLeft(): boolean {
+  hasLeft(millis = this.#millis): boolean {
     const now = this.#clock.now();
     if (this.#ends < 0) {
-      this.#ends = now + this.#millis;
+      this.#ends = now + millis;
       this.#clock.lastOfTurn(this.#forget);
     }
     return now < this.#ends;

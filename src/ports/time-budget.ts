@@ -44,6 +44,12 @@ export const ALLOWANCES = {
    * faster than the clients were, would need more memory than the member had before.
    */
   urgentCompaction: { sliceMillis: 20, pause: 0 },
+  /** Reads and writes, at once or from the fair queue. */
+  requests: { sliceMillis: 8 },
+  /** New input of all connections, and as much again for queued input. */
+  input: { sliceMillis: 5 },
+  /** The same while input keeps waiting. */
+  floodInput: { sliceMillis: 50 },
   /** A little longer than a turn of the fair queue, so that reads which need more time reach that queue, and share it. */
   linearizableReads: { sliceMillis: 10 },
   /** Reads that have waited for a repair. Each may take a few milliseconds. */

@@ -3,9 +3,14 @@
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 
-/** Time budget for new input in one turn. Queued input has a separate budget of the same size. */
-export const INPUT_MILLIS = 5;
+export const INPUT_MILLIS: number = ALLOWANCES.input.sliceMillis;
+/**
+ * A request that waits in TCP grows old unseen, and then gets a fresh deadline. So when input has had to wait in every turn
+ * for `FLOOD_AFTER_MILLIS`, it gets the larger budget for `FLOOD_FOR_MILLIS`, and the overload becomes visible.
+ */
+const [FLOOD_AFTER_MILLIS, FLOOD_FOR_MILLIS] = [200, 2000];
 /**
  * Pause between two chunks of input while memory is nearly exhausted, so that the remaining memory lasts for about one
  * request timeout.
@@ -26,6 +31,9 @@ export class InputQueue {
   /** In the order of arrival. */
   readonly #waiting: WaitingInput[] = [];
   readonly #arrivals: number[] = [];
+  #waitingSince = 0;
+  #waitedAt = Number.NEGATIVE_INFINITY;
+  #floodEnds = 0;
 
   /** If `memory` is given, input is also throttled while running requests use most of that budget. */
   constructor(clock: TurnClock, memory?: HeldMemory) {
@@ -36,14 +44,21 @@ export class InputQueue {
 
   /** Returns whether input may be handled now. If not, the caller queues it with `add`. */
   admits(): boolean {
-    return this.#waiting.length === 0 && !this.#isShortOfMemory && this.#turn.hasLeft();
+    return this.#waiting.length === 0 && !this.#isShortOfMemory && this.#turn.hasLeft(this.#millis);
   }
 
   add(input: WaitingInput): void {
     this.#waiting.push(input);
-    this.#arrivals.push(this.#clock.now());
+    const now = this.#clock.now();
+    this.#arrivals.push(now);
+    if (this.#waiting.length === 1 && now - this.#waitedAt > FLOOD_AFTER_MILLIS / 2) this.#waitingSince = now;
+    if (now - this.#waitingSince > FLOOD_AFTER_MILLIS) this.#floodEnds = now + FLOOD_FOR_MILLIS;
     this.#reportOldest();
     if (this.#waiting.length === 1) this.#schedule();
+  }
+
+  get #millis(): number {
+    return this.#clock.now() < this.#floodEnds ? ALLOWANCES.floodInput.sliceMillis : INPUT_MILLIS;
   }
 
   #reportOldest(): void {
@@ -72,10 +87,11 @@ export class InputQueue {
   }
 
   readonly #work = (): void => {
-    const ends = this.#clock.now() + INPUT_MILLIS;
+    const ends = this.#clock.now() + this.#millis;
     let handled = 0;
     do this.#waiting[handled++]!.proceed();
     while (handled < this.#waiting.length && !this.#isShortOfMemory && this.#clock.now() < ends);
+    this.#waitedAt = this.#clock.now();
     this.#waiting.splice(0, handled);
     this.#arrivals.splice(0, handled);
     this.#reportOldest();

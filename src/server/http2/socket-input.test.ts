@@ -111,3 +111,20 @@ test("calls that wait for their messages do not delay input", () => {
   connect("a").send(LONG);
   assert.deepEqual(handled, ["ax"]);
 });
+
+test("input that keeps waiting gets more of each turn, until the flood is over", () => {
+  const { handled, connect, turn, clock } = setup();
+  const all = Array.from({ length: 100 }, () => connect("a"));
+  const perTurn = (): number => {
+    handled.length = 0;
+    for (const { socket, send } of all) if (!socket.isPaused) send(LONG);
+    turn();
+    return handled.length;
+  };
+  assert.equal(perTurn(), 2 * INPUT_MILLIS);
+  while (clock.time < 400) perTurn();
+  assert.ok(perTurn() >= 50);
+  clock.settle();
+  clock.time += 2000;
+  assert.equal(perTurn(), 2 * INPUT_MILLIS);
+});
