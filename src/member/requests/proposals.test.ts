@@ -110,3 +110,18 @@ test("the backlog of locks counts only their proposals, and none that a lost lea
   const counts = [1n, 2n, 3n].map((id) => proposals.take(id) && proposals.lockBacklog);
   assert.deepEqual(counts, [1, 1, 0]);
 });
+
+test("the backlog is slow beyond what was applied recently, and large proposals count for more", () => {
+  const proposals = new Proposals();
+  let id = 0;
+  /** Returns how many proposals it takes, and applies them. */
+  const fill = (bytes: number): number => {
+    const first = id + 1;
+    while (!proposals.isSlow) proposals.add(pending(++id, bytes));
+    for (let each = first; each <= id; each++) proposals.take(BigInt(each));
+    return id + 1 - first;
+  };
+  assert.deepEqual([100, 100, 100, 100].map(fill), [1000, 1000, 2000, 4000]);
+  proposals.expire(10_000, () => errors.timeout);
+  assert.equal(fill(20_000), 100);
+});

@@ -24,6 +24,12 @@ const PENDING_MAX = 100_000;
 /** A proposal that has timed out may still be applied. The observers of the newest ones are kept for that case. */
 const OVERDUE_MAX = 20_000;
 
+/**
+ * A write or a read waits for all proposals before it, so they may amount to what was applied in about the last second, or
+ * to `WORK_MIN`. A proposal counts as one unit of work, and one more for each `WORK_BYTES`.
+ */
+const [RECENT_MILLIS, WORK_MIN, WORK_BYTES] = [1000, 1000, 2048];
+
 export type Pending = {
   readonly id: bigint;
   readonly waiter: Waiter;
@@ -53,6 +59,10 @@ export class Proposals {
   #strandedId = 0n;
   #stranded = 0;
   #lockBacklog = 0;
+  /** The work of the rest of the backlog. */
+  #work = 0;
+  #recentWork = 0;
+  #expiredAt = 0;
 
   get size(): number {
     return this.#pending.size;
@@ -72,6 +82,11 @@ export class Proposals {
     return this.#lockBacklog;
   }
 
+  /** Whether the backlog, apart from that of locks, would take long to commit and apply. */
+  get isSlow(): boolean {
+    return this.#work >= Math.max(WORK_MIN, this.#recentWork);
+  }
+
   /**
    * Call when the leader is lost or replaced. What it had is mostly lost, and must hold up no new write. The callers still
    * wait, because any of those entries may yet be committed.
@@ -80,6 +95,7 @@ export class Proposals {
     this.#strandedId = this.#newestId;
     this.#stranded = this.#pending.size;
     this.#lockBacklog = 0;
+    this.#work = 0;
     this.wereStranded.emit();
   }
 
@@ -95,6 +111,7 @@ export class Proposals {
     this.#pending.set(lowBits(pending.id), pending);
     this.#bytes += pending.bytes;
     if (pending.isForLock) this.#lockBacklog++;
+    else this.#work += workOf(pending);
   }
 
   /** Whether a caller here waits for the result of this proposal. */
@@ -114,6 +131,8 @@ export class Proposals {
     this.#bytes -= pending.bytes;
     if (this.#stranded > 0 && id <= this.#strandedId) this.#stranded--;
     else if (pending.isForLock) this.#lockBacklog--;
+    else this.#work -= workOf(pending);
+    this.#recentWork += workOf(pending);
     return pending;
   }
 
@@ -127,6 +146,8 @@ export class Proposals {
 
   /** Fails proposals that are past their deadline, and returns them, the oldest first. */
   expire(now: number, reason: (started: number) => EtcdError): readonly Pending[] {
+    this.#recentWork *= Math.exp((this.#expiredAt - now) / RECENT_MILLIS);
+    this.#expiredAt = now;
     if (now < this.#firstDeadline) return [];
     const expired: Pending[] = [];
     this.#firstDeadline = Number.POSITIVE_INFINITY;
@@ -147,6 +168,7 @@ export class Proposals {
     // Failing one proposal may have completed another.
     for (const { id, started, waiter, observer } of all) {
       if (this.take(id) === undefined) continue;
+      this.#recentWork = 0;
       if (observer !== undefined) this.#overdue.set(id, observer);
       waiter.failed(reason(started));
     }
@@ -168,6 +190,10 @@ export function countFailure({ clock, counters, timings }: Meters, { type, start
   if (type === "") return;
   counters.proposalsFailed++;
   timings.requests.observe(type, false, (clock.now() - started) / 1000);
+}
+
+function workOf({ bytes }: Pending): number {
+  return 1 + Math.floor(bytes / WORK_BYTES);
 }
 
 function lowBits(id: bigint): number {
