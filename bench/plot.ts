@@ -6,6 +6,7 @@ import { errorText } from "../src/base/error-text.ts";
 import { readCommandLine, refuse } from "../test/framework/command-line.ts";
 import { projectRoot } from "../test/framework/paths.ts";
 import type { MemorySeries } from "./session.ts";
+import { LEFT, line, logScale, picture, SERVERS, strokeOf, text } from "./svg.ts";
 
 const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg
 
@@ -25,14 +26,10 @@ interface Results {
   readonly memory?: readonly MemorySeries[];
 }
 
-const [WIDTH, HEIGHT] = [760, 420];
-const [LEFT, RIGHT, TOP, BOTTOM] = [80, 610, 74, 364];
+const HEIGHT = 420;
+const [RIGHT, TOP, BOTTOM] = [610, 74, 364];
 /** A panel of the memory plot, and the part of it between its title and its time axis. */
 const [PANEL_HEIGHT, PANEL_TOP, PANEL_BOTTOM] = [200, 26, 160];
-const SERVERS = [
-  { side: "peer", name: "etcd", colour: "#d55e00" },
-  { side: "ours", name: "Cairn", colour: "#0072b2" },
-] as const;
 const QUANTILES = [
   { prefix: "writeP99@", label: "p99", dashes: "none" },
   { prefix: "writeP50@", label: "median", dashes: "5 4" },
@@ -50,20 +47,10 @@ function seriesOf({ workloads }: Results) {
   );
 }
 
-/** Maps the range of `values` to the coordinates `from` to `to`. */
-function logScale(values: readonly number[], from: number, to: number): (value: number) => number {
-  const [least, most] = [Math.min(...values), Math.max(...values)];
-  return (value) => Math.round(from + ((to - from) * Math.log(value / least)) / Math.log(most / least));
-}
-
 function powersOfTenAround(values: readonly number[]): number[] {
   const first = Math.floor(Math.log10(Math.min(...values)));
   const last = Math.ceil(Math.log10(Math.max(...values)));
   return Array.from({ length: last - first + 1 }, (_, i) => 10 ** (first + i));
-}
-
-function text(x: number, y: number, content: string, anchor = "start"): string {
-  return `<text x="${x}" y="${y}" text-anchor="${anchor}">${content}</text>`;
 }
 
 /** Round values from zero to at least `most`, in at most six steps. */
@@ -81,14 +68,6 @@ function gridLine(y: number, label: string): string {
   return `<path d="M${LEFT} ${y}H${RIGHT}" stroke="#ddd"/>${text(LEFT - 10, y + 4, label, "end")}`;
 }
 
-function strokeOf(colour: string, width: number, dashes = "none"): string {
-  return `fill="none" stroke="${colour}" stroke-width="${width}" stroke-dasharray="${dashes}"`;
-}
-
-function line(points: readonly (readonly [x: number, y: number])[], stroke: string): string {
-  return `<polyline points="${points.join(" ")}" ${stroke}/>`;
-}
-
 function legend(row: number, label: string, stroke: string): string {
   const y = TOP + 10 + 22 * row;
   return `<path d="M${RIGHT + 22} ${y}h23" ${stroke}/>${text(RIGHT + 52, y + 4, label)}`;
@@ -96,19 +75,6 @@ function legend(row: number, label: string, stroke: string): string {
 
 function setting({ machine: { cores, node } }: Results): string {
   return `${cores} cores, mutual TLS${node === null ? "" : `, Node ${node}`}`;
-}
-
-function picture(title: string, subtitle: string, height: number, parts: readonly string[]): string {
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="13" fill="#333">`,
-    `<title>${title}</title>`,
-    // An opaque background keeps the plot readable on a dark page.
-    `<rect width="100%" height="100%" fill="#fff"/>`,
-    `<g font-size="16" font-weight="bold">${text(LEFT, 28, title)}</g>`,
-    text(LEFT, 50, subtitle),
-    ...parts,
-    "</svg>\n",
-  ].join("\n");
 }
 
 function drawLatency(results: Results): string {

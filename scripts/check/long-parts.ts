@@ -122,6 +122,13 @@ export const CAMPAIGNS: readonly Campaign[] = [
     ],
   },
   {
+    schedule: "weekly/goodput",
+    covers: ["src/service/admission/", "bench/goodput/", "interop/go/offer/"],
+    needs: [needs.CGROUPS],
+    steps: [campaign("goodput")],
+    sample: campaign("goodput lists --loads 5 --deadlines 5 --rounds 1 --measure cairn"),
+  },
+  {
     schedule: "weekly/operator-errors",
     covers: ["interop/operator-errors/"],
     needs: needs.NETWORK,

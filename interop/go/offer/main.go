@@ -1,0 +1,203 @@
+// Offers a load to a cluster through clientv3, and counts what is answered in time. Each line of its input is a Phase in
+// JSON, which it answers with a Result. Meanwhile a second client writes a Kubernetes lease and reads the key of
+// kube-apiserver's readiness probe.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+// A Phase has either Workers, each of which waits for its answer, or a Rate that does not depend on the answers.
+type Phase struct {
+	Workers int
+	// Calls per second.
+	Rate float64
+	// How often a failed call is repeated at once.
+	Retries int
+	// In seconds. Answers are counted for Seconds, after Settle. Then calls arrive at CalmRate for Calm.
+	Deadline, Settle, Seconds, Calm float64
+	CalmRate                        float64
+	// In the calm part, a call that takes longer than this many seconds is not normal.
+	Normal float64
+}
+
+type Result struct {
+	// Per second of the counted part.
+	Offered  float64 `json:"offered"`
+	Answered float64 `json:"answered"`
+	// Calls of the whole phase.
+	Rejected int64 `json:"rejected"`
+	Failed   int64 `json:"failed"`
+	// From the start of the calm part to the start of its last call that was not normal.
+	RecoverySeconds float64 `json:"recoverySeconds"`
+	FailedLeases    int64   `json:"failedLeases"`
+	FailedProbes    int64   `json:"failedProbes"`
+}
+
+const (
+	listedKeys, listedBytes = 500, 400
+	txnPuts, txnBytes       = 100, 50
+	putBytes, largePutBytes = 100, 10_000
+	writtenKeys             = 1000
+	// The kubelet's timeout for its lease, and kube-apiserver's for its probe.
+	leaseTimeout, probeTimeout = 10 * time.Second, 2 * time.Second
+)
+
+var background = context.Background()
+
+type call func(ctx context.Context, n int64) error
+
+func main() {
+	endpoints := flag.String("endpoints", "127.0.0.1:2379", "the members, separated by commas")
+	var files transport.TLSInfo
+	flag.StringVar(&files.TrustedCAFile, "cacert", "", "CA of the servers")
+	flag.StringVar(&files.CertFile, "cert", "", "client certificate")
+	flag.StringVar(&files.KeyFile, "key", "", "its key")
+	kind := flag.String("calls", "puts", "lists, transactions, large-puts or puts")
+	flag.Parse()
+	// The client shares the CPUs with the servers.
+	debug.SetGCPercent(400)
+
+	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), TLS: must(files.ClientConfig()), Logger: zap.NewNop()}
+	flood, others := callOf(*kind, must(clientv3.New(config))), must(clientv3.New(config))
+	for input := json.NewDecoder(os.Stdin); input.More(); {
+		var phase Phase
+		must(0, input.Decode(&phase))
+		json.NewEncoder(os.Stdout).Encode(run(phase, flood, others))
+	}
+}
+
+func callOf(kind string, client *clientv3.Client) call {
+	key := func(n int64) string { return fmt.Sprintf("/registry/events/default/%06d", n%writtenKeys) }
+	put := func(bytes int) call {
+		value := strings.Repeat("v", bytes)
+		return func(ctx context.Context, n int64) error { return second(client.Put(ctx, key(n), value)) }
+	}
+	switch kind {
+	case "puts":
+		return put(putBytes)
+	case "large-puts":
+		return put(largePutBytes)
+	case "transactions":
+		var puts []clientv3.Op
+		for n := range int64(txnPuts) {
+			puts = append(puts, clientv3.OpPut(key(n), strings.Repeat("v", txnBytes)))
+		}
+		return func(ctx context.Context, _ int64) error { return second(client.Txn(ctx).Then(puts...).Commit()) }
+	case "lists":
+		for n := range listedKeys {
+			must(client.Put(background, fmt.Sprintf("/registry/pods/default/%06d", n), strings.Repeat("v", listedBytes)))
+		}
+		return func(ctx context.Context, _ int64) error {
+			return second(client.Get(ctx, "/registry/pods/", clientv3.WithPrefix()))
+		}
+	}
+	log.Fatalf("there are no calls %q", kind)
+	return nil
+}
+
+func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
+	began := time.Now()
+	elapsed := func() float64 { return time.Since(began).Seconds() }
+	calmAt := phase.Settle + phase.Seconds
+	endsAt := calmAt + phase.Calm
+	isCounted := func(at float64) bool { return at >= phase.Settle && at < calmAt }
+	running, stop := context.WithCancel(background)
+	var all sync.WaitGroup
+	var sent, offered, answered, lastAbnormalMillis atomic.Int64
+
+	one := func() {
+		start := elapsed()
+		if isCounted(start) {
+			offered.Add(1)
+		}
+		var err error
+		for try := 0; try == 0 || (err != nil && try <= phase.Retries && running.Err() == nil); try++ {
+			ctx, cancel := context.WithTimeout(running, durationOf(phase.Deadline))
+			err = flood(ctx, sent.Add(1))
+			cancel()
+			if errors.Is(err, rpctypes.ErrTooManyRequests) {
+				atomic.AddInt64(&result.Rejected, 1)
+			} else if err != nil && running.Err() == nil {
+				atomic.AddInt64(&result.Failed, 1)
+			}
+		}
+		if err == nil && isCounted(elapsed()) {
+			answered.Add(1)
+		}
+		if (err != nil && running.Err() == nil) || min(elapsed(), endsAt)-start > phase.Normal {
+			raise(&lastAbnormalMillis, int64(1000*(start-calmAt)))
+		}
+	}
+	repeat := func(failures *int64, timeout time.Duration, call func(context.Context) error) {
+		for running.Err() == nil {
+			ctx, cancel := context.WithTimeout(running, timeout)
+			if call(ctx) != nil && running.Err() == nil {
+				*failures++
+			}
+			cancel()
+			time.Sleep(200 * time.Millisecond)
+		}
+	}
+	all.Go(func() {
+		repeat(&result.FailedLeases, leaseTimeout, func(ctx context.Context) error {
+			return second(others.Put(ctx, "/registry/leases/kube-node-lease/node", "renewed"))
+		})
+	})
+	all.Go(func() {
+		repeat(&result.FailedProbes, probeTimeout, func(ctx context.Context) error {
+			return second(others.Get(ctx, "/registry/health"))
+		})
+	})
+	for range phase.Workers {
+		all.Go(func() {
+			for running.Err() == nil {
+				one()
+			}
+		})
+	}
+	for started := 0.0; elapsed() < endsAt; time.Sleep(5 * time.Millisecond) {
+		now := elapsed()
+		for due := phase.Rate*min(now, calmAt) + phase.CalmRate*max(0, now-calmAt); started < due; started++ {
+			all.Go(one)
+		}
+	}
+	stop()
+	all.Wait()
+	result.Offered = float64(offered.Load()) / phase.Seconds
+	result.Answered = float64(answered.Load()) / phase.Seconds
+	result.RecoverySeconds = float64(lastAbnormalMillis.Load()) / 1000
+	return result
+}
+
+func raise(most *atomic.Int64, value int64) {
+	for old := most.Load(); value > old && !most.CompareAndSwap(old, value); old = most.Load() {
+	}
+}
+
+func durationOf(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+func second[T any](_ T, err error) error { return err }
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
