@@ -16,6 +16,10 @@ export class LinkedList<Node extends Linked<Node>> {
     return this.#oldest;
   }
 
+  get last(): Node | undefined {
+    return this.#newest;
+  }
+
   /** The node must be new. */
   push(node: Node): void {
     node.older = this.#newest;

@@ -82,6 +82,14 @@ export interface CallObserver extends WriteObserver {
   ended(error: EtcdError | undefined): void;
 }
 
+/** A call's place in the account of overload (service/admission/overload.ts). */
+export interface Ticket {
+  /** Whether a queue should reject the request instead of beginning it. */
+  isLate(now: number): boolean;
+  /** Called once, however the call ends. */
+  ended(error: EtcdError | undefined): void;
+}
+
 /** The remote side of a call's connection. */
 export interface CallPeer {
   /** Remote address as etcd logs it (`127.0.0.1:53412`, or `@` for a unix socket). */
@@ -126,11 +134,15 @@ export interface ServerCall {
   caller: Caller | undefined;
   /** Set before the method is called, if the call is audited or traced. */
   observer?: CallObserver | undefined;
+  /** Set before the method is called, while the member is slow. */
+  ticket?: Ticket | undefined;
   /**
    * Set if the Lock or Election service makes this call on behalf of a client. A cleanup removes what another call has
    * written, and is not refused for the member's load or health.
    */
   readonly inner?: "request" | "cleanup" | undefined;
+  /** When the headers arrived, in monotonic milliseconds, if the request may have come much later. */
+  readonly started?: number;
   /** The call's deadline in monotonic milliseconds (Clock.now), or Infinity. */
   readonly deadline: number;
   /** True after cancellation, deadline, reset or loss of the connection. Later sends are ignored. */

@@ -13,6 +13,7 @@ import {
   type MessageSource,
   type Relay,
   type ServerCall,
+  type Ticket,
 } from "../ports/call.ts";
 
 /** onDrain is called when the unread bytes fall below this, as ServerCall requires. */
@@ -87,6 +88,7 @@ export class LocalCall implements ServerCall {
   readonly peer: CallPeer;
   caller: Caller | undefined;
   observer: CallObserver | undefined;
+  ticket: Ticket | undefined;
   readonly deadline: number;
   readonly inner: ServerCall["inner"];
   readonly cancellation = new Cancellation();
@@ -319,6 +321,7 @@ export class LocalCall implements ServerCall {
     this.keep(-this.#kept);
     this.done = true;
     if (this.#onBehalfOf === undefined) this.observer?.ended(error);
+    this.ticket?.ended(error);
     this.#onEnd?.();
     this.#resolve();
     schedule(() => this.cancellation.cancel(error ?? errors.canceled));

@@ -22,6 +22,7 @@ import { Divert } from "./admission/divert.ts";
 import { FairQueue, type FairQueueOptions } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
 import { LoadCounter } from "./admission/load.ts";
+import { Overload } from "./admission/overload.ts";
 import { FLOWS } from "./admission/request-flow.ts";
 import { settling } from "./admission/settle.ts";
 import { TimeoutReasons } from "./admission/timeout-reasons.ts";
@@ -70,7 +71,6 @@ export function methodTable(
   const sharing: FairQueueOptions = {
     clock: replica.clock,
     rules: FLOWS,
-    rejectsLate: true,
     // Stays below half of the request memory limit. Above half, the transport delays and rejects requests per
     // connection, without regard to flows.
     get bytesMax() {
@@ -96,7 +96,6 @@ export function methodTable(
   const innerQueue = new FairQueue({
     clock: replica.clock,
     rules: FLOWS,
-    rejectsLate: false,
     bytesMax: Number.POSITIVE_INFINITY,
     admitsWrites: () => !isBacklogged(replica, "locks"),
     onLimit: memory.onLimit,
@@ -115,11 +114,17 @@ export function methodTable(
   const gate = new Gate(replica);
   const explain = new TimeoutReasons(replica);
   const settle = settling(replica, explain);
+  const overload = new Overload({
+    clock,
+    progress: (writes) => (writes ? replica.engine.appliedIndex : replica.applyContext.counts.ranges),
+    onLimit: memory.onLimit,
+  });
   add(table, handlers, {
     trace,
     audit,
     divert,
     settle,
+    overload,
     queue,
     divertAgain: divert,
     identify,

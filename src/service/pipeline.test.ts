@@ -57,18 +57,18 @@ test("the first refusal ends a request, also after a wait", () => {
   assert.equal(call.error, errors.tooManyRequests);
 });
 
-test("a request that waits twice is copied once and keeps its deadline", () => {
+test("a request that waits twice is copied once and keeps its time of arrival", () => {
   const [queue, identify, clock] = [new Holding(), new Holding(), new ManualClock()];
   const trace = stage((request) => void keyOf(request));
   let seen: unknown;
   send(pipelineOf({ trace, queue, identify }, { clock }), (request) => {
-    seen = [keyOf(request), request.deadline];
+    seen = [keyOf(request), request.arrived];
   });
   clock.time += 3000;
   queue.resume();
   identify.resume();
   assert.equal(queue.bytes, identify.bytes);
-  assert.deepEqual(seen, ["k", 7000]);
+  assert.deepEqual(seen, ["k", 0]);
 });
 
 test("stages and the handler share one decoded message, which cannot be read once the buffer is reused", () => {

@@ -18,6 +18,7 @@ export const STAGES = [
   "audit",
   "divert",
   "settle",
+  "overload",
   // Everything after the queue is paid for with the time of the request's owner.
   "queue",
   "divertAgain",

@@ -16,7 +16,7 @@ export type Rpc = {
   /** Such as "/etcdserverpb.KV/Range". */
   readonly path: string;
   readonly kind: Method["kind"];
-  /** How long a request may wait in all queues together. */
+  /** Stands in for the deadline of a call that has none, or a later one. */
   readonly timeoutMillis: number;
 };
 
@@ -54,11 +54,6 @@ export class Request<Route extends Rpc = Rpc> {
   /** The client whose share of each queue this request uses. */
   get owner(): string {
     return this.call.peer.owner;
-  }
-
-  /** From when an overloaded queue may reject the request. The transport enforces the client's own deadline by canceling the call. */
-  get deadline(): number {
-    return this.arrived + this.rpc.timeoutMillis;
   }
 
   /** Valid until the handler returns, unless the request is retained. */

@@ -14,6 +14,7 @@ import type {
   MessageSource,
   RequestStream,
   ServerCall,
+  Ticket,
   UnaryMethod,
 } from "../../ports/call.ts";
 import { containCall } from "../../service/pipeline.ts";
@@ -72,7 +73,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   /** Message bytes received and sent, for the log line about a slow call. */
   requestBytes = 0;
   #responseBytes = 0;
-  #startedMillis = 0;
+  started = 0;
   readonly #host: CallHost;
   readonly connection: Connection;
   readonly #stream: Stream;
@@ -87,6 +88,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   done = false;
   caller: Caller | undefined = undefined;
   observer: CallObserver | undefined = undefined;
+  ticket: Ticket | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
 
   #cancellation: Cancellation | undefined = undefined;
@@ -131,7 +133,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   begin(last: boolean): void {
     const { stats } = this.route;
     stats.started++;
-    this.#startedMillis = stats.seconds === undefined ? this.#host.turnNow() : this.#host.now();
+    this.started = stats.seconds === undefined ? this.#host.turnNow() : this.#host.now();
     if (this.deadline !== Number.POSITIVE_INFINITY) this.#host.deadlines.add(this);
     if (!this.#hold(CALL_BYTES + this.#head.listBytes)) {
       this.#refuse(TOO_MANY_REQUESTS);
@@ -328,7 +330,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
 
   refuseUnfinished(time: number): void {
     if (this.uploadBytes > 0 && !this.#uploadAdmitted) return;
-    const since = this.#stream.withheld ? this.#messageMillis : this.#startedMillis;
+    const since = this.#stream.withheld ? this.#messageMillis : this.started;
     const unfinished = this.route.bidi ? this.#reader?.pending === true : !this.#dispatched;
     if (unfinished && since < time) this.#refuse(TOO_MANY_REQUESTS);
   }
@@ -504,6 +506,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const code = error === undefined ? Code.OK : error.code;
     this.done = true;
     this.observer?.ended(error);
+    this.ticket?.ended(error);
     if (this.wheelSlot >= 0) this.#host.deadlines.remove(this);
     this.#releaseUpload();
     this.#hold(-this.#held);
@@ -529,9 +532,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   #time(): void {
     const host = this.#host;
     const { method, stats } = this.route;
-    if (stats.seconds !== undefined) stats.seconds.observe((host.now() - this.#startedMillis) / 1000);
+    if (stats.seconds !== undefined) stats.seconds.observe((host.now() - this.started) / 1000);
     if (method.kind !== "unary") return;
-    const millis = host.turnNow() - this.#startedMillis;
+    const millis = host.turnNow() - this.started;
     if (millis > host.slowUnaryMillis) host.slowUnary(this, millis, this.#responseBytes);
   }
 

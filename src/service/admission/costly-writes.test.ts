@@ -9,7 +9,7 @@ import { RequestField } from "../../member/requests/request.ts";
 import { NOBODY } from "../../ports/call.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { LocalCall } from "../local-call.ts";
-import { requestOf } from "../testing/requests.ts";
+import { LATE, requestOf } from "../testing/requests.ts";
 import { CostlyWrites } from "./costly-writes.ts";
 
 /** Each write fills its lane, has its client's address as its body, and has arrived at time 0. */
@@ -31,11 +31,10 @@ function setup() {
     body.fill(0);
     return call;
   };
-  /** Ends each proposed write after `millis`. */
-  const drain = (millis = 0, error = errors.stopped): void => {
+  /** Ends each proposed write. */
+  const drain = (): void => {
     for (const waiter of waiters) {
-      clock.time += millis;
-      waiter.failed(error);
+      waiter.failed(errors.stopped);
       while (clock.turn());
     }
   };
@@ -49,29 +48,14 @@ test("more connections give a client no more turns", () => {
   assert.deepEqual(proposed, ["a:1", "a:2", "b:1", "a:3", "a:4"]);
 });
 
-test("neither the time in earlier queues nor a pause makes a write late", () => {
+test("an old write is proposed, and only one whose ticket is late is rejected", () => {
   const { clock, proposed, send, drain } = setup();
-  clock.time = 7001;
-  for (const address of ["a:1", "a:2", "a:3"]) send(address);
+  const [, late] = ["a:1", "a:2", "a:3"].map(send);
+  late!.ticket = LATE;
   clock.time += 60_000;
-  drain(10);
-  assert.deepEqual(proposed, ["a:1", "a:2", "a:3"]);
-});
-
-test("a write is not run if it has waited behind others for a whole timeout", () => {
-  const { proposed, send, drain } = setup();
-  const calls = Array.from({ length: 100 }, (_, at) => send(`a:${at}`));
-  drain(100);
-  assert.equal(proposed.length, 71);
-  assert.ok(calls.slice(71).every(({ error }) => error === errors.timeout));
-});
-
-test("while writes time out, those behind them fail at their own deadline", () => {
-  const { proposed, send, drain } = setup();
-  const calls = ["a:1", "a:2", "a:3"].map(send);
-  drain(7001, errors.timeout);
-  assert.deepEqual(proposed, ["a:1"]);
-  assert.ok(calls.every(({ error }) => error === errors.timeout));
+  drain();
+  assert.deepEqual(proposed, ["a:1", "a:3"]);
+  assert.equal(late!.error, errors.tooManyRequests);
 });
 
 test("a write that was lost with its leader gives up its place, and only once", () => {

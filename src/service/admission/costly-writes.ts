@@ -15,8 +15,6 @@ import type { Request } from "../request.ts";
 const COSTLY_STEPS_MIN = 512;
 /** About 30 ms of CPU time, which keeps a member busy during the fsync and the round trip of the next writes. */
 const LANE_BUDGET = 1 << 19;
-/** A longer time without any progress is a pause or an outage. It says nothing about the length of the queue. */
-const STEP_MILLIS_MAX = 1000;
 
 export type Write = {
   readonly field: RequestField;
@@ -26,13 +24,7 @@ export type Write = {
 };
 
 /** It does not refer to the request, so that the decoded message is freed while the write waits. */
-type Costly = Write &
-  Work & {
-    readonly call: ServerCall;
-    readonly deadline: number;
-    /** The value of `#queueMillis` after which the write is late. */
-    readonly queueDeadline: number;
-  };
+type Costly = Write & Work & { readonly call: ServerCall };
 type Host = {
   readonly proposer: Pick<Proposer, "propose">;
   readonly clock: Pick<Clock, "now" | "endOfTurn">;
@@ -45,16 +37,13 @@ export class CostlyWrites {
   readonly #lanes = new Lanes<Costly>({ budget: LANE_BUDGET, factor: 8 });
   /** The writes that have a place in a lane. */
   readonly #running = new Set<Costly>();
-  /** A clock that leaves out pauses and outages, and the time at which it was last advanced. */
-  #queueMillis = 0;
-  #advancedAt = 0;
 
   constructor(replica: Host, callers: Pick<Callers, "of">) {
     this.#replica = replica;
     this.#callers = callers;
     // A write that was lost with its leader would otherwise block its lane until it times out.
     replica.proposals.wereStranded.add(() => {
-      for (const write of this.#running) this.#leave(write, false);
+      for (const write of this.#running) this.#leave(write);
     });
   }
 
@@ -67,58 +56,36 @@ export class CostlyWrites {
       replica.proposer.propose(field, body, waiter, this.#callers.of(call), call);
       return;
     }
-    const costly = {
-      ...write,
-      call,
-      size: steps,
-      sender: call.peer,
-      deadline: request.deadline,
-      queueDeadline: this.#advance() + request.rpc.timeoutMillis,
-    };
-    // A write that finds room is never late. Under overload all requests leave the fair queue close to their deadline.
-    if (this.#lanes.enter(costly)) this.#begin(costly, false);
+    const costly = { ...write, call, size: steps, sender: call.peer };
+    if (this.#lanes.enter(costly)) this.#begin(costly);
     else {
       if (body === request.bytes) costly.body = request.retain().bytes;
       call.cancellation.listen(() => this.#lanes.withdraw(costly));
     }
   }
 
-  #begin(write: Costly, isLate: boolean): void {
+  #begin(write: Costly): void {
     const { call, field, body, waiter } = write;
     this.#running.add(write);
     const leaving: Waiter = {
       applied: (result) => {
-        this.#leave(write, false);
+        this.#leave(write);
         waiter.applied(result);
       },
       failed: (error) => {
-        this.#leave(write, error.message.startsWith(errors.timeout.message));
+        this.#leave(write);
         waiter.failed(error);
       },
     };
-    if (call.done || isLate) leaving.failed(errors.timeout);
+    if (call.done || call.ticket?.isLate(this.#replica.clock.now())) leaving.failed(errors.tooManyRequests);
     else this.#replica.proposer.propose(field, body, leaving, this.#callers.of(call), call);
   }
 
-  /**
-   * A write is late if it has waited behind others for a whole timeout. Its age alone counts only while the writes before
-   * it time out, because then the member has no capacity for it either.
-   */
-  #leave(write: Costly, hasTimedOut: boolean): void {
+  #leave(write: Costly): void {
     if (!this.#running.delete(write)) return;
-    const { clock } = this.#replica;
     // The requests that have arrived while this write was applied are read before the next one is proposed.
-    clock.endOfTurn(() => {
-      const queueMillis = this.#advance();
-      for (const next of this.#lanes.leave(write))
-        this.#begin(next, queueMillis > next.queueDeadline || (hasTimedOut && clock.now() > next.deadline));
+    this.#replica.clock.endOfTurn(() => {
+      for (const next of this.#lanes.leave(write)) this.#begin(next);
     });
-  }
-
-  #advance(): number {
-    const now = this.#replica.clock.now();
-    this.#queueMillis += Math.min(now - this.#advancedAt, STEP_MILLIS_MAX);
-    this.#advancedAt = now;
-    return this.#queueMillis;
   }
 }

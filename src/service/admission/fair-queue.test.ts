@@ -7,10 +7,9 @@ import { errors } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import type { UnaryMethod } from "../../ports/call.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
-import { forEachSeed } from "../../sim/testing/seeds.ts";
 import { LocalCall } from "../local-call.ts";
 import type { Request } from "../request.ts";
-import { pipelineOf } from "../testing/requests.ts";
+import { LATE, pipelineOf } from "../testing/requests.ts";
 import { FairQueue, type FairQueueOptions } from "./fair-queue.ts";
 
 let clock: ManualClock;
@@ -34,7 +33,6 @@ function sender(
       ["write", { writes: true, flowOf }],
       ["read", { writes: false, flowOf }],
     ]),
-    rejectsLate: true,
     bytesMax: 1 << 30,
     admitsWrites: () => true,
     onLimit: (_limit, _address, whose) => shed.add(`${whose?.client} ${whose?.flow}`),
@@ -105,46 +103,16 @@ test("a request that finds too many waiting is rejected and never runs", () => {
   assert.equal(ran.length, 3);
 });
 
-/** Sends `count` requests of `cost` ms every `everyMillis` for a minute, and returns how long each that has run had waited. */
-function stream(send: ReturnType<typeof sender>, count: number, cost: number, everyMillis: number): number[] {
-  const waits: number[] = [];
-  const pending = new Map<LocalCall, number>();
-  for (let due = clock.time, end = due + 60_000; clock.time < end; ) {
-    for (; due <= clock.time; due += everyMillis)
-      for (let i = 0; i < count; i++) pending.set(send("a", cost), clock.time);
-    if (!clock.turn()) clock.time = Math.max(clock.time, due);
-    for (const [call, sent] of pending) {
-      if (!call.done) break;
-      if (call.error === undefined) waits.push(clock.time - sent);
-      pending.delete(call);
-    }
-  }
-  return waits;
-}
-
-test("a backlog that drains is served however old it is, also after a pause and beside new requests", () =>
-  forEachSeed({ short: 8, long: 200 }, (random) => {
-    const send = sender();
-    const cost = random.between(10, 100);
-    const calls = Array.from({ length: random.between(100, 300) }, () => send("a", cost));
-    clock.turn();
-    clock.time += random.pick([0, 8000, 600_000]);
-    // What the clients have sent during the pause.
-    for (let left = random.below(100); left > 0; left--) calls.push(send("a", cost));
-    stream(send, 1, cost, cost * random.between(4, 20));
-    while (clock.turn());
-    assert.ok(calls.every(({ done, error }) => done && error === undefined));
-    assert.equal(shed.size, 0);
-  }));
-
-test("under a lasting overload, steady or in bursts, late requests are rejected and the others wait for about a timeout", () =>
-  forEachSeed({ short: 6, long: 100 }, (random) => {
-    const [cost, everyMillis] = [50, random.pick([50, 500, 1000])];
-    const waits = stream(sender(), (random.between(2, 5) * everyMillis) / cost, cost, everyMillis);
-    while (clock.turn());
-    assert.deepEqual([...shed], ["api a"]);
-    assert.ok(Math.max(...waits) <= 7000 + 2 * everyMillis, `waited for ${Math.max(...waits)} ms`);
-  }));
+test("an old request is served, and only one whose ticket is late is rejected", () => {
+  const send = sender();
+  send("first", 8);
+  const [old, late] = [send("old", 1), send("late", 1)];
+  late.ticket = LATE;
+  clock.time += 600_000;
+  while (clock.turn());
+  assert.deepEqual([old.error, late.error, ran], [undefined, errors.tooManyRequests, ["first", "old"]]);
+  assert.deepEqual([...shed], ["api late"]);
+});
 
 test("a canceled request does not run", () => {
   const send = sender();
@@ -225,13 +193,13 @@ test("a round stays bounded when every request has its own host", () => {
   assert.ok(ran.lastIndexOf("quiet") < 1100);
 });
 
-test("a backlog holds writes without spinning, until it clears or they time out; reads continue", () => {
+test("a backlog holds writes without spinning, until it clears or they are late; reads continue", () => {
   let admits = false;
   const send = sender({ admitsWrites: () => admits });
   const late = send("write a", 1);
   clock.turn();
   assert.equal(clock.turn(), false);
-  clock.advance(7001);
+  late.ticket = LATE;
   const began = clock.time;
   for (const cost of [1, 2, 4]) {
     const call = send("write a", cost);
@@ -253,7 +221,6 @@ test("on an idle member neither the client nor the flow of a request is examined
   const queue = new FairQueue({
     clock,
     rules: new Map([["write", { writes: true, flowOf: never }]]),
-    rejectsLate: true,
     bytesMax: 0,
     admitsWrites: () => true,
     onLimit: never,

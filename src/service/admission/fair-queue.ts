@@ -2,19 +2,20 @@
 // current turn has time left, which is always the case in normal operation. Otherwise the request is queued in its flow
 // (request-flow.ts). Each client's flows are grouped into up to four shares. All shares get equal time, and so do the
 // flows within a share. A full queue drops requests from the longest flow of the longest share, rather than the
-// arriving request. An old request is rejected only while its flow keeps refilling (decision 106).
+// arriving request. Which requests are late is decided in overload.ts (decision 106).
 
 import { errors } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import { type OnLimit, OTHER } from "../../base/limits.ts";
+import { type Linked, LinkedList } from "../../base/linked-list.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Check, Resume, Stage, Wait } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
-import { type FlowRule, isLeaseFlow } from "./request-flow.ts";
+import { type FlowRule, flowKey, isLeaseFlow } from "./request-flow.ts";
 
-/** Time for requests in one turn. */
-const TURN_MILLIS = 8;
+const TURN_MILLIS = ALLOWANCES.requests.sliceMillis;
 /** The time slice of a share or flow. A share or flow that overruns its slice waits longer for its next one. */
 const SLICE_MILLIS = 1;
 /** While writes are held in the queue, how often to check whether the member admits writes again. */
@@ -24,29 +25,13 @@ const HELD_MILLIS = 2;
  * the longest share.
  */
 const SHARES_MAX = 1024;
-/**
- * Limits the per-prefix flows of a share, because clients choose the prefixes. Beyond this limit, requests are queued
- * in one flow per connection, so a flood over many prefixes forms one long flow. An API server still gets one flow per
- * resource, because it uses one connection per resource.
- */
-const PREFIX_FLOWS_MAX = 32;
-/** Once a share has this many flows, requests from additional connections are queued in one common flow. */
-const FLOWS_MAX = 1024;
-/** How often a flow's arrivals are compared with what it has served. A longer gap, as in a pause, counts as two periods. */
-const PERIOD_MILLIS = 500;
 
-/**
- * A node of its flow's doubly linked list. Requests are removed from either end, or from the middle when they are
- * canceled.
- */
-type Waiting = {
+interface Waiting extends Linked<Waiting> {
   readonly request: Request;
   readonly resume: Resume;
   readonly flow: Flow;
   readonly withdraw: () => void;
-  older: Waiting | undefined;
-  newer: Waiting | undefined;
-};
+}
 
 /** A share or a flow. It exists only while it has waiting requests. */
 type Contender = {
@@ -72,22 +57,13 @@ type Flow = Contender & {
   /** The name in logs and metrics. */
   readonly name: string;
   readonly share: Share;
-  oldest: Waiting | undefined;
-  newest: Waiting | undefined;
-  periodBegan: number;
-  /** The recent requests. Both counts are halved after each period, so that a flood in bursts looks steady. */
-  arrived: number;
-  served: number;
-  /** For how long, without a break, at least half as many requests have arrived as have run. */
-  refillingMillis: number;
+  readonly requests: LinkedList<Waiting>;
 };
 
 export type FairQueueOptions = {
   readonly clock: Pick<Clock, "now" | "after" | "endOfTurn" | "lastOfTurn">;
   /** The RPCs whose requests are queued, by their path. */
   readonly rules: ReadonlyMap<string, FlowRule>;
-  /** Whether a request in an overloaded flow is rejected after its deadline, so that the newer ones are served in time. */
-  readonly rejectsLate: boolean;
   /** Memory of all waiting requests: their messages and CALL_BYTES each. */
   readonly bytesMax: number;
   /**
@@ -147,25 +123,11 @@ export class FairQueue implements Stage {
   #flowFor({ owner, call }: Request, wanted: string, writes: boolean): Flow {
     const share = this.#shareFor(owner, writes, isLeaseFlow(wanted));
     const { flows } = share;
-    let key = wanted;
-    if (flows.size >= PREFIX_FLOWS_MAX && !flows.has(key)) key = call.peer.remoteAddress;
-    if (flows.size >= FLOWS_MAX && !flows.has(key)) key = OTHER;
+    const key = flowKey(flows, wanted, call);
     let flow = flows.get(key);
     if (flow === undefined) {
       const name = key === wanted ? wanted : OTHER;
-      flow = {
-        key,
-        credit: SLICE_MILLIS,
-        bytes: 0,
-        name,
-        share,
-        oldest: undefined,
-        newest: undefined,
-        periodBegan: this.#options.clock.now(),
-        arrived: 0,
-        served: 0,
-        refillingMillis: 0,
-      };
+      flow = { key, credit: SLICE_MILLIS, bytes: 0, name, share, requests: new LinkedList() };
       flows.set(key, flow);
     }
     return flow;
@@ -174,16 +136,21 @@ export class FairQueue implements Stage {
   #wait(request: Request, resume: Resume, flow: Flow): void {
     // The queue's limit counts only the bytes of a request.
     request.dropDecoded();
-    const older = flow.newest;
     const withdraw = (): void => this.#remove(waiting);
-    const waiting: Waiting = { request, resume, flow, withdraw, older, newer: undefined };
-    if (older === undefined) flow.oldest = waiting;
-    else older.newer = waiting;
-    flow.newest = waiting;
-    flow.arrived++;
+    const waiting: Waiting = {
+      request,
+      resume,
+      flow,
+      withdraw,
+      older: undefined,
+      newer: undefined,
+      isRemoved: false,
+    };
+    flow.requests.push(waiting);
     this.#count(flow, CALL_BYTES + request.size);
     request.call.cancellation.listen(withdraw);
-    while (this.#bytes > this.#options.bytesMax) this.#shed(longest(longest(this.#shares).flows).newest!);
+    while (this.#bytes > this.#options.bytesMax)
+      this.#shed(longest(longest(this.#shares).flows).requests.last!);
     this.#schedule();
   }
 
@@ -193,12 +160,10 @@ export class FairQueue implements Stage {
     this.#bytes += bytes;
   }
 
-  #remove({ request, flow, withdraw, older, newer }: Waiting): void {
+  #remove(waiting: Waiting): void {
+    const { request, flow, withdraw } = waiting;
     request.call.cancellation.unlisten(withdraw);
-    if (older === undefined) flow.oldest = newer;
-    else older.newer = newer;
-    if (newer === undefined) flow.newest = older;
-    else newer.older = older;
+    flow.requests.remove(waiting);
     this.#count(flow, -CALL_BYTES - request.size);
     if (flow.bytes === 0) flow.share.flows.delete(flow.key);
     if (flow.share.bytes === 0) this.#shares.delete(flow.share.key);
@@ -212,23 +177,6 @@ export class FairQueue implements Stage {
       flow: flow.name,
     });
     resume(request, errors.tooManyRequests);
-  }
-
-  /**
-   * A backlog that drains, as after an outage, is served however old it is. A flow that has refilled for a whole timeout is
-   * overloaded, and its late requests would only make the newer ones late too.
-   */
-  #isLate({ request, flow }: Waiting, now: number): boolean {
-    if (now - flow.periodBegan >= PERIOD_MILLIS) {
-      const millis = Math.min(now - flow.periodBegan, 2 * PERIOD_MILLIS);
-      flow.refillingMillis = 2 * flow.arrived >= flow.served ? flow.refillingMillis + millis : 0;
-      flow.periodBegan = now;
-      flow.arrived /= 2;
-      flow.served /= 2;
-    }
-    return (
-      this.#options.rejectsLate && now > request.deadline && flow.refillingMillis >= request.rpc.timeoutMillis
-    );
   }
 
   readonly #schedule = (): void => {
@@ -268,12 +216,11 @@ export class FairQueue implements Stage {
     const { clock, holdsNextWrite } = this.#options;
     let now = clock.now();
     for (const flow of share.flows.values()) {
-      while (flow.credit > 0 && flow.oldest !== undefined) {
+      while (flow.credit > 0 && flow.requests.first !== undefined) {
         if (share.credit <= 0) return;
-        const waiting = flow.oldest;
-        if (this.#isLate(waiting, now)) this.#shed(waiting);
+        const waiting = flow.requests.first;
+        if (waiting.request.call.ticket?.isLate(now)) this.#shed(waiting);
         else {
-          flow.served++;
           this.#remove(waiting);
           waiting.resume(waiting.request);
         }
@@ -294,9 +241,9 @@ export class FairQueue implements Stage {
     for (const share of this.#shares.values()) {
       if (!share.writes) continue;
       for (const flow of share.flows.values())
-        while (flow.oldest !== undefined && this.#isLate(flow.oldest, now)) {
+        while (flow.requests.first?.request.call.ticket?.isLate(now)) {
           if (clock.now() >= ends) return;
-          this.#shed(flow.oldest);
+          this.#shed(flow.requests.first);
         }
     }
   }

@@ -1,7 +1,10 @@
 // Determines the flow of a read or write: requests of one flow wait for each other, and flows are served round-robin
 // (fair-queue.ts). A flow consists of the operation (write, read one key, list) and the key's prefix, because in
 // Kubernetes each resource has its own prefix, such as `/registry/events/`.
+import { latin1FromBytes } from "../../base/bytes.ts";
 import { isLeasePrefix, prefixOf } from "../../base/key-prefix.ts";
+import { OTHER } from "../../base/limits.ts";
+import type { ServerCall } from "../../ports/call.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { firstField } from "../../wire/first-field.ts";
 import {
@@ -18,6 +21,18 @@ const TXN_BRANCHES = [2, 3];
 const COMPARE_KEY = [3];
 const OP_REQUESTS = [1, 2, 3];
 const REQUEST_KEY = [1];
+
+/**
+ * Limits the per-prefix flows of a client, because it chooses the prefixes. Beyond this limit there is one flow per
+ * connection, so a flood over many prefixes forms one long flow. An API server still gets one flow per resource, because
+ * it uses one connection per resource.
+ */
+const PREFIX_FLOWS_MAX = 32;
+/** Beyond this limit, all further connections share one flow. */
+const FLOWS_MAX = 1024;
+/** kube-apiserver reads the key `health` below its prefix to learn whether it is ready, and so does `etcdctl endpoint health`. */
+export const PROBE_FLOW = "read health";
+const PROBE_KEY = /(?:^|\/)health$/;
 
 export type FlowRule = { readonly writes: boolean; readonly flowOf: (request: Request) => string };
 
@@ -45,6 +60,12 @@ export function isLeaseFlow(name: string): boolean {
   return !name.startsWith("list") && isLeasePrefix(`${name.slice(name.indexOf(" ") + 1)}/`);
 }
 
+/** The key under which a request of the flow `name` belongs among the `flows` of its client. */
+export function flowKey(flows: ReadonlyMap<string, unknown>, name: string, { peer }: ServerCall): string {
+  if (flows.size < PREFIX_FLOWS_MAX || flows.has(name)) return name;
+  return flows.size < FLOWS_MAX || flows.has(peer.remoteAddress) ? peer.remoteAddress : OTHER;
+}
+
 function writeRule(keyOf: (request: Request) => Uint8Array): FlowRule {
   return { writes: true, flowOf: flow((request) => `write ${prefixName(keyOf(request))}`) };
 }
@@ -62,7 +83,10 @@ function flow(nameOf: (request: Request) => string): (request: Request) => strin
 }
 
 export function readFlow({ key, rangeEnd }: Pick<RangeRequest, "key" | "rangeEnd">): string {
-  return `${rangeEnd.length === 0 ? "read" : "list"} ${prefixName(key)}`;
+  if (rangeEnd.length > 0) return `list ${prefixName(key)}`;
+  return PROBE_KEY.test(latin1FromBytes(key.subarray(-"/health".length)))
+    ? PROBE_FLOW
+    : `read ${prefixName(key)}`;
 }
 
 /** The flow of a read-only transaction, whose bytes must be retained. */

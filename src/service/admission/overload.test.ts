@@ -1,0 +1,231 @@
+// Goal: a lasting overload is answered at the server's capacity and in time, and nothing else is ever rejected. Method: the
+// stage in front of a model server that works off a queue at a fixed rate, in steps of a manual clock.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { errors } from "../../base/errors.ts";
+import { Fifo } from "../../base/fifo.ts";
+import type { UnaryMethod } from "../../ports/call.ts";
+import { putRequest, rangeRequest } from "../../sim/client.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
+import { forEachSeed } from "../../sim/testing/seeds.ts";
+import { encodePutRequest, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
+import { LocalCall } from "../local-call.ts";
+import { pipelineOf } from "../testing/requests.ts";
+import { Overload } from "./overload.ts";
+
+const STEP_MILLIS = 20;
+/** Calls per second. */
+const CAPACITY = 100;
+const EVENT = "/registry/events/default/a";
+
+type Call = LocalCall & { started: number; millis?: number };
+type Load = {
+  /** A multiple of the capacity. */
+  readonly load: number;
+  readonly timeoutMillis?: number;
+  readonly key?: (n: number) => string;
+  readonly isRead?: boolean;
+  /** How long a message arrives after its headers. */
+  readonly ageMillis?: number;
+  readonly everyMillis?: number;
+};
+
+class Server {
+  readonly clock = new ManualClock();
+  readonly shed = new Set<string>();
+  isDown = false;
+  /** The time from the end of a call's work to its response, as on a slow disk. */
+  delayMillis = 0;
+  readonly #queue = new Fifo<Call>();
+  readonly #worked = new Fifo<[call: Call, at: number]>();
+  readonly #open = new Set<Call>();
+  readonly #methods: UnaryMethod[];
+  #progress = 0;
+
+  constructor() {
+    const { clock } = this;
+    const overload = new Overload({
+      clock,
+      progress: () => this.#progress,
+      onLimit: (_limit, _address, whose) => this.shed.add(whose!.flow),
+    });
+    const pipeline = pipelineOf({ overload }, { clock });
+    this.#methods = ["Put", "Range"].map(
+      (name) =>
+        pipeline.method(`/etcdserverpb.KV/${name}`, {
+          kind: "unary",
+          handle: ({ call }) => this.#queue.push(call as Call),
+        }) as UnaryMethod,
+    );
+  }
+
+  send(
+    { timeoutMillis = Number.POSITIVE_INFINITY, key, isRead, ageMillis = 0 }: Omit<Load, "load">,
+    n = 0,
+  ): Call {
+    const started = this.clock.time - ageMillis;
+    const onEnd = (): void => {
+      call.millis = this.clock.time - started;
+      this.#open.delete(call);
+    };
+    const call: Call = Object.assign(new LocalCall({ deadline: started + timeoutMillis, onEnd }), {
+      started,
+    });
+    const name = key?.(n) ?? EVENT;
+    this.#open.add(call);
+    if (isRead) this.#methods[1]!.handle(call, encodeRangeRequest(rangeRequest(name)));
+    else this.#methods[0]!.handle(call, encodePutRequest(putRequest(name, "v")));
+    return call;
+  }
+
+  /** Like the real queues, it skips the calls that have ended, and rejects those that are late. */
+  step(): void {
+    this.clock.time += STEP_MILLIS;
+    const now = this.clock.time;
+    for (const call of this.#open) if (call.deadline < now) call.cancel();
+    if (this.isDown) return;
+    for (let left = (CAPACITY * STEP_MILLIS) / 1000; left > 0 && this.#queue.length > 0; ) {
+      const call = this.#queue.shift()!;
+      if (call.ticket?.isLate(now)) call.fail(errors.tooManyRequests);
+      if (call.done) continue;
+      this.#worked.push([call, now]);
+      this.#progress++;
+      left--;
+    }
+    while (this.#worked.length > 0 && this.#worked.first![1] + this.delayMillis <= now)
+      this.#worked.shift()![0].end();
+  }
+
+  /** Returns the calls of each load. */
+  offer(seconds: number, ...loads: Load[]): Call[][] {
+    const sent = loads.map((): Call[] => []);
+    for (let millis = 0; millis < 1000 * seconds; millis += STEP_MILLIS) {
+      for (const [at, each] of loads.entries()) {
+        const every = each.everyMillis ?? STEP_MILLIS;
+        const due = (each.load * CAPACITY * (millis + every)) / 1000;
+        const calls = sent[at]!;
+        if (millis % every === 0) while (calls.length < due) calls.push(this.send(each, calls.length));
+      }
+      this.step();
+    }
+    return sent;
+  }
+}
+
+const answered = (calls: Call[]): Call[] => calls.filter(({ done, error }) => done && error === undefined);
+const slowest = (calls: Call[]): number => Math.max(...answered(calls).map(({ millis }) => millis!));
+
+/** The share of the capacity that is answered under these loads, once they have lasted for a while. */
+function goodput(
+  server: Server,
+  settleSeconds: number,
+  ...loads: Load[]
+): { share: number; calls: Call[][] } {
+  server.offer(settleSeconds, ...loads);
+  const calls = server.offer(5, ...loads);
+  server.offer(3);
+  return { share: answered(calls.flat()).length / (5 * CAPACITY), calls };
+}
+
+test("under a lasting overload the capacity is answered soon, and the other calls are rejected at once", () =>
+  forEachSeed({ short: 6, long: 100 }, (random) => {
+    const server = new Server();
+    const timeoutMillis = random.pick([1000, 5000, 60_000, Number.POSITIVE_INFINITY]);
+    const { share, calls } = goodput(server, 12, { load: random.pick([1.5, 2, 5]), timeoutMillis });
+    assert.ok(share > 0.9, `${share} of the capacity`);
+    assert.ok(slowest(calls[0]!) < 1200, `${slowest(calls[0]!)} ms`);
+    assert.ok(
+      calls[0]!.every(({ error, millis }) => !error || (error === errors.tooManyRequests && millis === 0)),
+    );
+    assert.deepEqual([...server.shed], ["write /registry/events"]);
+  }));
+
+for (const [what, load, delayMillis] of [
+  ["in bursts", { load: 3, timeoutMillis: 5000, everyMillis: 500 }, 0],
+  ["over many prefixes", { load: 3, timeoutMillis: 5000, key: (n: number) => `/registry/${n}/a` }, 0],
+  ["on a disk that is slower than the permitted wait", { load: 2, timeoutMillis: 5000 }, 1000],
+] as const)
+  test(`an overload ${what} is answered at nearly the capacity`, () => {
+    const server = new Server();
+    server.delayMillis = delayMillis;
+    const { share } = goodput(server, 12, load);
+    assert.ok(share > 0.8, `${share} of the capacity`);
+  });
+
+test("an overloaded flow is not starved when the disk becomes slow", () => {
+  const server = new Server();
+  const load = { load: 2, timeoutMillis: 5000 };
+  server.offer(6, load);
+  server.delayMillis = 1500;
+  assert.ok(goodput(server, 40, load).share > 0.5);
+});
+
+test("two seconds after an overload, calls are fast, and a later burst is served whole", () => {
+  const server = new Server();
+  server.offer(10, { load: 5, timeoutMillis: 5000 });
+  server.offer(2, { load: 0.5, timeoutMillis: 5000 });
+  assert.ok(slowest(server.offer(3, { load: 0.5, timeoutMillis: 5000 })[0]!) <= 100);
+  const burst = Array.from({ length: 4 * CAPACITY }, () => server.send({ timeoutMillis: 5000 }));
+  server.offer(5);
+  assert.equal(answered(burst).length, burst.length);
+});
+
+test("leases and short flows are answered during a flood, and a readiness probe is never rejected", () => {
+  const server = new Server();
+  const others = ["/registry/leases/kube-node-lease/n", "/registry/pods/default/p"];
+  const { calls } = goodput(
+    server,
+    12,
+    { load: 3, timeoutMillis: 5000 },
+    ...others.map((key, at) => ({ load: [0.4, 0.05][at]!, timeoutMillis: 5000, key: () => key })),
+  );
+  for (const each of calls.slice(1)) assert.equal(answered(each).length, each.length);
+  for (const key of ["health", "/registry/health"]) {
+    const probed = new Server();
+    probed.offer(5, { load: 2, timeoutMillis: 2000, isRead: true, key: () => key });
+    assert.equal(probed.shed.size, 0);
+  }
+});
+
+test("the time that a message has waited to be read counts as its wait", () => {
+  const server = new Server();
+  const load = { load: 0.9, timeoutMillis: 5000, ageMillis: 4900 };
+  server.offer(4, load);
+  assert.ok(server.offer(1, load)[0]!.every(({ error }) => error === errors.tooManyRequests));
+});
+
+test("workers that each wait for their answer are never rejected, however long they wait", () =>
+  forEachSeed({ short: 4, long: 50 }, (random) => {
+    const server = new Server();
+    const timeoutMillis = random.pick([5000, 60_000, Number.POSITIVE_INFINITY]);
+    const count = random.between(20, timeoutMillis === 5000 ? 400 : 1200);
+    server.delayMillis = random.pick([0, 300]);
+    const workers: Call[] = [];
+    for (let step = 0; step < 25_000 / STEP_MILLIS; step++) {
+      // They begin within 400 ms.
+      for (let at = 0; at < Math.min(1, (step + 1) / 20) * count; at++)
+        if (workers[at]?.done !== false) workers[at] = server.send({ timeoutMillis });
+      server.step();
+    }
+    assert.equal(server.shed.size, 0);
+  }));
+
+test("an outage rejects nothing, and its backlog is served however old it is, also beside new calls", () =>
+  forEachSeed({ short: 6, long: 100 }, (random) => {
+    const server = new Server();
+    const load = {
+      load: random.between(1, 7) / 10,
+      timeoutMillis: random.pick([1000, Number.POSITIVE_INFINITY]),
+    };
+    server.offer(1, load);
+    server.isDown = true;
+    server.offer(random.between(1, 12), load);
+    for (let left = random.below(500); left > 0; left--) server.send(load);
+    server.isDown = false;
+    server.offer(15, load);
+    assert.equal(server.shed.size, 0);
+  }));
+
+test("a member that keeps up counts no call", () => {
+  assert.ok(new Server().offer(5, { load: 1 })[0]!.every(({ ticket }) => ticket === undefined));
+});
