@@ -269,7 +269,7 @@ const WRITES = {
 
 for (const [flood, other, backlogMax] of [
   ["unlock", "put", 1500],
-  ["put", "unlock", 3000],
+  ["put", "unlock", 1000],
 ] as const) {
   test(`while a flood of ${flood}s waits for the backlog, one ${other} is proposed at once`, async () => {
     const serving = await Serving.start();
