@@ -103,7 +103,7 @@ export const ETCD_ERRORS: readonly ErrorRow[] = [
   errorRow(["etcd", "etcd has not finished the request in time, and a write may still take effect"],
     anyOf("timeout"),
     STATUS),
-  errorRow(["etcd", "etcd receives requests faster than it applies them"],
+  errorRow(["etcd", "etcd receives more requests than it can serve, and has not run this one"],
     anyOf("tooManyRequests"),
     STATUS),
   errorRow(["request", "the object is larger than etcd accepts"],

@@ -11,7 +11,7 @@ import type { Observation } from "../observation.ts";
 import { readSaved } from "../saved/read.ts";
 import { findingOf } from "../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withDown, withKubernetes, withNode } from "../testing/observe.ts";
-import { checkWithLogs } from "./log-verdict.ts";
+import { checkWithLogs, reportsOf } from "./log-verdict.ts";
 import { logView } from "./log-view.ts";
 import { SIGNATURES } from "./signatures.ts";
 
@@ -316,4 +316,13 @@ test("the local API server's log counts only while its requests fail", () => {
     replicas: [{ reached: false, failedAt: "tcp", error: "timeout", http: {} }],
   });
   assert.deepEqual(found("api.errors", failing), ["warning"]);
+});
+
+test("rejections under overload explain slow writes, and other limits do not", () => {
+  const reported = (fields: object): string[] => {
+    const write = zap("request stats", { "time spent": "2s", "response type": "/etcdserverpb.KV/Put" });
+    return reportsOf(logged(5, [zap("limit exceeded", fields), ...times(20, write)])!).map(({ id }) => id);
+  };
+  assert.deepEqual(reported({ limit: "waiting-requests", client: "a@b", flow: "write /c" }), ["shedding"]);
+  assert.deepEqual(reported({ limit: "pings" }), ["slow-writes"]);
 });

@@ -324,7 +324,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
   },
   "slow-writes": {
     report: warning("disk.fsync-slow", "slow writes, which point to a slow disk", DISK, {
-      unless: ["fsync-slow", "peer-silent", "peer-refused", "no-leader"],
+      unless: ["fsync-slow", "peer-silent", "peer-refused", "no-leader", "shedding"],
     }),
   },
   "slow-reads": {
@@ -369,6 +369,15 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
       "load.apply-lag",
       "that etcd rejects writes, because it applies them more slowly than they arrive",
       "lower the write rate, and check the members' disks.",
+    ),
+  },
+  shedding: {
+    texts: /limit exceeded.{0,200}"flow":/,
+    detail: /"client": ?"([^"]+)"/,
+    report: warning(
+      "load.shedding",
+      "that requests were rejected under overload",
+      "slow down that client. If its load is normal, check the CPU limit and the disk.",
     ),
   },
   "descriptors-used": {

@@ -89,7 +89,7 @@ export const CLIENT_SAMPLES: readonly (readonly [Hop | undefined, string, string
   ["etcd", "of etcd has no leader", errors.noLeader.message],
   ["etcd", "or the member has stopped", errors.leaderChanged.message],
   ["etcd", "write may still take effect", errors.timeout.message],
-  ["etcd", "faster than it applies them", errors.tooManyRequests.message],
+  ["etcd", "more requests than it can serve", errors.tooManyRequests.message],
   ["request", "is larger than etcd accepts", errors.requestTooLarge.message],
   ["etcd", "no longer has", errors.compacted.message],
   ["etcd", "has not reached", errors.futureRevision.message],

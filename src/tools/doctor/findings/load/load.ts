@@ -40,7 +40,7 @@ export const serviceFindings: readonly Finding[] = [
   memberThreshold({
     id: "load.apply-lag",
     title: "A member cannot keep up with the writes",
-    symptom: "`etcdserver: too many requests`",
+    symptom: "All writers get `etcdserver: too many requests`.",
     cause: "More is written than the member can apply: a runaway client, large requests, or a slow machine.",
     what: "committed entries that are not applied",
     measure: (member) => {
@@ -117,7 +117,7 @@ export const serviceFindings: readonly Finding[] = [
     summary: ({ subject, code }, shown) => `${shown} of the requests at ${subject} fail, most with ${code}`,
     fix: ({ subject }, observation) => [examineStep(observation, subject)],
     verify: ({ member, code }, observation) =>
-      sh`${[showMetric(observation, member, HANDLED)]} | grep ${code}   # no longer grows`,
+      sh`${[showMetric(observation, member, HANDLED)]} | grep ${code}   # has not grown for a minute`,
   }),
   memberThreshold({
     id: "load.heartbeat-late",
@@ -153,7 +153,8 @@ export const serviceFindings: readonly Finding[] = [
   memberThreshold({
     id: "load.shedding",
     title: "A client sends more than a member can serve",
-    symptom: "One client gets `etcdserver: too many requests`, and others are served.",
+    symptom:
+      "One client gets `etcdserver: too many requests`, and others are served. The rejected requests were not run.",
     cause: "A client floods the member, or the member is too slow for its usual load.",
     what: "refused requests",
     measure: (member) => {
@@ -175,6 +176,7 @@ export const serviceFindings: readonly Finding[] = [
       {
         text: `slow down or stop ${sender}. If that is an API server, leave it running: its audit log names the sender.`,
       },
+      { text: "if this load is normal, give the member more CPU time or a faster disk." },
     ],
     verify: ({ member }, observation) => sh`${[showMetric(observation, member, SHED)]}   # no longer grows`,
   }),
