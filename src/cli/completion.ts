@@ -139,11 +139,7 @@ async function offer(root: Command, before: readonly string[], typed: string): P
     // Includes the root's hidden flags: etcdctl hides its global flags only in usage texts.
     const flags = command.flags
       .all()
-      .filter(
-        ({ spec }) =>
-          spec.deprecated === undefined &&
-          (spec.hidden !== true || root.flags.lookup(spec.name) !== undefined),
-      );
+      .filter(({ spec }) => spec.hidden !== true || root.flags.lookup(spec.name) !== undefined);
     return flags.map(({ spec }) => `--${spec.name}\t${spec.usage.split("\n")[0]}`);
   }
   const isFirst = command.positions(rest).length === 0;

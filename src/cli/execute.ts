@@ -90,7 +90,6 @@ export async function execute(root: Command, given: readonly string[], output: O
     return { code: 1, error };
   }
   const parseError = command.flags.parse(rest, command.spec.flagsEndAfter);
-  for (const notice of command.flags.notices) output.err(`${notice}\n`);
   const isMistyped = isCairn(command) && !command.runnable && command.flags.args.length > 0;
   if (parseError === undefined && !isMistyped && (command.flags.bool("help") || isGroupAlone(command))) {
     output.out(helpText(command));

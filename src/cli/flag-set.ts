@@ -20,8 +20,6 @@ export class FlagSet {
   args: string[] = [];
   /** Number of `args` before "--"; -1 without "--". */
   argsLengthAtDash = -1;
-  /** Lines such as "Flag --x has been deprecated, …", which the caller prints after parse(). */
-  readonly notices: string[] = [];
 
   add(spec: FlagSpec): void {
     this.share(makeFlag(spec));
@@ -65,7 +63,7 @@ export class FlagSet {
         if (typeof mention === "string") return mention;
         const value = mention.value ?? queue.shift();
         if (value === undefined) return `flag needs an argument: ${mention.shown}`;
-        const error = this.#set(mention.flag, value);
+        const error = setFlag(mention.flag, value);
         if (error !== undefined) return error;
       }
     }
@@ -92,12 +90,6 @@ export class FlagSet {
       if (equals !== undefined || !standsAlone(flag)) return yield { flag, value, shown };
       yield { flag, value: "true", shown };
     }
-  }
-
-  #set(flag: Flag, text: string): string | undefined {
-    const { deprecated, name } = flag.spec;
-    if (deprecated !== undefined) this.notices.push(`Flag --${name} has been deprecated, ${deprecated}`);
-    return setFlag(flag, text);
   }
 
   #value(name: string, ...kinds: FlagKind[]): Flag["value"] {

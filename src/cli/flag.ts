@@ -34,11 +34,6 @@ export type FlagSpec = {
   readonly choices?: Choices;
   readonly required?: boolean;
   readonly hidden?: boolean;
-  /**
-   * The deprecation notice, which names the replacement. Using the flag prints "Flag --x has been deprecated, …", and
-   * the usage text omits the flag.
-   */
-  readonly deprecated?: string;
 };
 
 /** A flag with its current value. `changed` is true if the command line or an environment variable has set it. */
@@ -205,7 +200,7 @@ export function shownDefault(flag: Flag): string {
 /** The flags that a usage text lists, sorted by name. */
 export function listedFlags(flags: readonly Flag[]): Flag[] {
   return flags
-    .filter(({ spec }) => spec.hidden !== true && spec.deprecated === undefined)
+    .filter(({ spec }) => spec.hidden !== true)
     .sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1));
 }
 
