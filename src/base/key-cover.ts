@@ -2,6 +2,7 @@
 // overlaps between the puts of a transaction and its other operations, which can number hundreds of thousands.
 import { goSortSteps } from "./go/sort.ts";
 import { isOpenEnd, isSingleKey, type Key, keyFromBytes, type RangeEnd } from "./key.ts";
+import { lowerBound } from "./lower-bound.ts";
 import type { Pace, Steps } from "./pace.ts";
 
 /** The index range [from, to) in the sorted keys. */
@@ -43,9 +44,9 @@ export class KeyCover {
   /** Returns the indexes of the keys in a request's range. A single key matches only the first of any duplicates. */
   indexesOf(key: Uint8Array, end: RangeEnd): KeyIndexRange {
     const start = keyFromBytes(key);
-    const from = this.#firstFrom(start);
+    const from = lowerBound(this.#sorted, start);
     if (isSingleKey(end)) return { from, to: this.#sorted[from] === start ? from + 1 : from };
-    const to = isOpenEnd(end) ? this.#sorted.length : this.#firstFrom(keyFromBytes(end));
+    const to = isOpenEnd(end) ? this.#sorted.length : lowerBound(this.#sorted, keyFromBytes(end));
     return { from, to: Math.max(from, to) };
   }
 
@@ -60,16 +61,5 @@ export class KeyCover {
     let count = 0;
     for (let i = keyIndex + 1; i > 0; i -= i & -i) count += this.#tree[i]!;
     return count > 0;
-  }
-
-  #firstFrom(key: Key): number {
-    let low = 0;
-    let high = this.#sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#sorted[middle]! < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }

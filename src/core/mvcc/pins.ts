@@ -1,6 +1,7 @@
 // Pinned revisions. Compaction keeps the rows that are visible at a pinned revision until the pin is released.
 // Compaction does not wait for pins: the compacted revision advances regardless.
 import { assert } from "../../base/assert.ts";
+import { lowerBound } from "../../base/lower-bound.ts";
 
 /** See Store.pin. */
 export interface Pin {
@@ -20,13 +21,13 @@ export class Pins {
   add(at: number): Pin {
     // Insert and remove at the end of a group of equal entries, so that the other pins of the same revision need not be
     // moved.
-    this.#revisions.splice(this.#firstFrom(at + 1), 0, at);
+    this.#revisions.splice(lowerBound(this.#revisions, at + 1), 0, at);
     let held = true;
     return {
       release: () => {
         assert(held, "a pin is released once");
         held = false;
-        this.#revisions.splice(this.#firstFrom(at + 1) - 1, 1);
+        this.#revisions.splice(lowerBound(this.#revisions, at + 1) - 1, 1);
         this.releases++;
       },
     };
@@ -39,18 +40,7 @@ export class Pins {
    */
   covers(main: number, next: number): boolean {
     if (this.#revisions.length === 0) return false;
-    const first = this.#revisions[this.#firstFrom(main)];
+    const first = this.#revisions[lowerBound(this.#revisions, main)];
     return first !== undefined && (first < next || first === main);
-  }
-
-  #firstFrom(at: number): number {
-    let low = 0;
-    let high = this.#revisions.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#revisions[middle]! < at) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }

@@ -1,6 +1,7 @@
 // Finds the keys whose last write in a part of etcd's WAL is not what a set of rows has. It replays nothing, because the
 // state that those entries met may be unknown. So a write that depends on a condition is never reported as certain.
 import { latin1FromBytes } from "../../../../base/bytes.ts";
+import { lowerBound } from "../../../../base/lower-bound.ts";
 import { requestOf, writesOf } from "../../../../storage/etcdfile/logged-writes.ts";
 import { CompareResult, CompareTarget, type TxnRequest } from "../../../../wire/generated/etcdserverpb.ts";
 import type { Entry } from "../../../../wire/generated/raftpb.ts";
@@ -29,7 +30,7 @@ export function differingKeys(entries: Iterable<Entry>, rows: readonly Row[]): L
     if (deletion.index > (last.get(key)?.index ?? 0)) last.set(key, { ...deletion, key });
   };
   for (const { first, end, deletion } of ranges)
-    for (let at = positionOf(keys, first); at < keys.length && (keys[at]! < end || end === "\0"); at++)
+    for (let at = lowerBound(keys, first); at < keys.length && (keys[at]! < end || end === "\0"); at++)
       supersede(keys[at]!, deletion);
   return keys.flatMap((key) => {
     const row = current.get(key);
@@ -75,15 +76,4 @@ function updateOf(txn: TxnRequest | undefined): { key: string; read: number } | 
   const isOwnKey = writesOf({ txn }).every((write) => latin1FromBytes(write.key) === key);
   const isUpdate = isOwnKey && others.length + writesOf({ txn: { ...txn!, success: [] } }).length === 0;
   return isUpdate && read > 0 && writesOf({ txn }).length > 0 ? { key, read } : undefined;
-}
-
-/** The position of the first key that is not below `key`. */
-function positionOf(sorted: readonly string[], key: string): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (sorted[middle]! < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
