@@ -4,7 +4,6 @@ import { FormatError, malformed } from "../../../../base/format-error.ts";
 import type { StoppedState } from "../../../../member/snapshot/backup.ts";
 import { replayLastWrites } from "../../../../member/snapshot/last-writes.ts";
 import { type SmallTablesOptions, smallTables } from "../../../../member/snapshot/small-tables.ts";
-import type { DiskFile } from "../../../../ports/disk.ts";
 import { checkFile } from "../../../../storage/bbolt/check.ts";
 import { decodeMeta, META_BYTES } from "../../../../storage/bbolt/meta.ts";
 import { BoltFile, bucketName } from "../../../../storage/bbolt/reader.ts";
@@ -16,8 +15,8 @@ import { readEtcd, storeOf, valuesOf } from "../etcd-contents.ts";
 import { type Reading, tableOptions } from "../replay.ts";
 import { useOf } from "../use.ts";
 import { rowsOf, walk } from "./database.ts";
-import { type DamagedFile, openAll } from "./files.ts";
-import { ReadableLog, SEGMENT_NAME } from "./log.ts";
+import type { DamagedFile } from "./files.ts";
+import { type ReadableLog, readLog } from "./log.ts";
 import { History } from "./replays.ts";
 
 /** Like `readEtcd`, but also throws an EtcdDataError for hidden damage in a directory that is not in use. */
@@ -91,14 +90,4 @@ async function refuseHole(directory: string, lastIndex: number): Promise<void> {
   if (Math.min(commit, last) <= lastIndex) return;
   const reason = `it has a hole after entry ${lastIndex}, and committed entries follow`;
   throw new EtcdDataError("corrupt", directory, `${directory} is corrupt: ${reason}`);
-}
-
-/** Reads the segments from the position `first` on; -1 is the last. */
-async function readLog(directory: string, first: number): Promise<ReadableLog> {
-  const opened: DiskFile[] = [];
-  try {
-    return new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(first));
-  } finally {
-    for (const file of opened) await file.close();
-  }
 }

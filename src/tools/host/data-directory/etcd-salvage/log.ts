@@ -3,6 +3,7 @@
 
 import { crc32c } from "../../../../base/crc32c.ts";
 import { malformed } from "../../../../base/format-error.ts";
+import type { DiskFile } from "../../../../ports/disk.ts";
 import { readU32 } from "../../../../storage/bbolt/page.ts";
 import { bytesSource } from "../../../../storage/bbolt/reader.ts";
 import type { BackendTables } from "../../../../storage/etcdfile/backend.ts";
@@ -20,7 +21,7 @@ import { RecordType } from "../../../../storage/etcdfile/wal-record.ts";
 import { decodeEntry, type Entry } from "../../../../wire/generated/raftpb.ts";
 import { decodeMetadata, type Metadata } from "../../../../wire/generated/wal-metadata.ts";
 import { decodeRecord, decodeSnapshot, type Record as WalRecord } from "../../../../wire/generated/walpb.ts";
-import { type DamagedFile, unlessMalformed } from "./files.ts";
+import { type DamagedFile, openAll, unlessMalformed } from "./files.ts";
 
 export const SEGMENT_NAME: RegExp = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/;
 
@@ -183,4 +184,14 @@ function frameAt(bytes: Uint8Array, at: number): { record: WalRecord; end: numbe
   if (!isFrame || size === 0 || start + size > bytes.length) return undefined;
   const record = unlessMalformed(() => decodeRecord(bytes, start, start + size));
   return record && { record, end: start + size + padding };
+}
+
+/** Reads the segments from the position `first` on; -1 is the last. */
+export async function readLog(directory: string, first = 0): Promise<ReadableLog> {
+  const opened: DiskFile[] = [];
+  try {
+    return new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(first));
+  } finally {
+    for (const file of opened) await file.close();
+  }
 }

@@ -6,7 +6,6 @@ import { InapplicableError } from "../../../../base/inapplicable.ts";
 import type { StoppedState } from "../../../../member/snapshot/backup.ts";
 import { replayLastWrites } from "../../../../member/snapshot/last-writes.ts";
 import { attachLeases, smallTables } from "../../../../member/snapshot/small-tables.ts";
-import type { DiskFile } from "../../../../ports/disk.ts";
 import { BoltFile, type ByteSource } from "../../../../storage/bbolt/reader.ts";
 import { readTables } from "../../../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../../../storage/etcdfile/key-cursor.ts";
@@ -15,8 +14,7 @@ import type { Contents } from "../facts.ts";
 import { tableOptions } from "../replay.ts";
 import { type Row, readDatabase } from "./database.ts";
 import { differingKeys, type LastWrite } from "./differing-keys.ts";
-import { openAll } from "./files.ts";
-import { ReadableLog, SEGMENT_NAME } from "./log.ts";
+import { type ReadableLog, readLog } from "./log.ts";
 import { loggedReplayer, rowsAfter, valuesWithLog } from "./replays.ts";
 import { historyDoubt, OTHER_WRITES, type SnapshotRows } from "./same-history.ts";
 
@@ -102,15 +100,6 @@ export async function continueSnapshot(
     obstacle,
     laterWrites: isWhole ? [] : later(last, [...rows, ...added]),
   };
-}
-
-async function readLog(directory: string): Promise<ReadableLog> {
-  const opened: DiskFile[] = [];
-  try {
-    return new ReadableLog(await openAll(directory, SEGMENT_NAME, opened));
-  } finally {
-    for (const file of opened) await file.close();
-  }
 }
 
 /** Returns the snapshot's state if the log leads to it, or else the reason to doubt that. */
