@@ -12,7 +12,7 @@ import { type BackendTables, BucketName, MetaKey } from "./backend.ts";
 import { encodeRevision } from "./key-row.ts";
 import { encodeConfState, encodeDowngrade, encodeMember } from "./member-json.ts";
 
-function encodeUint64(value: number | bigint): Uint8Array {
+export function encodeUint64(value: number | bigint): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt.asUintN(64, BigInt(value)));
   return bytes;

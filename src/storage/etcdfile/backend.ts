@@ -75,7 +75,10 @@ function decodeUint64(value: Uint8Array, what: string): number {
 /** Copies a bucket's rows. A missing bucket has none. */
 function rowsOf(file: BoltFile, buckets: readonly Bucket[], name: string): Row[] {
   const bucket = buckets.find((each) => bucketName(each) === name);
-  if (bucket === undefined) return [];
+  return bucket === undefined ? [] : copyRows(file, bucket);
+}
+
+export function copyRows(file: BoltFile, bucket: Bucket): Row[] {
   const rows: Row[] = [];
   const cursor = file.rows(bucket);
   while (cursor.next()) rows.push({ key: copyBytes(cursor.key()), value: copyBytes(cursor.value()) });

@@ -1,9 +1,10 @@
 // Copies the buckets of an existing database into a new one. Rows are copied byte for byte, except in the
 // small buckets that a command changes.
 import type { ByteBuffer } from "../../base/byte-buffer.ts";
-import { copyBytes, latin1ToBytes } from "../../base/bytes.ts";
-import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
+import { latin1ToBytes } from "../../base/bytes.ts";
+import { type BoltFile, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
 import { type BucketSource, bucketOfRows, type Row, type RowCursor } from "../../storage/bbolt/rows.ts";
+import { copyRows } from "../../storage/etcdfile/backend.ts";
 
 /** Reads the rows of a bucket and provides them for writing. */
 class CopyCursor implements RowCursor {
@@ -41,13 +42,6 @@ class CopyCursor implements RowCursor {
   }
 }
 
-export function rowsOf(file: BoltFile, bucket: Bucket): Row[] {
-  const cursor = file.rows(bucket);
-  const rows: Row[] = [];
-  while (cursor.next()) rows.push({ key: copyBytes(cursor.key()), value: copyBytes(cursor.value()) });
-  return rows;
-}
-
 export type Changes = {
   /** Maps a bucket's old rows to its new ones. The old rows are empty if the bucket does not exist. */
   readonly edit?: ReadonlyMap<string, (rows: readonly Row[]) => readonly Row[]>;
@@ -60,7 +54,7 @@ export function copyBuckets(file: BoltFile, changes: Changes = {}): BucketSource
   const sources = buckets.map((bucket): BucketSource => {
     const name = bucketName(bucket);
     const edit = changes.edit?.get(name);
-    if (edit !== undefined) return bucketOfRows(bucket.name, edit(rowsOf(file, bucket)));
+    if (edit !== undefined) return bucketOfRows(bucket.name, edit(copyRows(file, bucket)));
     const last = changes.append?.get(name);
     return { name: bucket.name, rows: () => new CopyCursor(file.rows(bucket), last) };
   });

@@ -9,6 +9,7 @@ import { createDirectories } from "../../node/guarded/files.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
+import { encodeUint64 } from "../../storage/etcdfile/backend-writer.ts";
 import { FIRST_TERM, firstLog } from "../../storage/etcdfile/first-log.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { BUMPED_REVISION_MAX, encodeRevision } from "../../storage/etcdfile/key-row.ts";
@@ -28,12 +29,6 @@ export type Target = {
   readonly walDirectory: string;
   readonly snapDirectory: string;
 };
-
-function big64(value: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, BigInt(value));
-  return bytes;
-}
 
 /** Exits if a bump to this revision would leave too few exact revisions. */
 export function requireHeadroom(revision: number): void {
@@ -64,8 +59,8 @@ function bumpRow(file: BoltFile, bump: number, log: ConsoleLog): { row: Row; rev
 function changesFor(file: BoltFile, cluster: InitialCluster, bump: number, log: ConsoleLog): Changes {
   const bumped = bump > 0 ? bumpRow(file, bump, log) : undefined;
   const fields = new Map<string, Uint8Array>([
-    [MetaKey.ConsistentIndex, big64(cluster.members.length)],
-    [MetaKey.Term, big64(FIRST_TERM)],
+    [MetaKey.ConsistentIndex, encodeUint64(cluster.members.length)],
+    [MetaKey.Term, encodeUint64(FIRST_TERM)],
   ]);
   if (bumped !== undefined) fields.set(MetaKey.ScheduledCompact, encodeRevision(bumped.revision, 0));
   const meta = (rows: readonly Row[]): Row[] => [
