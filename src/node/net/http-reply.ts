@@ -41,10 +41,10 @@ export function sendNotFound(response: ServerResponse): void {
   sendError(response, 404, "404 page not found");
 }
 
-/** Returns true for GET. Otherwise responds with 405; logging that is up to the caller. */
-export function allowGet(request: IncomingMessage, response: ServerResponse): boolean {
-  if (request.method === "GET") return true;
-  response.setHeader("Allow", "GET");
+/** Returns true for the right method. Otherwise responds with 405; logging that is up to the caller. */
+export function checkMethod(method: string, request: IncomingMessage, response: ServerResponse): boolean {
+  if (request.method === method) return true;
+  response.setHeader("Allow", method);
   sendError(response, 405, "Method Not Allowed");
   return false;
 }

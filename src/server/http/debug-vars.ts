@@ -3,12 +3,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { getHeapStatistics } from "node:v8";
 import { fileDescriptorLimit, memoryUsage } from "../../node/metrics/process.ts";
-import { allowGet, type Handler, send } from "../../node/net/http-reply.ts";
+import { checkMethod, type Handler, send } from "../../node/net/http-reply.ts";
 import type { HealthSource } from "./health-source.ts";
 
 export function debugVarsHandler(source: HealthSource, args: readonly string[]): Handler {
   return (request: IncomingMessage, response: ServerResponse) => {
-    if (!allowGet(request, response)) return;
+    if (!checkMethod("GET", request, response)) return;
     const vars = [
       `"cmdline": ${JSON.stringify(args)}`,
       `"file_descriptor_limit": ${fileDescriptorLimit()}`,

@@ -8,7 +8,7 @@ import type { RequestHandler } from "../../node/http1/server.ts";
 import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import {
-  allowGet,
+  checkMethod,
   cleanPath,
   type Handler,
   parseQuery,
@@ -192,7 +192,7 @@ This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-201
 
 function versionHandler(source: HealthSource): Handler {
   return (request, response) => {
-    if (!allowGet(request, response)) return;
+    if (!checkMethod("GET", request, response)) return;
     const versions = {
       etcdserver: SERVER_VERSION,
       etcdcluster: source.clusterVersion() ?? "not_decided",

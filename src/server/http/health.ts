@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { EtcdError } from "../../base/errors.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../member/health/conditions.ts";
-import { allowGet, type Handler, parseQuery, sendError, sendText } from "../../node/net/http-reply.ts";
+import { checkMethod, type Handler, parseQuery, sendError, sendText } from "../../node/net/http-reply.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Counter, Metrics } from "../../ports/metrics.ts";
 import type { HealthSource } from "./health-source.ts";
@@ -92,7 +92,7 @@ function healthHandler(options: HealthOptions): Handler {
   );
   const failures = metrics.counter("etcd_server_health_failures", "The total number of failed health checks");
   return (request, response, query) => {
-    if (!allowGet(request, response)) {
+    if (!checkMethod("GET", request, response)) {
       logger.warn("/health error", { "status-code": 405 });
       return;
     }
@@ -183,7 +183,7 @@ function checksHandler(
   const record = recorder(options.metrics, type);
   const root = path === `/${type}`;
   return (request: IncomingMessage, response: ServerResponse, query: URLSearchParams) => {
-    if (!allowGet(request, response)) {
+    if (!checkMethod("GET", request, response)) {
       logger.warn("Health request error", { path, "status-code": 405 });
       return;
     }

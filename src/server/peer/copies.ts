@@ -26,13 +26,12 @@ import {
   type Wanted,
 } from "../../member/network/transport.ts";
 import { EtcdFault } from "../../member/requests/fault.ts";
-import { sendError, sendJson } from "../../node/net/http-reply.ts";
+import { checkMethod, sendError, sendJson } from "../../node/net/http-reply.ts";
 import { anyKeys, keysRead } from "../../service/audit/peer-auditor.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import { CLUSTER_ID_MISMATCH, headerText } from "./compatibility.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import type { PeerHost } from "./peer-host.ts";
-import { checkMethod } from "./raft-handlers.ts";
 import { wholeBody } from "./request-body.ts";
 
 export const COPIES_PATH = "/cairn/copies";

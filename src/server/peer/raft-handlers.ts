@@ -6,7 +6,7 @@ import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { socketOf } from "../../node/http1/connection.ts";
-import { sendError } from "../../node/net/http-reply.ts";
+import { checkMethod, sendError } from "../../node/net/http-reply.ts";
 import { remoteHostPort } from "../../node/net/socket-address.ts";
 import { anyKeys } from "../../service/audit/peer-auditor.ts";
 import { headerText, idFromHex, incompatibility } from "./compatibility.ts";
@@ -19,14 +19,6 @@ import { BodyError, wholeBody } from "./request-body.ts";
 import { parsePosition, positionText } from "./resumption.ts";
 import { OFFER_PREFIX } from "./snapshot-offers.ts";
 import { type StreamKind, streamPath } from "./stream-writer.ts";
-
-/** Returns true for the right method; otherwise sends the error response. */
-export function checkMethod(method: string, request: IncomingMessage, response: ServerResponse): boolean {
-  if (request.method === method) return true;
-  response.setHeader("Allow", method);
-  sendError(response, 405, "Method Not Allowed");
-  return false;
-}
 
 /** Returns true if the sender is compatible; otherwise sends the error response. */
 export function checkCompatibility(

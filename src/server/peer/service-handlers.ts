@@ -11,7 +11,7 @@ import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { etcdErrorOf } from "../../member/requests/fault.ts";
-import { send, sendError, sendJson } from "../../node/net/http-reply.ts";
+import { checkMethod, send, sendError, sendJson } from "../../node/net/http-reply.ts";
 import { keysRead } from "../../service/audit/peer-auditor.ts";
 import { memberJson } from "../../storage/etcdfile/member-json.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
@@ -27,7 +27,7 @@ import { CLUSTER_ID_MISMATCH, HEALTH_FIGURES, headerText } from "./compatibility
 import { decodeLeaseBatch, encodeLeaseBatch } from "./lease-batch.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import { type PeerHost, sendHttpError, setClusterId } from "./peer-host.ts";
-import { checkMethod, remoteAddress } from "./raft-handlers.ts";
+import { remoteAddress } from "./raft-handlers.ts";
 import { BodyError, wholeBody } from "./request-body.ts";
 
 /** Error messages of etcd's internal packages, which differ from those that clients see. */

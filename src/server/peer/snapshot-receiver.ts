@@ -12,7 +12,7 @@ import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { exceptionHandlerOf } from "../../node/net/containment.ts";
-import { sendError } from "../../node/net/http-reply.ts";
+import { checkMethod, sendError } from "../../node/net/http-reply.ts";
 import { headerText, introductionHeaders } from "./compatibility.ts";
 import { StreamError } from "./frame-buffer.ts";
 import { postedSilenceMillis, SNAPSHOT_MESSAGE_BYTES_MAX, SNAPSHOTS_RECEIVED_MAX } from "./limits.ts";
@@ -22,7 +22,6 @@ import type { PeerHost } from "./peer-host.ts";
 import {
   addRemote,
   checkCompatibility,
-  checkMethod,
   recordMessage,
   remoteAddress,
   sendNoContent,

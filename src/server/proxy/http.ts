@@ -12,7 +12,7 @@ import type { RequestHandler } from "../../node/http1/server.ts";
 import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { exceptionHandlerOf } from "../../node/net/containment.ts";
-import { allowGet, type Handler, send, sendError, sendText } from "../../node/net/http-reply.ts";
+import { checkMethod, type Handler, send, sendError, sendText } from "../../node/net/http-reply.ts";
 import { metricsHandler, pathHandler } from "../http/handler.ts";
 import { pprofHandlers } from "../http/pprof.ts";
 
@@ -53,7 +53,7 @@ export function proxyHandler(options: ProxyHttpOptions): RequestHandler {
 
 function healthHandler(problemOf: () => Promise<string>): Handler {
   return (request, response) => {
-    if (!allowGet(request, response)) return;
+    if (!checkMethod("GET", request, response)) return;
     void problemOf()
       .then((reason) => {
         if (reason === "") sendText(response, `{"health":"true","reason":""}`);
