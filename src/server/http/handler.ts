@@ -86,7 +86,6 @@ export function pathHandler(handlers: ReadonlyMap<string, Handler>): RequestHand
 
 type Target = {
   path: string;
-  readonly rawPath: string;
   readonly query: URLSearchParams;
   readonly rawQuery: string;
 };
@@ -100,7 +99,7 @@ function splitTarget(request: IncomingMessage): Target | undefined {
   const rawQuery = at < 0 ? "" : target.slice(at + 1);
   const query = parseQuery(rawQuery);
   try {
-    return { path: decodeURIComponent(rawPath), rawPath, query, rawQuery };
+    return { path: decodeURIComponent(rawPath), query, rawQuery };
   } catch {
     return undefined;
   }
