@@ -3,6 +3,7 @@
 import { type Index, index, revision, term } from "../base/brand.ts";
 import { concatBytes, copyBytes, equalBytes } from "../base/bytes.ts";
 import type { FileNumber } from "../core/mvcc/contract.ts";
+import type { Relocation } from "../core/mvcc/reclaim.ts";
 import type {
   CheckpointInput,
   Entry,
@@ -10,7 +11,6 @@ import type {
   LogSource,
   ReclaimCursor,
   ReclaimStore,
-  Relocation,
 } from "../storage/log/contract.ts";
 import type { Log } from "../storage/log/log.ts";
 

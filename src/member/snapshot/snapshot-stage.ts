@@ -3,11 +3,10 @@
 // checked and imported. Meanwhile the member serves clients from its unchanged state. A failure leaves no files behind;
 // after a crash, the next start deletes the .tmp files.
 
-import type { ClusterId, Index, MemberId, Term } from "../../base/brand.ts";
+import type { Index, Term } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
 import type { ConfState, SnapshotMetadata } from "../../core/raft/message.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -27,7 +26,7 @@ import { encodeTables, restoreTables, type Tables } from "../checkpoint/tables.t
 import { reclaimStore } from "../upkeep/reclaim-store.ts";
 import { detectForm, takeCopy } from "./copy-intake.ts";
 import { type ImportedRows, importRows } from "./import-rows.ts";
-import { attachLeases, newSmallTables, smallTables } from "./small-tables.ts";
+import { attachLeases, newSmallTables, type SmallTablesOptions, smallTables } from "./small-tables.ts";
 
 /** Small chunks from the network are collected into writes of this size. */
 const WRITE_BYTES = 1 << 20;
@@ -38,20 +37,15 @@ const WRITE_BYTES = 1 << 20;
 const BYTES_PER_CHECK = 16 << 20;
 const FREE_BYTES_MIN = 32 << 20;
 
-export type StageOptions = {
+export type StageOptions = SmallTablesOptions & {
   /** The log's directory. The staged file is also written there. */
   readonly directory: string;
   readonly disk: Disk;
   readonly digest: Digest;
-  readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
   readonly timeBudget: TimeBudget;
   readonly seed: number;
-  readonly clusterId: ClusterId;
-  readonly localId: MemberId;
-  readonly learnersMax: number;
-  readonly leaseSecondsMin: number;
   /** The data of the raft snapshot. A leader of etcd 3.5 has its true member list only there. */
   readonly v2Store?: Uint8Array;
   /** Returns true once the member is stopping, after which nothing more is written. */

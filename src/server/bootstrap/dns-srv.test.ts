@@ -1,9 +1,10 @@
 // Goal: SRV records produce the same member list as in etcd.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { DnsRecord } from "../../node/dns/question.ts";
 import { parseUrls } from "../../node/net/urls.ts";
 import { silentLogger } from "../../ports/logger.ts";
-import { membersFromSrv, type SrvNames, type SrvRecord } from "./dns-srv.ts";
+import { membersFromSrv, type SrvNames } from "./dns-srv.ts";
 
 const ADDRESSES: Record<string, string> = {
   "a.example": "10.0.0.1",
@@ -11,16 +12,16 @@ const ADDRESSES: Record<string, string> = {
   "10.0.0.1": "10.0.0.1",
 };
 
-function names(records: Record<string, SrvRecord[]>): SrvNames {
+function names(records: Record<string, DnsRecord[]>): SrvNames {
   return {
     resolveSrv: async (name) => records[name] ?? Promise.reject(new Error(`no records of ${name}`)),
     lookup: async (hostname) => ADDRESSES[hostname] ?? Promise.reject(new Error(`no such host ${hostname}`)),
   };
 }
 
-const RECORD = (name: string): SrvRecord => ({ name, port: 2380, priority: 0, weight: 0 });
+const RECORD = (name: string): DnsRecord => ({ name, port: 2380, priority: 0, weight: 0 });
 
-function ask(records: Record<string, SrvRecord[]>, own = "http://10.0.0.1:2380", serviceName = "") {
+function ask(records: Record<string, DnsRecord[]>, own = "http://10.0.0.1:2380", serviceName = "") {
   const advertised = parseUrls([own]);
   assert(advertised.ok);
   const question = { domain: "x.example", serviceName, name: "me", advertisePeerUrls: advertised.value };

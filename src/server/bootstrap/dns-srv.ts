@@ -5,20 +5,14 @@
 import { errorText } from "../../base/error-text.ts";
 import { joinHostPort } from "../../base/host-port.ts";
 import { canonicalIp } from "../../base/ip-address.ts";
+import type { DnsRecord } from "../../node/dns/question.ts";
 import { byteOrder } from "../../node/metrics/format.ts";
 import { type EndpointUrl, urlTexts } from "../../node/net/urls.ts";
 import type { Logger } from "../../ports/logger.ts";
 
-export type SrvRecord = {
-  readonly name: string;
-  readonly port: number;
-  readonly priority: number;
-  readonly weight: number;
-};
-
 export type SrvNames = {
   /** Returns the records of `_service._tcp.domain`; rejects if there are none. */
-  resolveSrv(name: string): Promise<readonly SrvRecord[]>;
+  resolveSrv(name: string): Promise<readonly DnsRecord[]>;
   lookup(hostname: string): Promise<string>;
 };
 
@@ -110,7 +104,7 @@ async function addressOf(host: string, names: SrvNames): Promise<string> {
 /**
  * Sorts by priority, then weight. The order is deterministic, whereas Go shuffles records of equal priority.
  */
-function sorted(records: readonly SrvRecord[]): SrvRecord[] {
+function sorted(records: readonly DnsRecord[]): DnsRecord[] {
   return [...records].sort(
     (a, b) => a.priority - b.priority || b.weight - a.weight || byteOrder(a.name, b.name) || a.port - b.port,
   );

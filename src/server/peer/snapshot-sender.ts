@@ -5,16 +5,14 @@
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { MemberId } from "../../base/brand.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Message } from "../../core/raft/message.ts";
 import type { SnapshotBody } from "../../member/network/transport.ts";
 import { sendQueueOf } from "../../node/net/send-queue.ts";
-import type { Logger } from "../../ports/logger.ts";
-import { type Introduction, introductionHeaders, MEMBER_REMOVED, postFailure } from "./compatibility.ts";
-import { type Call, type Dialer, readBody } from "./dialer.ts";
+import { introductionHeaders, MEMBER_REMOVED, postFailure } from "./compatibility.ts";
+import { type Call, readBody } from "./dialer.ts";
 import {
   type PeerTimings,
   postedSilenceMillis,
@@ -22,8 +20,8 @@ import {
   SNAPSHOTS_PER_PEER_MAX,
 } from "./limits.ts";
 import { MessageEncoder } from "./message-codec.ts";
-import type { PeerSeries, SnapshotSeries } from "./peer-metrics.ts";
-import type { PeerStatus } from "./peer-status.ts";
+import type { SnapshotSeries } from "./peer-metrics.ts";
+import type { PipelineOptions } from "./pipeline.ts";
 import { ResumableBody } from "./resumable-body.ts";
 import {
   isGatewayError,
@@ -32,22 +30,11 @@ import {
   PENDING_STATUS,
   type SnapshotOffers,
 } from "./snapshot-offers.ts";
-import type { UrlPicker } from "./url-picker.ts";
 
-export type SnapshotSenderOptions = {
-  readonly remote: MemberId;
-  readonly introduction: Introduction;
-  readonly dialer: Dialer;
-  readonly picker: UrlPicker;
-  readonly status: PeerStatus;
-  readonly series: PeerSeries;
+export type SnapshotSenderOptions = PipelineOptions & {
   readonly snapshots: SnapshotSeries;
   readonly offers: SnapshotOffers;
-  readonly logger: Logger;
-  readonly timings: PeerTimings;
-  readonly onUnreachable: () => void;
   readonly onReport: (failed: boolean) => void;
-  readonly onRemoved: () => void;
 };
 
 const PATH = "/raft/snapshot";

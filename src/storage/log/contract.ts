@@ -4,6 +4,7 @@
 import type { ClusterId, Index, MemberId, Revision, Term } from "../../base/brand.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
+import type { Relocation } from "../../core/mvcc/reclaim.ts";
 
 /** raftpb.EntryType. */
 export const EntryType = { Normal: 0, ConfChange: 1, ConfChangeV2: 2 } as const;
@@ -135,16 +136,6 @@ export interface ReclaimStore extends LiveFiles {
    */
   relocate(relocation: Relocation): void;
 }
-
-/** A revision (main, sub) with the old and the new position of its value. */
-export type Relocation = {
-  readonly main: Revision;
-  readonly sub: number;
-  readonly fromFile: FileNumber;
-  readonly fromOffset: number;
-  readonly toFile: FileNumber;
-  readonly toOffset: number;
-};
 
 export interface ReclaimCursor {
   /** Examines up to `max` rows and calls `visit` for those in the files. Returns false at the end. */
