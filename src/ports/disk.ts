@@ -72,6 +72,8 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
+type OpenMode = "read" | "write" | "create";
+
 export interface Disk {
   /** How many reads may run at once, and still leave threads for writes and fsyncs. 2 if absent. */
   readonly parallelReads?: number;
@@ -79,7 +81,7 @@ export interface Disk {
    * "read": the file must exist. "write": opens for reading and writing, and creates the file (mode 0600)
    * when absent. "create": the file must not exist.
    */
-  open(path: string, mode: "read" | "write" | "create"): Promise<DiskFile>;
+  open(path: string, mode: OpenMode): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
   /** Sorted names. A missing directory gives a DiskError with code ENOENT. */
   list(directory: string): Promise<string[]>;
@@ -96,4 +98,19 @@ export interface Disk {
   lock(path: string): Promise<{ unlock(): Promise<void> }>;
   /** Free bytes of the volume that holds `path`. */
   freeBytes(path: string): Promise<number>;
+}
+
+/** Opens a file for `use`, and closes it whether that succeeds or fails. */
+export async function withFile<T>(
+  disk: Disk,
+  path: string,
+  mode: OpenMode,
+  use: (file: DiskFile) => Promise<T>,
+): Promise<T> {
+  const file = await disk.open(path, mode);
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
 }

@@ -5,7 +5,7 @@ import { latin1FromBytes } from "../../base/bytes.ts";
 import { isFlippedVersion, otherFormatText } from "../../base/format-version.ts";
 import { VERSION as CHECKPOINT_FORMAT } from "../../core/mvcc/checkpoint-format.ts";
 import type { Digest } from "../../ports/digest.ts";
-import type { Disk } from "../../ports/disk.ts";
+import { type Disk, withFile } from "../../ports/disk.ts";
 import { CorruptionError, isDiskErrorCode, LogOpenError } from "../../storage/log/errors.ts";
 import { FORMAT_VERSION, getU32, HEADER_BYTES } from "../../storage/log/files/format.ts";
 import { MANIFEST_NAME, MANIFEST_VERSION } from "../../storage/log/files/manifest.ts";
@@ -128,11 +128,8 @@ async function headerVersion(
 }
 
 async function headOf(disk: Disk, path: string, size: number): Promise<Uint8Array> {
-  const file = await disk.open(path, "read");
-  try {
+  return await withFile(disk, path, "read", async (file) => {
     const bytes = new Uint8Array(size);
     return bytes.subarray(0, await file.read(bytes, 0));
-  } finally {
-    await file.close();
-  }
+  });
 }

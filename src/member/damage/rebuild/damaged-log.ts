@@ -2,7 +2,7 @@
 // if it has other voters, and its term and vote are known for certain. Otherwise the directory is not changed.
 import { FormatError } from "../../../base/format-error.ts";
 import type { LogEnd } from "../../../core/raft/lost-log.ts";
-import { type Disk, DiskError } from "../../../ports/disk.ts";
+import { type Disk, DiskError, withFile } from "../../../ports/disk.ts";
 import type { Identity } from "../../../storage/log/contract.ts";
 import { CorruptionError, KEEP_STEP, LogOpenError, RESTORE_STEP } from "../../../storage/log/errors.ts";
 import type { LogFiles } from "../../../storage/log/files/log-file.ts";
@@ -65,13 +65,10 @@ export async function isDamage(error: unknown, disk: Disk): Promise<boolean> {
 }
 
 async function readThrough(disk: Disk, path: string): Promise<void> {
-  const file = await disk.open(path, "read");
-  try {
+  await withFile(disk, path, "read", async (file) => {
     const chunk = new Uint8Array(Math.min(PROBE_BYTES, file.sizeSync()));
     for (let at = 0; at < file.sizeSync(); at += chunk.length) await file.read(chunk, at);
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /** Records in the vote file that the log is given up, or refuses the start. `resumeRebuild` then moves the log. */

@@ -5,6 +5,7 @@ import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import type { LogEnd } from "../../../core/raft/lost-log.ts";
+import { withFile } from "../../../ports/disk.ts";
 import type { Identity } from "../../../storage/log/contract.ts";
 import { PAGE_BYTES } from "../../../storage/log/files/format.ts";
 import type { LogFiles } from "../../../storage/log/files/log-file.ts";
@@ -100,13 +101,10 @@ export class VoteFile {
     const { disk, directory } = this.#files;
     const isNew = !this.#valid.has(name);
     if (isNew) await removeIfPresent(disk, `${directory}/${name}`);
-    const file = await disk.open(`${directory}/${name}`, "write");
-    try {
+    await withFile(disk, `${directory}/${name}`, "write", async (file) => {
       await file.write([bytes], 0);
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
     if (isNew || !this.#areNamesDurable) await disk.syncDirectory(directory);
     this.#areNamesDurable = true;
     this.#valid.add(name);

@@ -5,7 +5,7 @@
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { isFlippedVersion, otherFormatText } from "../../../base/format-version.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import type { Disk } from "../../../ports/disk.ts";
+import { type Disk, withFile } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
 import { putBig } from "./format.ts";
 import { filePath, parseCopyName } from "./paths.ts";
@@ -121,17 +121,14 @@ export async function readManifestFile(
   digest: Digest,
 ): Promise<Manifest | undefined> {
   if (!(await disk.exists(path))) return undefined;
-  const file = await disk.open(path, "read");
-  try {
+  return await withFile(disk, path, "read", async (file) => {
     const size = await file.size();
     if (size > MANIFEST_BYTES_MAX)
       throw new CorruptionError(path, 0, `the manifest is too large (${size} bytes)`);
     const bytes = new Uint8Array(size);
     const read = await file.read(bytes, 0);
     return decodeManifest(path, bytes.subarray(0, read), digest);
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /** The new manifest is durable when this resolves. Until then the old one is valid. */

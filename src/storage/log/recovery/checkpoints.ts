@@ -1,6 +1,7 @@
 // Chooses the checkpoint that a start continues from. If the files of the newest one are damaged, an earlier one or the
 // start of the log takes its place, but only if the log from there on has all that the newest included (decision 330).
 import type { Index } from "../../../base/brand.ts";
+import { withFile } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
 import { openFile, readSeal } from "../files/footer.ts";
 import { PAGE_BYTES } from "../files/format.ts";
@@ -111,8 +112,7 @@ async function verify(
 }
 
 async function verifyRun(run: FileEntry, { disk, directory, digest }: LogFiles): Promise<void> {
-  const handle = await disk.open(filePath(directory, run.file, "run"), "read");
-  try {
+  await withFile(disk, filePath(directory, run.file, "run"), "read", async (handle) => {
     const file = await openFile(handle, "run", run.file, digest);
     if ((await readSeal(file, digest, run.bytes, true)) === undefined)
       throw new CorruptionError(handle.path, run.bytes, "the run's footer is missing");
@@ -124,7 +124,5 @@ async function verifyRun(run: FileEntry, { disk, directory, digest }: LogFiles):
       const bad = sums.firstBad(bytes, file.pageCrcs, at / PAGE_BYTES);
       if (bad >= 0) throw new CorruptionError(handle.path, at + bad * PAGE_BYTES, "the page is damaged");
     }
-  } finally {
-    await handle.close();
-  }
+  });
 }

@@ -1,5 +1,7 @@
 // Copies the checkpoint of a damaged log, with the files of its values, as the start of a new log (decision 332). Headers
 // and footers are written again. A page that no checksum confirms must get a wrong one, so that its values are repaired.
+
+import { withFile } from "../../../ports/disk.ts";
 import { pageParts } from "../files/file-damage.ts";
 import {
   END_BYTE,
@@ -41,14 +43,11 @@ export async function copyCheckpoint(
   const { disk, directory, digest } = from;
   const write = async (path: string, chunks: Uint8Array[]): Promise<number> => {
     proceed();
-    const file = await disk.open(path, "create");
-    try {
+    return await withFile(disk, path, "create", async (file) => {
       await file.write(chunks, 0);
       await file.sync();
       return file.sizeSync();
-    } finally {
-      await file.close();
-    }
+    });
   };
   const copy = async (kind: LogFileKind, listed: readonly FileEntry[]): Promise<FileEntry[]> => {
     const copies: FileEntry[] = [];

@@ -1,6 +1,6 @@
 // Notices that open files of the log were deleted, moved or replaced, and writes them again from their descriptors
 // (decision 331). It must never change a directory that has become somebody else's.
-import { type Disk, DiskError, type DiskFile } from "../../../ports/disk.ts";
+import { type Disk, DiskError, type DiskFile, withFile } from "../../../ports/disk.ts";
 import { copyRange } from "../files/copy-range.ts";
 import type { FileSet } from "../files/file-set.ts";
 import type { LogFile } from "../files/log-file.ts";
@@ -136,13 +136,10 @@ export class FileNames {
     if ((await disk.freeBytes(directory)) < (await old.size()))
       throw new DiskError("ENOSPC", old.path, "no space left for a copy of");
     await removeIfPresent(disk, temporary);
-    const copy = await disk.open(temporary, "create");
-    try {
+    await withFile(disk, temporary, "create", async (copy) => {
       await copyRange(old, copy, 0, await old.size());
       await copy.sync();
-    } finally {
-      await copy.close();
-    }
+    });
     await setFileAside(disk, old.path);
     await disk.rename(temporary, old.path);
     const named = await disk.open(old.path, "write");

@@ -6,7 +6,7 @@ import type { Index, Term } from "../../../base/brand.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import type { Disk } from "../../../ports/disk.ts";
+import { type Disk, withFile } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import type { TimeBudget } from "../../../ports/time-budget.ts";
 import type { CheckpointInput, Identity, ImageSource, UnwrittenMeta, WrittenImage } from "../contract.ts";
@@ -251,13 +251,9 @@ export class Checkpointer {
     const number = this.#options.nextNumber();
     const path = filePath(directory, number, "image");
     try {
-      const file = await disk.open(path, "create");
-      let bytes: number;
-      try {
-        bytes = await writeImage(file, number, meta, image, { digest, timeBudget });
-      } finally {
-        await file.close();
-      }
+      const bytes = await withFile(disk, path, "create", (file) =>
+        writeImage(file, number, meta, image, { digest, timeBudget }),
+      );
       await disk.syncDirectory(directory);
       return { number, bytes };
     } catch (error) {

@@ -4,7 +4,7 @@
 import { concatBytes, copyBytes } from "../../../base/bytes.ts";
 import type { Steps } from "../../../base/pace.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import type { Disk, DiskFile } from "../../../ports/disk.ts";
+import { type Disk, type DiskFile, withFile } from "../../../ports/disk.ts";
 import type { TimeBudget } from "../../../ports/time-budget.ts";
 import type { CheckpointMeta, ImageSource, UnwrittenMeta } from "../contract.ts";
 import { CorruptionError } from "../errors.ts";
@@ -243,8 +243,7 @@ export async function readImageHead(
   digest: Digest,
   onDamage?: OnDamage,
 ): Promise<ImageHead> {
-  const file = await disk.open(path, "read");
-  try {
+  return await withFile(disk, path, "read", async (file) => {
     const reader = new ImageReader(file, number, digest, onDamage);
     await reader.header();
     const head = (await reader.next(ImageKind.Head, ImageKind.Head)).body;
@@ -258,9 +257,7 @@ export async function readImageHead(
     };
     const tables = copyBytes((await reader.next(ImageKind.Tables, ImageKind.Tables)).body);
     return { ...meta, tables, path, number, chunksAt: reader.offset };
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /**

@@ -6,6 +6,7 @@ import { dirname, join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { errnoText } from "../../../base/go/errno.ts";
 import { guardedDisk, link, lstat, rmdir } from "../../../node/guarded/disk.ts";
+import { withFile } from "../../../ports/disk.ts";
 import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
 
 const CHUNK_BYTES = 1 << 20;
@@ -129,17 +130,14 @@ export async function createFile(
   try {
     await disk.makeDirectory(dirname(temporary));
     await disk.makeDirectory(dirname(path));
-    const file = await disk.open(temporary, "create");
-    try {
+    await withFile(disk, temporary, "create", async (file) => {
       for (let at = 0; at < body.size; at += CHUNK_BYTES) {
         signal?.throwIfAborted();
         await file.write([body.read(at, Math.min(CHUNK_BYTES, body.size - at))], at);
       }
       signal?.throwIfAborted();
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
     // Fsync the directory even if the name exists: the attempt that created it may have failed before its fsync.
     await link(temporary, path).finally(() => disk.syncDirectory(dirname(path)));
   } catch (error) {
