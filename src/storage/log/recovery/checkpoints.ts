@@ -99,14 +99,7 @@ async function verify(
   files: LogFiles,
 ): Promise<undefined> {
   if (manifest === undefined || manifest.image === 0) return;
-  const { disk, directory, digest } = files;
-  const head = await readImageHead(
-    disk,
-    filePath(directory, manifest.image, "image"),
-    manifest.image,
-    digest,
-  );
-  for await (const _ of readImageChunks(disk, head, digest));
+  await verifyImage(files, manifest);
   const known = new Set(oldest?.runs.map(({ file }) => file));
   for (const run of manifest.runs) if (!known.has(run.file)) await verifyRun(run, files);
 }
@@ -125,4 +118,19 @@ async function verifyRun(run: FileEntry, { disk, directory, digest }: LogFiles):
       if (bad >= 0) throw new CorruptionError(handle.path, at + bad * PAGE_BYTES, "the page is damaged");
     }
   });
+}
+
+/** Reads the whole image of `manifest`, which it returns. Throws if the image is damaged. */
+export async function verifyImage(
+  { disk, directory, digest }: LogFiles,
+  manifest: Manifest,
+): Promise<Manifest> {
+  const head = await readImageHead(
+    disk,
+    filePath(directory, manifest.image, "image"),
+    manifest.image,
+    digest,
+  );
+  for await (const _chunk of readImageChunks(disk, head, digest));
+  return manifest;
 }

@@ -24,7 +24,7 @@ import { LogFile, type LogFileKind } from "../files/log-file.ts";
 import { type FileEntry, type Manifest, manifestCopies, readManifest } from "../files/manifest.ts";
 import { filePath, parseName } from "../files/paths.ts";
 import { unlessDamaged } from "../files/unreadable.ts";
-import { readImageChunks, readImageHead } from "../runs/image.ts";
+import { verifyImage } from "../recovery/checkpoints.ts";
 import { newestFirst } from "./lost-end.ts";
 import { readableBytes, SLICE_BYTES, searchSegment } from "./records.ts";
 
@@ -143,17 +143,6 @@ export async function readFooter(
   } finally {
     await handle.close();
   }
-}
-
-async function verifyImage({ disk, directory, digest }: LogFiles, manifest: Manifest): Promise<Manifest> {
-  const head = await readImageHead(
-    disk,
-    filePath(directory, manifest.image, "image"),
-    manifest.image,
-    digest,
-  );
-  for await (const _chunk of readImageChunks(disk, head, digest));
-  return manifest;
 }
 
 /** The readable entries of the range. Stops after the entry with which their data exceeds `bytesMax`. */
