@@ -6,6 +6,7 @@ import { uptime } from "node:os";
 import { readText } from "../read-text.ts";
 import { type Expected, evidenceOf, whyForeign } from "./process-trust.ts";
 import { isSamePath } from "./same-path.ts";
+import { unlessRefused } from "./unless-refused.ts";
 
 type HostProcess = {
   readonly pid: number;
@@ -119,9 +120,5 @@ export function systemdUnit(pid: number): string | undefined {
 }
 
 function entries(path: string): string[] {
-  try {
-    return readdirSync(path);
-  } catch {
-    return [];
-  }
+  return unlessRefused(() => readdirSync(path)) ?? [];
 }

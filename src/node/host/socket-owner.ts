@@ -3,6 +3,7 @@
 
 import { readdirSync, readlinkSync } from "node:fs";
 import { readText } from "../read-text.ts";
+import { unlessRefused } from "./unless-refused.ts";
 
 export type Candidate = { readonly name: string; readonly pid: number };
 
@@ -41,9 +42,5 @@ function holds(pid: number, inode: string): boolean {
 }
 
 function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return "";
-  }
+  return unlessRefused(() => readlinkSync(path)) ?? "";
 }

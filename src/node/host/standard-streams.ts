@@ -4,6 +4,7 @@ import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs
 import { createRequire } from "node:module";
 import type * as Net from "node:net";
 import type * as Tty from "node:tty";
+import { unlessRefused } from "./unless-refused.ts";
 
 const NAMES = ["stdin", "stdout", "stderr"] as const;
 /** The device number of /dev/ptmx. Opening it again would create another pseudo-terminal. */
@@ -15,11 +16,7 @@ export function isTerminal(fd: number): boolean {
 
 /** Unlike isatty(), this is also true for a terminal that has hung up. */
 function isDevice(fd: number): boolean {
-  try {
-    return fstatSync(fd).isCharacterDevice();
-  } catch {
-    return false;
-  }
+  return unlessRefused(() => fstatSync(fd).isCharacterDevice()) ?? false;
 }
 
 /** Node resets no descriptor that is closed, so those of the terminal are closed after the last listener of "exit". */

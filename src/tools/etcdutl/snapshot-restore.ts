@@ -7,6 +7,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
 import * as guarded from "../../node/guarded/files.ts";
+import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
@@ -17,11 +18,7 @@ import { requireHeadroom, type Target, writeMember } from "../datafile/write-mem
 const CALLER = "tools/etcdutl/snapshot-restore.ts";
 
 function isEmptyDirectory(path: string): boolean {
-  try {
-    return guarded.readdirSync(path).length === 0;
-  } catch {
-    return false;
-  }
+  return unlessRefused(() => guarded.readdirSync(path).length === 0) ?? false;
 }
 
 function targetOf(dataDirectory: string, walDirectory: string): Target {

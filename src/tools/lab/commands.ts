@@ -7,6 +7,7 @@ import { sh, shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { wantsJson } from "../../cli/output-flag.ts";
+import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { lastLines } from "../lab-state/files.ts";
 import {
   defaultDirectory,
@@ -366,11 +367,7 @@ function directoryOf(flags: Invocation["flags"], suffix = ""): string {
 }
 
 function readReport(directory: string): ClientReport | undefined {
-  try {
-    return JSON.parse(readFileSync(paths(directory).clientReport, "utf8")) as ClientReport;
-  } catch {
-    return undefined;
-  }
+  return unlessRefused(() => JSON.parse(readFileSync(paths(directory).clientReport, "utf8")) as ClientReport);
 }
 
 function readNumber(path: string): number {

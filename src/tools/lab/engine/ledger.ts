@@ -3,6 +3,7 @@
 // values are detected.
 import { appendFileSync, readFileSync } from "node:fs";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 
 const PREFIX = "/lab/ledger/";
 
@@ -19,11 +20,7 @@ export function acknowledge(path: string, number: number): void {
 }
 
 export function acknowledged(path: string): number[] {
-  try {
-    return readFileSync(path, "utf8").split("\n").filter(Boolean).map(Number);
-  } catch {
-    return [];
-  }
+  return unlessRefused(() => readFileSync(path, "utf8").split("\n").filter(Boolean).map(Number)) ?? [];
 }
 
 /** Returns the writes that the cluster had at a revision. */
