@@ -5,7 +5,7 @@ import { indented } from "../base/printable.ts";
 import { hideInMessage } from "../node/process/hidden-passwords.ts";
 import { adviceFor, suggestionFor } from "./advice.ts";
 import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
-import { Exit, ExitError } from "./exit.ts";
+import { Exit, ExitError, SilentExit } from "./exit.ts";
 import { helpText, usageText } from "./usage.ts";
 
 /** Builds the command tree, and adds cobra's `help` command. */
@@ -105,4 +105,14 @@ export async function execute(root: Command, given: readonly string[], output: O
     return failed(failure, command, masked);
   }
   return { code: 0, error: undefined };
+}
+
+/** Like `execute`, for the entry of a program: a command may also end with a `SilentExit`. */
+export async function exitCodeOf(root: Command, args: readonly string[], output: Output): Promise<number> {
+  try {
+    return (await execute(root, args, output)).code;
+  } catch (error) {
+    if (error instanceof SilentExit) return error.code;
+    throw error;
+  }
 }

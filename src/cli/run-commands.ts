@@ -2,8 +2,7 @@
 import { printableLines } from "../base/printable.ts";
 import { reportUnexpected } from "../node/process/unexpected.ts";
 import type { CommandSpec } from "./command.ts";
-import { commandTree, execute } from "./execute.ts";
-import { SilentExit } from "./exit.ts";
+import { commandTree, exitCodeOf } from "./execute.ts";
 
 /** Returns the exit code. */
 export async function runCommands(root: CommandSpec, args: readonly string[]): Promise<number> {
@@ -15,10 +14,5 @@ export async function runCommands(root: CommandSpec, args: readonly string[]): P
     // A command that has printed its own report fails with an empty error.
     err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : printableLines(text)),
   };
-  try {
-    return (await execute(tree, args, output)).code;
-  } catch (error) {
-    if (error instanceof SilentExit) return error.code;
-    throw error;
-  }
+  return await exitCodeOf(tree, args, output);
 }

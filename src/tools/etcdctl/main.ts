@@ -2,8 +2,7 @@
 
 import type { Output } from "../../cli/command.ts";
 import { COMPLETE, complete } from "../../cli/completion.ts";
-import { commandTree, execute } from "../../cli/execute.ts";
-import { SilentExit } from "../../cli/exit.ts";
+import { commandTree, exitCodeOf } from "../../cli/execute.ts";
 import { endByClosedPipe } from "../../node/process/inherited-signals.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { etcdctl } from "./commands.ts";
@@ -26,12 +25,7 @@ export async function main(args: readonly string[]): Promise<number> {
     output.out(await complete(tree, args.slice(1)));
     return 0;
   }
-  try {
-    return (await execute(tree, args, output)).code;
-  } catch (error) {
-    if (error instanceof SilentExit) return error.code;
-    throw error;
-  }
+  return await exitCodeOf(tree, args, output);
 }
 
 /** Runs the command line of this process and then exits, which also closes open sessions and watches. */
