@@ -64,19 +64,33 @@ export async function clientTlsContext(config: Config, logger: Logger): Promise<
 }
 
 /** The options of the peer network that come from the configuration. */
-export type PeerSettings = {
+export type PeerTlsOptions = TlsOptions & {
+  /** Certificate for outgoing connections, if different from certFile and keyFile. Empty if not set. */
+  readonly clientCertFile: string;
+  readonly clientKeyFile: string;
+  readonly skipClientSanVerification: boolean;
+  /** --peer-auto-tls: self-signed certificates, which cannot be verified. */
+  readonly selfSigned: boolean;
+};
+
+/** Where a member listens for its peers, and how it dials them. */
+export type PeerAddressing = {
+  /** --listen-peer-urls. */
   readonly listen: readonly { readonly address: ListenAddress; readonly secure: boolean }[];
-  /** The URLs at which peers reach this member. */
+  /** --initial-advertise-peer-urls: sent to members that do not know us yet. */
   readonly peerUrls: readonly string[];
-  readonly tls: TlsOptions & {
-    readonly clientCertFile: string;
-    readonly clientKeyFile: string;
-    readonly skipClientSanVerification: boolean;
-    readonly selfSigned: boolean;
-  };
-  /** Source address of connections to peers; undefined lets the system choose. */
-  readonly localAddress: string | undefined;
+  /**
+   * If all TLS options are empty, the member serves plain HTTP, and dials https members only if a public CA signed
+   * their certificates.
+   */
+  readonly tls: PeerTlsOptions;
+  /** Local address of outgoing connections. If undefined, the system chooses it. */
+  readonly localAddress?: string | undefined;
+  /** etcd's value: the election timeout plus one second. */
   readonly dialTimeoutMillis: number;
+};
+
+export type PeerSettings = PeerAddressing & {
   readonly timings: {
     readonly readTimeoutMillis: number;
     readonly writeTimeoutMillis: number;
@@ -117,7 +131,7 @@ function localAddress(config: Config, logger: Logger): string | undefined {
   return address;
 }
 
-async function peerTls(config: Config, logger: Logger): Promise<PeerSettings["tls"]> {
+async function peerTls(config: Config, logger: Logger): Promise<PeerTlsOptions> {
   const given = config.peerTls;
   const { clientCertFile, clientKeyFile, skipClientSanVerification } = given;
   const asGiven = { clientCertFile, clientKeyFile, skipClientSanVerification, selfSigned: false };

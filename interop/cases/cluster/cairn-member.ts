@@ -2,6 +2,7 @@
 // and to do what clients cannot request.
 import type { Revision } from "../../../src/base/brand.ts";
 import { isEtcdError } from "../../../src/base/errors.ts";
+import type { PeerTlsOptions } from "../../../src/config/listening.ts";
 import type { Member } from "../../../src/member/member.ts";
 import type { InitialCluster } from "../../../src/member/membership/initial-cluster.ts";
 import { publish } from "../../../src/member/membership/publish.ts";
@@ -15,7 +16,7 @@ import { MetricsRegistry } from "../../../src/node/metrics/registry.ts";
 import { nodeRandom } from "../../../src/node/random.ts";
 import type { Fields, Logger } from "../../../src/ports/logger.ts";
 import { Metronome } from "../../../src/ports/metronome.ts";
-import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../../../src/server/peer/network.ts";
+import { openPeerNetwork, type PeerNetwork } from "../../../src/server/peer/network.ts";
 import { SIM_MEMBER_OPTIONS } from "../../../src/sim/machine.ts";
 import { hashKv } from "../../../test/framework/load/fill.ts";
 import type { Server } from "../../../test/framework/server.ts";

@@ -5,12 +5,13 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { InputAccount } from "../../base/input-account.ts";
 import type { OnLimit } from "../../base/limits.ts";
+import type { PeerAddressing, PeerTlsOptions } from "../../config/listening.ts";
 import type { Connect } from "../../member/network/network.ts";
 import type { PeerClient, Transport } from "../../member/network/transport.ts";
 import { createHttpServer, type HttpServer, type RequestHandler } from "../../node/http1/server.ts";
 import { type ListenAddress, Listener } from "../../node/listener/listener.ts";
 import { limitReporter } from "../../node/net/limit-reporter.ts";
-import { TlsContext, type TlsOptions } from "../../node/tls/context.ts";
+import { TlsContext } from "../../node/tls/context.ts";
 import { verifiedPeer } from "../../node/tls/peer-certificate.ts";
 import type { Expiry } from "../../node/tls/watched-cas.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -32,31 +33,7 @@ import { type Resolver, sanProblem, systemResolver } from "./san-check.ts";
 import { SnapshotOffers } from "./snapshot-offers.ts";
 import { HttpTransport } from "./transport.ts";
 
-export type PeerTlsOptions = TlsOptions & {
-  /** Certificate for outgoing connections, if different from certFile and keyFile. Empty if not set. */
-  readonly clientCertFile: string;
-  readonly clientKeyFile: string;
-  readonly skipClientSanVerification: boolean;
-  /** --peer-auto-tls: self-signed certificates, which cannot be verified. */
-  readonly selfSigned: boolean;
-};
-
-export type PeerListenUrl = { readonly address: ListenAddress; readonly secure: boolean };
-
-export type PeerNetworkOptions = {
-  /** --listen-peer-urls. */
-  readonly listen: readonly PeerListenUrl[];
-  /** --initial-advertise-peer-urls: sent to members that do not know us yet. */
-  readonly peerUrls: readonly string[];
-  /**
-   * If all TLS options are empty, the member serves plain HTTP, and dials https members only if a public CA signed
-   * their certificates.
-   */
-  readonly tls: PeerTlsOptions;
-  /** Local address of outgoing connections. If undefined, the system chooses it. */
-  readonly localAddress?: string | undefined;
-  /** etcd's value: the election timeout plus one second. */
-  readonly dialTimeoutMillis: number;
+export type PeerNetworkOptions = PeerAddressing & {
   readonly clock: Clock;
   readonly metronome: Metronome;
   readonly logger: Logger;

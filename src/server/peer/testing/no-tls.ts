@@ -1,5 +1,5 @@
 // Options of a network between members without TLS, for tests.
-import type { PeerTlsOptions } from "../network.ts";
+import type { PeerTlsOptions } from "../../../config/listening.ts";
 
 export const NO_TLS: PeerTlsOptions = {
   certFile: "",

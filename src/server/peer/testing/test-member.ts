@@ -6,6 +6,7 @@ import { type ClusterId, type LeaseId, type MemberId, memberId } from "../../../
 import type { Cancellation } from "../../../base/cancellation.ts";
 import { errors } from "../../../base/errors.ts";
 import { SERVER_VERSION } from "../../../base/version.ts";
+import type { PeerTlsOptions } from "../../../config/listening.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import type { EntryRange } from "../../../core/raft/log-matching.ts";
 import { type Message, MessageType, newEntry, newMessage } from "../../../core/raft/message.ts";
@@ -31,7 +32,7 @@ import { Metronome } from "../../../ports/metronome.ts";
 import type { AuditSink } from "../../../service/audit/auditor.ts";
 import type { DialerOptions } from "../dialer.ts";
 import { PEER_TIMINGS, type PeerTimings } from "../limits.ts";
-import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../network.ts";
+import { openPeerNetwork, type PeerNetwork } from "../network.ts";
 import type { Resolver } from "../san-check.ts";
 import { NO_TLS } from "./no-tls.ts";
 
