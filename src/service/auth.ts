@@ -69,7 +69,7 @@ import type { Request } from "./request.ts";
 const LOGGED_NAME_MAX = 256;
 
 /** The parts of a member that this service needs. */
-type AuthParts = TokenGranter & {
+export type AuthParts = TokenGranter & {
   readonly replica: Pick<Replica, "counters" | "fatal" | "logger" | "read" | "timeBudget">;
   readonly callers: Callers;
   readonly passwords: Passwords;

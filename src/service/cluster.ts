@@ -28,7 +28,7 @@ import type { Headers } from "./headers.ts";
 import type { Request } from "./request.ts";
 
 /** The parts of a member that this service needs. */
-type ClusterParts = {
+export type ClusterParts = {
   readonly replica: Pick<Replica, "clock" | "membership" | "read">;
   readonly callers: Callers;
   readonly digest: Pick<Digest, "sha1">;

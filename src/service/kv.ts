@@ -69,7 +69,7 @@ const PUT_LAYOUT = layoutOf("etcdserverpb.PutRequest", 0);
 const TXN_LAYOUT = layoutOf("etcdserverpb.TxnRequest", 2);
 
 /** The parts of a member that this service needs. */
-type KvParts = {
+export type KvParts = {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota" | "whenRaised">;

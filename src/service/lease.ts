@@ -39,7 +39,7 @@ import type { Request } from "./request.ts";
 type Host = Pick<Replica, "applyContext" | "counters" | "lessor" | "pacedWork" | "proposer" | "store">;
 
 /** The parts of a member that this service needs. */
-type LeaseParts = {
+export type LeaseParts = {
   readonly replica: Host;
   readonly callers: Callers;
   readonly alarms: Pick<AlarmRaiser, "admits" | "admitsBelowQuota" | "whenRaised">;

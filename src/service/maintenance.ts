@@ -60,7 +60,7 @@ const DOWNGRADE_ACTIONS: ReadonlySet<number> = new Set(Object.values(DowngradeAc
 const UNKNOWN_METHOD = etcdError(Code.Unknown, "etcdserver: unknown method");
 
 /** The parts of a member that this service needs. */
-type MaintenanceParts = DefragmenterJobs & {
+export type MaintenanceParts = DefragmenterJobs & {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly digest: Digest;

@@ -1,20 +1,10 @@
 // All methods of the client port, by their full path.
 import { HeldMemory } from "../base/held-memory.ts";
 import { mayOvershoot } from "../core/apply/quota.ts";
-import type { Health } from "../member/health/health.ts";
-import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
-import { isBacklogged, type Replica } from "../member/replica.ts";
-import type { Callers } from "../member/requests/callers.ts";
-import type { TokenGranter } from "../member/requests/grant-token.ts";
+import { isBacklogged } from "../member/replica.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
-import type { Compaction } from "../member/upkeep/compaction.ts";
-import type { Housekeeping } from "../member/upkeep/housekeeping.ts";
-import type { LeaseKeeper } from "../member/upkeep/lease-keeper.ts";
-import type { WatchPacer } from "../member/watch/watch-pacer.ts";
 import type { Method, MethodTable } from "../ports/call.ts";
-import type { Passwords } from "../ports/credentials.ts";
-import type { Digest } from "../ports/digest.ts";
 import { LOAD_PATH } from "../wire/load.ts";
 import { identifying } from "./admission/caller-gate.ts";
 import { CostlyWrites } from "./admission/costly-writes.ts";
@@ -26,34 +16,26 @@ import { Overload } from "./admission/overload.ts";
 import { FLOWS } from "./admission/request-flow.ts";
 import { settling } from "./admission/settle.ts";
 import { TimeoutReasons } from "./admission/timeout-reasons.ts";
-import { AuthService } from "./auth.ts";
-import { ClusterService } from "./cluster.ts";
+import { type AuthParts, AuthService } from "./auth.ts";
+import { type ClusterParts, ClusterService } from "./cluster.ts";
 import { electionMethods } from "./concurrency/election.ts";
 import { lockMethods } from "./concurrency/lock.ts";
 import type { Handler } from "./handler.ts";
 import { Headers } from "./headers.ts";
 import type { HealthService } from "./health.ts";
-import { KvService } from "./kv.ts";
-import { LeaseService } from "./lease.ts";
-import { MaintenanceService } from "./maintenance.ts";
+import { type KvParts, KvService } from "./kv.ts";
+import { type LeaseParts, LeaseService } from "./lease.ts";
+import { type MaintenanceParts, MaintenanceService } from "./maintenance.ts";
 import { Pipeline, type Stages } from "./pipeline.ts";
-import { watchMethods } from "./watch.ts";
+import { type WatchParts, watchMethods } from "./watch.ts";
 
 /** The parts of a member that the services need. */
-export type ServedParts = TokenGranter & {
-  readonly replica: Replica;
-  readonly callers: Callers;
-  readonly passwords: Passwords;
-  readonly alarms: AlarmRaiser;
-  readonly compaction: Compaction;
-  readonly digest: Digest;
-  readonly random: (bound: number) => number;
-  readonly health: Pick<Health, "stalls">;
-  readonly housekeeping: Housekeeping;
-  readonly leases: LeaseKeeper;
-  readonly reconfiguration: MemberRequests;
-  readonly watchPacer: WatchPacer;
-};
+export type ServedParts = AuthParts &
+  ClusterParts &
+  KvParts &
+  LeaseParts &
+  MaintenanceParts &
+  WatchParts & { readonly alarms: Pick<AlarmRaiser, "growth"> };
 
 /** `memory` tracks the memory that the gRPC server holds for its clients. */
 export function methodTable(

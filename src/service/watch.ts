@@ -55,7 +55,7 @@ const CANCEL_EMPTY_RANGE = "mvcc: watcher range is empty";
 const CANCEL_DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream";
 
 /** The parts of a member that this service needs. */
-type WatchParts = {
+export type WatchParts = {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly watchPacer: WatchPacer;
