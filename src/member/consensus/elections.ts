@@ -35,7 +35,7 @@ const BOOTSTRAP_TERM = 1;
 /** etcd shortens the first timeout after a start once this many peers have connected (adjustTicks in server.go, 3.7). */
 const PEERS_FOR_TICK_ADVANCE = 2;
 
-type Timing = {
+export type ElectionTiming = {
   readonly clock: Pick<Clock, "now">;
   readonly electionTicks: number;
   readonly heartbeatMillis: number;
@@ -52,7 +52,7 @@ type OwnDisk = Pick<LogThread, "isStoringVote">;
 export class ElectionTimer {
   readonly #node: RawNode;
   readonly #disk: OwnDisk;
-  readonly #timing: Timing;
+  readonly #timing: ElectionTiming;
   /** How many of this member's campaigns without pre-vote were answered since there was a leader, and the last one's term. */
   #campaigns = 0;
   #answeredTerm = 0;
@@ -72,7 +72,7 @@ export class ElectionTimer {
    */
   #etcdTicks: number;
 
-  constructor(node: RawNode, disk: OwnDisk, timing: Timing) {
+  constructor(node: RawNode, disk: OwnDisk, timing: ElectionTiming) {
     this.#node = node;
     this.#disk = disk;
     this.#timing = timing;

@@ -36,7 +36,7 @@ import { writesKeys } from "../requests/request.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { ApplyQueue } from "./apply-queue.ts";
-import { ElectionTimer, elections } from "./elections.ts";
+import { ElectionTimer, type ElectionTiming, elections } from "./elections.ts";
 import type {
   ApplyControl,
   ApplyState,
@@ -70,12 +70,11 @@ const INFLIGHT_BYTES_MAX = 32 << 20;
 /** The maximum size of appended but uncommitted entries on a leader. Further proposals are dropped. */
 const UNCOMMITTED_BYTES_MAX = 512 << 20;
 
-export type RaftEngineOptions = {
+export type RaftEngineOptions = ElectionTiming & {
   readonly id: MemberId;
   readonly storage: RaftStorage;
   readonly writer: LogWriter;
   readonly clock: Clock;
-  readonly random: (bound: number) => number;
   readonly logger: Logger;
   /** Read from the log; undefined on the first start. */
   readonly hardState: HardState | undefined;
@@ -95,10 +94,6 @@ export type RaftEngineOptions = {
     | { readonly end: () => LogEnd | undefined; readonly voters: readonly MemberId[] }
     | undefined;
   readonly history: HistoryGuardOptions;
-  readonly heartbeatMillis: number;
-  readonly electionTicks: number;
-  readonly preVote: boolean;
-  readonly initialTickAdvance?: boolean;
   readonly earlyCommit: boolean;
   /** See MemberOptions. */
   readonly imitatesEtcd?: boolean;

@@ -7,11 +7,11 @@ import { copyBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import type { ConfState, Message, Snapshot } from "../../core/raft/message.ts";
+import type { Message, Snapshot } from "../../core/raft/message.ts";
 import type { Replica } from "../replica.ts";
 import type { SnapshotHandler } from "./handler.ts";
 import { installStaged, type StageWorld, stageOptions } from "./replace-state.ts";
-import { currentSnapshot, SnapshotSender } from "./snapshot-sender.ts";
+import { currentSnapshot, type SendingRaft, SnapshotSender } from "./snapshot-sender.ts";
 import { type Cancellation, logSourceOf, type StagedState, stageSnapshot } from "./snapshot-stage.ts";
 
 /** The maximum number of snapshot bodies received at a time, including bodies cancelled by a newer snapshot. */
@@ -25,12 +25,10 @@ export type PeerSnapshotsOptions = StageWorld & {
   readonly admit?: (from: MemberId, index: Index) => Promise<void>;
 };
 
-export type SnapshotRaft = {
+export type SnapshotRaft = SendingRaft & {
   step(message: Message): "removed" | undefined;
-  confState(): ConfState;
   /** RaftEngine.pendingSnapshotIndex. */
   pendingSnapshotIndex(): number;
-  reportSnapshot(id: MemberId, failed: boolean, sentIndex?: number): void;
 };
 
 type Receiving = Cancellation & { readonly index: Index; readonly term: number };

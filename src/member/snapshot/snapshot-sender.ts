@@ -59,7 +59,7 @@ export function currentSnapshot(replica: Replica, confState: ConfState): Snapsho
   return newSnapshot(index, term, confState, utf8ToBytes(data));
 }
 
-type SendingRaft = {
+export type SendingRaft = {
   confState(): ConfState;
   reportSnapshot(id: MemberId, failed: boolean, sentIndex?: number): void;
 };
