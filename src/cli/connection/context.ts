@@ -21,7 +21,6 @@ export type Format = (typeof FORMATS)[number];
 export type Context = {
   readonly invocation: Invocation;
   readonly flags: FlagSet;
-  readonly args: readonly string[];
   readonly format: Format;
   readonly hex: boolean;
   /** Client options for all endpoints. A command may replace `endpoints` with a single one. */
@@ -37,7 +36,7 @@ export async function openContext(
   invocation: Invocation,
   globals = invocation.command.inheritedFlags,
 ): Promise<Context> {
-  const { command, flags, args } = invocation;
+  const { command, flags } = invocation;
   const silent = command.name === "watch" ? ["watch-key", "watch-range-end"] : [];
   applyEnvironment(flags, globals, silent);
   if (flags.bool("debug")) printFlags(flags, [...globals.map((flag) => flag.spec.name), ...silent]);
@@ -58,7 +57,7 @@ export async function openContext(
     receiveBytesMax: flags.number("max-recv-bytes"),
   };
   const timeoutMillis = flags.durationMillis("command-timeout");
-  return { invocation, flags, args, format, hex: flags.bool("hex"), options, timeoutMillis };
+  return { invocation, flags, format, hex: flags.bool("hex"), options, timeoutMillis };
 }
 
 /** Creates a client for `endpoint`, or for all endpoints if it is omitted. */

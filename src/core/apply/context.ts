@@ -1,6 +1,6 @@
 // The state that committed entries are applied to: store, leases, membership, alarms and users. One object,
 // created once.
-import type { Index, MemberId, Term } from "../../base/brand.ts";
+import type { Index, Term } from "../../base/brand.ts";
 import type { AccessControl } from "../auth/access-control.ts";
 import type { Alarms } from "../cluster/alarms.ts";
 import type { Membership } from "../cluster/membership.ts";
@@ -19,7 +19,6 @@ export type ApplyContext = {
   readonly membership: Membership;
   readonly alarms: Alarms;
   readonly access: AccessControl;
-  readonly localId: MemberId;
   /** Writes are rejected when the live data exceeds this many bytes. Infinity means no quota. */
   readonly quotaBytes: number;
   /**

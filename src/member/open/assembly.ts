@@ -200,7 +200,6 @@ function partsOf(
     membership,
     alarms,
     access,
-    localId: membership.localId,
     quotaBytes: options.quotaBytes,
     changed: newSlotList(),
     counts: new OpCounts(),

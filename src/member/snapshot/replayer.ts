@@ -19,7 +19,6 @@ export function replayContext(tables: Tables, store: Store, reader: ValueReader)
     ...tables,
     store,
     reader,
-    localId: tables.membership.localId,
     quotaBytes: Number.POSITIVE_INFINITY,
     changed: newSlotList(),
     counts: new OpCounts(),

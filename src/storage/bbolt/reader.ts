@@ -47,7 +47,6 @@ export type Bucket = {
   readonly name: Uint8Array;
   /** 0 for an inline bucket. */
   readonly root: number;
-  readonly sequence: bigint;
   /** The page of an inline bucket, otherwise undefined. */
   readonly inline: Page | undefined;
 };
@@ -143,8 +142,7 @@ export class BoltFile {
     if (value.length < BUCKET_HEADER_BYTES)
       malformed(offset, `page ${rows.pageId} contains a bucket without a header`);
     const root = readU64(value, 0);
-    const sequence = (BigInt(readU32(value, 12)) << 32n) | BigInt(readU32(value, 8));
-    if (root !== 0) return { name: rows.key(), root, sequence, inline: undefined };
+    if (root !== 0) return { name: rows.key(), root, inline: undefined };
     if (value.length < BUCKET_HEADER_BYTES + PAGE_HEADER_BYTES) {
       malformed(offset, `page ${rows.pageId} contains an inline bucket without a page`);
     }
@@ -154,7 +152,6 @@ export class BoltFile {
     return {
       name: rows.key(),
       root,
-      sequence,
       inline: {
         id: rows.pageId,
         offset: offset + rows.valueAt + rows.valueLength - bytes.length,

@@ -121,8 +121,6 @@ export type EtcdData = {
   readonly hasFirstEntries: boolean;
   /** The term of the entry at consistentIndex, which precedes `entries`. */
   readonly term: number;
-  /** True if the log ended in a partially written record, which was ignored. */
-  readonly torn: boolean;
   close(): Promise<void>;
 };
 
@@ -417,7 +415,6 @@ function assemble(
     entries: entries.map((entry) => convertV2Entry(entry, walDirectory)),
     // The database's own term is not used: after a restore by the etcdctl of 3.4 it is still that of the old cluster.
     term: last?.term ?? snapshot.term,
-    torn: content.torn !== undefined,
   };
 }
 

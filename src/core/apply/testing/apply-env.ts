@@ -77,7 +77,6 @@ export class ApplyEnv {
       membership: new Membership(clusterId(2n), LOCAL, 1),
       alarms: new Alarms(),
       access: new AccessControl(),
-      localId: LOCAL,
       quotaBytes,
       counts: new OpCounts(),
       changed: newSlotList(),
