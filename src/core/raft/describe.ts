@@ -12,7 +12,7 @@ import {
   describeTransition,
 } from "./conf-change.ts";
 import { decodeConfChangeEntry } from "./conf-change-codec.ts";
-import { type ConfState, type Entry, EntryType, MessageType, type Snapshot } from "./message.ts";
+import { type ConfState, type Entry, EntryType, MessageType } from "./message.ts";
 
 /** Formats the data of an application's entries. */
 export type EntryFormatter = (data: Uint8Array) => string;
@@ -42,11 +42,6 @@ export function describeConfStateProto(state: ConfState): string {
     `auto_leave:${state.autoLeave}`,
   ];
   return fields.join(" ");
-}
-
-export function describeSnapshot(snapshot: Snapshot): string {
-  const { index, term, confState } = snapshot.metadata;
-  return `Index:${index} Term:${term} ConfState:${describeConfState(confState)}`;
 }
 
 export function describeConfChange(change: ConfChange | ConfChangeV2): string {

@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../base/brand.ts";
 import { type ConfChangeSingle, TYPE_LETTERS } from "../conf-change.ts";
-import { describeEntry, describeMessageType, describeSnapshot, type EntryFormatter } from "../describe.ts";
+import { describeConfState, describeEntry, describeMessageType, type EntryFormatter } from "../describe.ts";
 import {
   type Entry,
   type HardState,
@@ -12,6 +12,7 @@ import {
   LOCAL_APPLY_THREAD,
   type Message,
   NONE,
+  type Snapshot,
 } from "../message.ts";
 import { type AckedIndexer, type MajorityConfig, VoteResult } from "../quorum/majority.ts";
 import { describeState, type SoftState } from "../raft.ts";
@@ -164,4 +165,9 @@ export function confChangesFromString(text: string): ConfChangeSingle[] | string
     changes.push({ type, nodeId: BigInt(token.slice(1)) as MemberId });
   }
   return changes;
+}
+
+function describeSnapshot(snapshot: Snapshot): string {
+  const { index, term, confState } = snapshot.metadata;
+  return `Index:${index} Term:${term} ConfState:${describeConfState(confState)}`;
 }
