@@ -17,6 +17,16 @@ test("a turn ends at its time limit, and the next one applies the remaining entr
   const cluster = await started(1);
   const [machine] = cluster.machines;
   const { member } = machine!;
+  const value = "v".repeat(300);
+  const putAll = () =>
+    Array.from(
+      { length: 3000 },
+      (_, n) =>
+        machine!.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest(`k${n}`, value)), () => {})!,
+    );
+  // A member proposes only as much at once as it has recently applied.
+  const earlier = [...putAll(), ...putAll()];
+  await cluster.until("the earlier puts are answered", () => earlier.every((call) => call.done));
   let applied = 0;
   let spent = 0;
   const { clock, hub } = member.replica;
@@ -29,11 +39,7 @@ test("a turn ends at its time limit, and the next one applies the remaining entr
     flush();
   };
 
-  const value = "v".repeat(300);
-  const calls = Array.from(
-    { length: 3000 },
-    (_, n) => machine!.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest(`k${n}`, value)), () => {})!,
-  );
+  const calls = putAll();
   let before = applied;
   let most = 0;
   await cluster.until("all puts are answered", () => {
