@@ -18,6 +18,8 @@ export interface Workload {
   /** Enough of them to keep either server busy. */
   readonly workers: number;
   readonly fsyncMillis?: number;
+  /** A share of the usual CPU quota, where the generator could not send five times the capacity otherwise. */
+  readonly quotaShare?: number;
 }
 
 export const WORKLOADS: readonly Workload[] = [
@@ -30,7 +32,7 @@ export const WORKLOADS: readonly Workload[] = [
     workers: 800,
     fsyncMillis: 100,
   },
-  { name: "puts", title: "Puts of 100 bytes", calls: "puts", workers: 2000 },
+  { name: "puts", title: "Puts of 100 bytes", calls: "puts", workers: 1000, quotaShare: 0.7 },
 ];
 
 /** `load` is a multiple of the capacity, and `deadline` is in seconds. A failed call is repeated `retries` times. */
@@ -82,7 +84,8 @@ async function runCells(
   offer: Offer,
   task: Task,
 ): Promise<Series> {
-  const { workload, millicores, report } = task;
+  const { workload, report } = task;
+  const millicores = task.millicores * (workload.quotaShare ?? 1);
   const limited = async (phase: Phase): Promise<Offered & { elections: number }> => {
     const term = highestTerm(cluster.members);
     for (const cgroup of cgroups) cgroup.setCpuQuota((PERIOD_MICROS * millicores) / 1000, PERIOD_MICROS);

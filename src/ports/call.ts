@@ -181,6 +181,11 @@ export interface ServerCall {
    * call completes. Returns false if the memory limit is exceeded; the method must then reject the request.
    */
   keep(bytes: number): boolean;
+  /**
+   * Rejects the calls of this method on this connection that started before `time` and still wait for their request, so
+   * that the client need not send it. Returns their number.
+   */
+  rejectUnread?(time: number): number;
   /** Clears the stream's busy state, so that queued requests are delivered. */
   proceed(): void;
 

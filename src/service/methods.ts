@@ -98,7 +98,11 @@ export function methodTable(
   const settle = settling(replica, explain);
   const overload = new Overload({
     clock,
-    progress: (writes) => (writes ? replica.engine.appliedIndex : replica.applyContext.counts.ranges),
+    // A transaction counts as a write, but may only read.
+    progress: (writes) =>
+      writes && replica.proposals.size > 0
+        ? replica.engine.appliedIndex
+        : replica.applyContext.counts.ranges + replica.pacedWork.turns,
     onLimit: memory.onLimit,
   });
   add(table, handlers, {

@@ -16,7 +16,7 @@ export type Rpc = {
   /** Such as "/etcdserverpb.KV/Range". */
   readonly path: string;
   readonly kind: Method["kind"];
-  /** Stands in for the deadline of a call that has none, or a later one. */
+  /** The request timeout. */
   readonly timeoutMillis: number;
 };
 

@@ -61,6 +61,8 @@ type Job = Work & {
 export class PacedWork {
   /** The step budget for the calculations that are passed to `run`. */
   readonly pace: Pace = { left: 0 };
+  /** The turns in which calculations have advanced. */
+  turns = 0;
   readonly #clock: QueueClock;
   readonly #timeBudget: TimeBudget;
   readonly #ownDamage: Pick<OwnDamage, "retryLater">;
@@ -134,6 +136,7 @@ export class PacedWork {
     this.#scheduled = true;
     this.#timeBudget.schedule("calculation", () => {
       this.#scheduled = false;
+      this.turns++;
       this.#serve(this.#old);
       this.#serve(this.#young);
       if (!this.#young.isEmpty || !this.#old.isEmpty) this.#schedule();

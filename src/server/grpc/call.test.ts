@@ -29,3 +29,19 @@ test("the observer is notified before the first byte of a response", () => {
     assert.deepEqual(framesSent, [0], String(send));
   }
 });
+
+test("unread calls are rejected only if they are old, and of the same method", () => {
+  const session = new PeerSession().greet();
+  const headers = (id: number, path: string) => frame(FrameType.Headers, Flag.EndHeaders, id, request(path));
+  session.exchange(
+    headers(1, "/t.T/Hold"),
+    headers(3, "/t.T/Hold"),
+    headers(5, "/t.T/Echo"),
+    frame(FrameType.Data, Flag.EndStream, 1, message(BYTES)),
+  );
+  const call = session.calls[0]!;
+  assert.equal(call.rejectUnread!(call.started!), 0);
+  assert.equal(call.rejectUnread!(call.started! + 1), 1);
+  session.exchange(frame(FrameType.Data, Flag.EndStream, 3, message(BYTES)));
+  assert.deepEqual([session.calls.length, call.done], [1, false], "a message that was under way is ignored");
+});

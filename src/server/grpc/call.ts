@@ -2,7 +2,7 @@
 // server's hot path: it creates no closures, promises or timers per call, and always initializes all fields.
 import { gunzipSync } from "node:zlib";
 import { Cancellation } from "../../base/cancellation.ts";
-import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
+import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
 import { GrowingBuffer } from "../../node/net/growing-buffer.ts";
@@ -333,6 +333,17 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const since = this.#stream.withheld ? this.#messageMillis : this.started;
     const unfinished = this.route.bidi ? this.#reader?.pending === true : !this.#dispatched;
     if (unfinished && since < time) this.#refuse(TOO_MANY_REQUESTS);
+  }
+
+  rejectUnread(time: number): number {
+    let count = 0;
+    for (const { owner } of this.connection.streams()) {
+      if (!(owner instanceof GrpcCall) || owner.route !== this.route) continue;
+      if (owner.#dispatched || owner.started >= time) continue;
+      owner.#refuse(errors.tooManyRequests);
+      count++;
+    }
+    return count;
   }
 
   /** `final` is true if the client half-closed with this message, so it can be handled without a copy. */

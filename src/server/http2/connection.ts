@@ -571,6 +571,10 @@ export class Connection implements FrameSink, SenderHost {
     return memory.requests <= requestBytesMax && this.requestBytes <= connectionRequestBytesMax;
   }
 
+  streams(): readonly Stream[] {
+    return this.#streams.values();
+  }
+
   refuseUnfinished(time: number): void {
     for (const stream of this.#streams.values()) stream.owner?.refuseUnfinished(time);
   }

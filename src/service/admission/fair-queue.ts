@@ -13,7 +13,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Check, Resume, Stage, Wait } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
-import { type FlowRule, flowKey, isLeaseFlow } from "./request-flow.ts";
+import { type FlowRule, isLeaseFlow, PREFIX_FLOWS_MAX } from "./request-flow.ts";
 
 const TURN_MILLIS = ALLOWANCES.requests.sliceMillis;
 /** The time slice of a share or flow. A share or flow that overruns its slice waits longer for its next one. */
@@ -25,6 +25,8 @@ const HELD_MILLIS = 2;
  * the longest share.
  */
 const SHARES_MAX = 1024;
+/** Once a share has this many flows, requests from additional connections are queued in one common flow. */
+const FLOWS_MAX = 1024;
 
 interface Waiting extends Linked<Waiting> {
   readonly request: Request;
@@ -123,7 +125,9 @@ export class FairQueue implements Stage {
   #flowFor({ owner, call }: Request, wanted: string, writes: boolean): Flow {
     const share = this.#shareFor(owner, writes, isLeaseFlow(wanted));
     const { flows } = share;
-    const key = flowKey(flows, wanted, call);
+    let key = wanted;
+    if (flows.size >= PREFIX_FLOWS_MAX && !flows.has(key)) key = call.peer.remoteAddress;
+    if (flows.size >= FLOWS_MAX && !flows.has(key)) key = OTHER;
     let flow = flows.get(key);
     if (flow === undefined) {
       const name = key === wanted ? wanted : OTHER;

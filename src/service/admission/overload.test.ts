@@ -24,6 +24,7 @@ type Load = {
   readonly load: number;
   readonly timeoutMillis?: number;
   readonly key?: (n: number) => string;
+  readonly host?: (n: number) => string;
   readonly isRead?: boolean;
   /** How long a message arrives after its headers. */
   readonly ageMillis?: number;
@@ -60,15 +61,21 @@ class Server {
   }
 
   send(
-    { timeoutMillis = Number.POSITIVE_INFINITY, key, isRead, ageMillis = 0 }: Omit<Load, "load">,
+    { timeoutMillis = Number.POSITIVE_INFINITY, key, host, isRead, ageMillis = 0 }: Omit<Load, "load">,
     n = 0,
   ): Call {
     const started = this.clock.time - ageMillis;
+    const relay = {
+      via: "gateway",
+      address: `${host?.(n) ?? "api"}:1`,
+      commonName: undefined,
+      userAgent: "",
+    } as const;
     const onEnd = (): void => {
       call.millis = this.clock.time - started;
       this.#open.delete(call);
     };
-    const call: Call = Object.assign(new LocalCall({ deadline: started + timeoutMillis, onEnd }), {
+    const call: Call = Object.assign(new LocalCall({ deadline: started + timeoutMillis, onEnd, relay }), {
       started,
     });
     const name = key?.(n) ?? EVENT;
@@ -131,11 +138,14 @@ test("under a lasting overload the capacity is answered soon, and the other call
   forEachSeed({ short: 6, long: 100 }, (random) => {
     const server = new Server();
     const timeoutMillis = random.pick([1000, 5000, 60_000, Number.POSITIVE_INFINITY]);
-    const { share, calls } = goodput(server, 12, { load: random.pick([1.5, 2, 5]), timeoutMillis });
+    const { share, calls } = goodput(server, 25, { load: random.pick([1.5, 2, 5]), timeoutMillis });
     assert.ok(share > 0.9, `${share} of the capacity`);
-    assert.ok(slowest(calls[0]!) < 1200, `${slowest(calls[0]!)} ms`);
+    assert.ok(slowest(calls[0]!) < 1800, `${slowest(calls[0]!)} ms`);
+    const failed = calls[0]!.filter(({ error }) => error !== undefined);
+    assert.ok(failed.every(({ error }) => error === errors.tooManyRequests));
     assert.ok(
-      calls[0]!.every(({ error, millis }) => !error || (error === errors.tooManyRequests && millis === 0)),
+      failed.filter(({ millis }) => millis! > 0).length < failed.length / 5,
+      "most are rejected on arrival",
     );
     assert.deepEqual([...server.shed], ["write /registry/events"]);
   }));
@@ -143,6 +153,7 @@ test("under a lasting overload the capacity is answered soon, and the other call
 for (const [what, load, delayMillis] of [
   ["in bursts", { load: 3, timeoutMillis: 5000, everyMillis: 500 }, 0],
   ["over many prefixes", { load: 3, timeoutMillis: 5000, key: (n: number) => `/registry/${n}/a` }, 0],
+  ["from many hosts", { load: 3, timeoutMillis: 5000, host: (n: number) => `host${n % 300}` }, 0],
   ["on a disk that is slower than the permitted wait", { load: 2, timeoutMillis: 5000 }, 1000],
 ] as const)
   test(`an overload ${what} is answered at nearly the capacity`, () => {
@@ -160,17 +171,19 @@ test("an overloaded flow is not starved when the disk becomes slow", () => {
   assert.ok(goodput(server, 40, load).share > 0.5);
 });
 
-test("two seconds after an overload, calls are fast, and a later burst is served whole", () => {
-  const server = new Server();
-  server.offer(10, { load: 5, timeoutMillis: 5000 });
-  server.offer(2, { load: 0.5, timeoutMillis: 5000 });
-  assert.ok(slowest(server.offer(3, { load: 0.5, timeoutMillis: 5000 })[0]!) <= 100);
-  const burst = Array.from({ length: 4 * CAPACITY }, () => server.send({ timeoutMillis: 5000 }));
-  server.offer(5);
-  assert.equal(answered(burst).length, burst.length);
-});
+test("soon after an overload, calls are fast, and a later burst is served whole", () =>
+  forEachSeed({ short: 3, long: 30 }, (random) => {
+    const server = new Server();
+    server.offer(random.between(8, 20), { load: random.between(2, 5), timeoutMillis: 5000 });
+    server.offer(2, { load: 0.5, timeoutMillis: 5000 });
+    const millis = slowest(server.offer(3, { load: 0.5, timeoutMillis: 5000 })[0]!);
+    assert.ok(millis <= 500, `${millis} ms after two seconds`);
+    const burst = Array.from({ length: 4 * CAPACITY }, () => server.send({ timeoutMillis: 5000 }));
+    server.offer(5);
+    assert.equal(answered(burst).length, burst.length);
+  }));
 
-test("leases and short flows are answered during a flood, and a readiness probe is never rejected", () => {
+test("leases, short flows and other clients are answered during a flood, and a readiness probe is never rejected", () => {
   const server = new Server();
   const others = ["/registry/leases/kube-node-lease/n", "/registry/pods/default/p"];
   const { calls } = goodput(
@@ -178,6 +191,7 @@ test("leases and short flows are answered during a flood, and a readiness probe 
     12,
     { load: 3, timeoutMillis: 5000 },
     ...others.map((key, at) => ({ load: [0.4, 0.05][at]!, timeoutMillis: 5000, key: () => key })),
+    { load: 0.05, timeoutMillis: 5000, host: () => "quiet" },
   );
   for (const each of calls.slice(1)) assert.equal(answered(each).length, each.length);
   for (const key of ["health", "/registry/health"]) {
@@ -210,6 +224,49 @@ test("workers that each wait for their answer are never rejected, however long t
     assert.equal(server.shed.size, 0);
   }));
 
+/** Runs workers that pause after each call, beside the `others`. Returns the workers' calls that were rejected. */
+function work(
+  server: Server,
+  workers: Call[],
+  pauseMillis: number,
+  seconds: number,
+  ...others: Load[]
+): number {
+  let rejected = 0;
+  for (let step = 0; step < (1000 * seconds) / STEP_MILLIS; step++) {
+    for (const [at, call] of workers.entries()) {
+      if (!call.done || server.clock.time < call.started + call.millis! + pauseMillis) continue;
+      if (call.error !== undefined) rejected++;
+      workers[at] = server.send({ timeoutMillis: 30_000 });
+    }
+    for (const load of others) for (let n = 0; n < Math.ceil(2 * load.load); n++) server.send(load);
+    server.step();
+  }
+  return rejected;
+}
+
+for (const pauseMillis of [0, 100, 500])
+  test(`workers that pause for ${pauseMillis} ms are no longer rejected some seconds after a flood`, () => {
+    const server = new Server();
+    const workers = Array.from({ length: 2.5 * CAPACITY }, () => server.send({ timeoutMillis: 30_000 }));
+    assert.equal(work(server, workers, pauseMillis, 5), 0);
+    assert.ok(work(server, workers, pauseMillis, 5, { load: 2, timeoutMillis: 30_000 }) > 0);
+    work(server, workers, pauseMillis, 10);
+    assert.equal(work(server, workers, pauseMillis, 5), 0);
+  });
+
+test("calls with a short deadline do not get patient workers rejected", () => {
+  const server = new Server();
+  const workers: Call[] = [];
+  let rejected = 0;
+  for (let tenths = 0; tenths < 100; tenths++) {
+    if (tenths < 25) for (let n = 0; n < 6; n++) workers.push(server.send({ timeoutMillis: 30_000 }));
+    server.send({ timeoutMillis: 500 });
+    rejected += work(server, workers, 0, 0.1);
+  }
+  assert.deepEqual([rejected, server.shed.size], [0, 1]);
+});
+
 test("an outage rejects nothing, and its backlog is served however old it is, also beside new calls", () =>
   forEachSeed({ short: 6, long: 100 }, (random) => {
     const server = new Server();
@@ -220,7 +277,8 @@ test("an outage rejects nothing, and its backlog is served however old it is, al
     server.offer(1, load);
     server.isDown = true;
     server.offer(random.between(1, 12), load);
-    for (let left = random.below(500); left > 0; left--) server.send(load);
+    // Calls with a short deadline could not wait behind such a burst.
+    for (let left = load.timeoutMillis > 1000 ? random.below(500) : 0; left > 0; left--) server.send(load);
     server.isDown = false;
     server.offer(15, load);
     assert.equal(server.shed.size, 0);

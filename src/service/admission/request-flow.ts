@@ -3,8 +3,6 @@
 // Kubernetes each resource has its own prefix, such as `/registry/events/`.
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { isLeasePrefix, prefixOf } from "../../base/key-prefix.ts";
-import { OTHER } from "../../base/limits.ts";
-import type { ServerCall } from "../../ports/call.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { firstField } from "../../wire/first-field.ts";
 import {
@@ -23,13 +21,10 @@ const OP_REQUESTS = [1, 2, 3];
 const REQUEST_KEY = [1];
 
 /**
- * Limits the per-prefix flows of a client, because it chooses the prefixes. Beyond this limit there is one flow per
- * connection, so a flood over many prefixes forms one long flow. An API server still gets one flow per resource, because
- * it uses one connection per resource.
+ * Limits the per-prefix flows, because clients choose the prefixes. Beyond this limit, requests are told apart by their
+ * connection. An API server's resources then still stay apart, because it uses one connection per resource.
  */
-const PREFIX_FLOWS_MAX = 32;
-/** Beyond this limit, all further connections share one flow. */
-const FLOWS_MAX = 1024;
+export const PREFIX_FLOWS_MAX = 32;
 /** kube-apiserver reads the key `health` below its prefix to learn whether it is ready, and so does `etcdctl endpoint health`. */
 export const PROBE_FLOW = "read health";
 const PROBE_KEY = /(?:^|\/)health$/;
@@ -58,12 +53,6 @@ export const FLOWS: ReadonlyMap<string, FlowRule> = new Map([
  */
 export function isLeaseFlow(name: string): boolean {
   return !name.startsWith("list") && isLeasePrefix(`${name.slice(name.indexOf(" ") + 1)}/`);
-}
-
-/** The key under which a request of the flow `name` belongs among the `flows` of its client. */
-export function flowKey(flows: ReadonlyMap<string, unknown>, name: string, { peer }: ServerCall): string {
-  if (flows.size < PREFIX_FLOWS_MAX || flows.has(name)) return name;
-  return flows.size < FLOWS_MAX || flows.has(peer.remoteAddress) ? peer.remoteAddress : OTHER;
 }
 
 function writeRule(keyOf: (request: Request) => Uint8Array): FlowRule {
