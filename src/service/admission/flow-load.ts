@@ -65,6 +65,11 @@ export class FlowLoad {
     return (this.#hasRejected ? 2 : 1) * STEADY_MILLIS;
   }
 
+  /** Calls arrive more slowly than they have been served, so a wait is only a pause, such as a garbage collection. */
+  get #hasEased(): boolean {
+    return this.#arrivalRate < this.#highestRate;
+  }
+
   isOver(now: number): boolean {
     return this.open === 0 && now - this.#arrivedAt > this.#steadyMillisMax;
   }
@@ -134,7 +139,8 @@ export class FlowLoad {
     const [waitMillis, spareMillis] = [millis - baseMillis, timeoutMillis - baseMillis];
     const shortMillis =
       Math.min(spareMillis / 3, Math.max(LATENCY_MILLIS - baseMillis, baseMillis)) + this.#trialWaitAt(now);
-    if (waitMillis <= spareMillis / 2 && (waitMillis <= shortMillis || !isCause)) return true;
+    const mayWait = waitMillis <= shortMillis || !isCause || this.#hasEased;
+    if (mayWait && waitMillis <= spareMillis / 2) return true;
     if (!this.#hasRejected) this.#trialAt = now + this.#pauseMillis;
     this.#hasRejected = true;
     this.#steadyMillis = 0;
@@ -162,7 +168,7 @@ export class FlowLoad {
   /** Returns true if the call is to measure the base latency again, because the rejections may have starved the flow. */
   opened(): boolean {
     this.open++;
-    const isStarved = this.#hasRejected && 2 * this.#rate < this.#highestRate;
+    const isStarved = this.#hasRejected && !this.#hasEased && 2 * this.#rate < this.#highestRate;
     if (isStarved || this.#rate > this.#highestRate) this.#highestRate = this.#rate;
     return isStarved;
   }

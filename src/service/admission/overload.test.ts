@@ -183,6 +183,21 @@ test("soon after an overload, calls are fast, and a later burst is served whole"
     assert.equal(answered(burst).length, burst.length);
   }));
 
+test("when a flood has ended, the pauses of a member no longer get calls rejected", () => {
+  const server = new Server();
+  const calm = { load: 0.6, timeoutMillis: 5000 };
+  server.offer(8, { ...calm, load: 2 });
+  server.offer(1, calm);
+  server.shed.clear();
+  for (let pauses = 0; pauses < 4; pauses++) {
+    server.isDown = true;
+    server.offer(0.5, calm);
+    server.isDown = false;
+    server.offer(1, calm);
+  }
+  assert.equal(server.shed.size, 0);
+});
+
 test("leases, short flows and other clients are answered during a flood, and a readiness probe is never rejected", () => {
   const server = new Server();
   const others = ["/registry/leases/kube-node-lease/n", "/registry/pods/default/p"];
