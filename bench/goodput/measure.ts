@@ -58,8 +58,10 @@ export interface Task {
 
 /** A pod's period of 100 ms would by itself stop a member for longer than many calls take. */
 const PERIOD_MICROS = 20_000;
-export const CALM_SECONDS = 4;
+export const CALM_SECONDS = 6;
 const CALM_LOAD = 0.5;
+/** V8 would take minutes to optimize the code within the quota. Without any quota, the code of the queues would stay cold. */
+const WARM_UP_QUOTAS = 4;
 /** With the slow disk's fsyncs in addition. */
 const NORMAL_SECONDS = 0.3;
 
@@ -85,8 +87,8 @@ async function runCells(
   task: Task,
 ): Promise<Series> {
   const { workload, report } = task;
-  const millicores = task.millicores * (workload.quotaShare ?? 1);
-  const limited = async (phase: Phase): Promise<Offered & { elections: number }> => {
+  const limited = async (phase: Phase, quotas = 1): Promise<Offered & { elections: number }> => {
+    const millicores = quotas * task.millicores * (workload.quotaShare ?? 1);
     const term = highestTerm(cluster.members);
     for (const cgroup of cgroups) cgroup.setCpuQuota((PERIOD_MICROS * millicores) / 1000, PERIOD_MICROS);
     for (const { server } of cluster.members) delayFsyncs(server, workload.fsyncMillis ?? 0);
@@ -98,9 +100,7 @@ async function runCells(
     return { ...result, elections };
   };
   const workers = { workers: workload.workers, deadline: 60 };
-  // V8 would take minutes to optimize the code within the quota.
-  await offer({ ...workers, seconds: 5 });
-  await dropHistory(cluster);
+  await limited({ ...workers, seconds: 20 }, WARM_UP_QUOTAS);
   // The first measurement is often lower, and too low a capacity would flatter every cell.
   const measured = { ...workers, settle: 3, seconds: 5 };
   const [first, second] = [await limited(measured), await limited(measured)];
@@ -121,10 +121,10 @@ async function dropHistory(cluster: Cluster): Promise<void> {
     const isWritten = async () => (await cluster.etcdctlAt(member, ["put", "calm", "1"])).code === 0;
     await until(isWritten, `a write through ${member.name}`, 120_000);
   }
-  // Lets the members forget the overload.
-  await delay(2000);
   const { revision } = (await cluster.status(cluster.members.at(-1)!))!;
   await cluster.etcdctl(["compact", "--physical", `${revision}`]);
+  // Lets the members forget the overload, and reclaim the space.
+  await delay(2000);
 }
 
 function describe(cell: Measurement, capacity: number): string {

@@ -44,7 +44,7 @@ type Result struct {
 	// Calls of the whole phase.
 	Rejected int64 `json:"rejected"`
 	Failed   int64 `json:"failed"`
-	// From the start of the calm part to the start of its last call that was not normal.
+	// From the start of the calm part until no call fails any more, and nine of ten have been normal for a second.
 	RecoverySeconds float64 `json:"recoverySeconds"`
 	FailedLeases    int64   `json:"failedLeases"`
 	FailedProbes    int64   `json:"failedProbes"`
@@ -120,7 +120,8 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 	isCounted := func(at float64) bool { return at >= phase.Settle && at < calmAt }
 	running, stop := context.WithCancel(background)
 	var all sync.WaitGroup
-	var sent, offered, answered, lastAbnormalMillis atomic.Int64
+	var sent, offered, answered, lastFailureMillis atomic.Int64
+	calm := make([]tenth, int(10*phase.Calm))
 
 	one := func() {
 		start := elapsed()
@@ -141,8 +142,14 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 		if err == nil && isCounted(elapsed()) {
 			answered.Add(1)
 		}
-		if (err != nil && running.Err() == nil) || min(elapsed(), endsAt)-start > phase.Normal {
-			raise(&lastAbnormalMillis, int64(1000*(start-calmAt)))
+		if err != nil && running.Err() == nil {
+			raise(&lastFailureMillis, int64(1000*(start-calmAt)))
+		}
+		if at := int(10 * (start - calmAt)); start >= calmAt && at < len(calm) {
+			calm[at].calls.Add(1)
+			if err == nil && elapsed()-start <= phase.Normal {
+				calm[at].normal.Add(1)
+			}
 		}
 	}
 	repeat := func(failures *int64, timeout time.Duration, call func(context.Context) error) {
@@ -182,8 +189,25 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 	all.Wait()
 	result.Offered = float64(offered.Load()) / phase.Seconds
 	result.Answered = float64(answered.Load()) / phase.Seconds
-	result.RecoverySeconds = float64(lastAbnormalMillis.Load()) / 1000
+	result.RecoverySeconds = max(float64(lastFailureMillis.Load())/1000, secondsUntilNormal(calm))
 	return result
+}
+
+// The calls that began in one tenth of a second.
+type tenth struct{ calls, normal atomic.Int64 }
+
+// Single calls are slow without a flood too, because a CPU quota stretches every garbage collection.
+func secondsUntilNormal(calm []tenth) float64 {
+	for first := 0; first+10 <= len(calm); first++ {
+		var calls, normal int64
+		for at := first; at < first+10; at++ {
+			calls, normal = calls+calm[at].calls.Load(), normal+calm[at].normal.Load()
+		}
+		if 10*normal >= 9*calls {
+			return float64(first) / 10
+		}
+	}
+	return float64(len(calm)) / 10
 }
 
 func raise(most *atomic.Int64, value int64) {
