@@ -87,18 +87,18 @@ export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   }
   const causes = scene.complaint ? ofUser : explained.flatMap((one) => one.causes);
 
+  const problemOf = (one: Link): Problem => ({
+    ...shown(one, causes.includes(one), scene),
+    isEffect: isEffect(one),
+    effects: effectsOf(one),
+  });
   const problems = new Map(
     links
       // The user's error needs no entry of its own if a fault produces it, and a guess is void once its signs are explained.
       .filter((one) => ofUser.length === 0 || !lists("request.fails request.slow", one.finding.id))
       .filter((one) => one.occurrence.basis !== "guess" || !sourcesOf(one).some(isCertain))
       .toSorted((a, b) => groupOf(a, isEffect(a)) - groupOf(b, isEffect(b)))
-      .map((one): [Link, Problem] => {
-        return [
-          one,
-          { ...shown(one, causes.includes(one), scene), isEffect: isEffect(one), effects: effectsOf(one) },
-        ];
-      }),
+      .map((one) => [one, problemOf(one)]),
   );
   const explanations = explained
     .map((one) => ({
@@ -129,13 +129,11 @@ function shown(link: Link, isCause: boolean, { complaint }: Scene): Omit<Problem
   return {
     finding: { ...finding, title: occurrence.title ?? finding.title },
     occurrence: own ? { ...occurrence, verify: recordedWords(own) } : occurrence,
-    ...{
-      stage: role.stage,
-      kind: role.kind,
-      isCause,
-      isLatent,
-      delay: isFault(link) ? delays[0] : undefined,
-    },
+    stage: role.stage,
+    kind: role.kind,
+    isCause,
+    isLatent,
+    delay: isFault(link) ? delays[0] : undefined,
   };
 }
 
@@ -210,10 +208,6 @@ function byRepairOrder(a: Link, b: Link): number {
     Number(occurrence.isPast || occurrence.isForecast || false),
     place,
   ];
-  const other = keyOf(b);
-  return (
-    keyOf(a)
-      .map((value, at) => value - other[at]!)
-      .find(Boolean) ?? 0
-  );
+  const [own, other] = [keyOf(a), keyOf(b)];
+  return own.map((value, at) => value - other[at]!).find(Boolean) ?? 0;
 }

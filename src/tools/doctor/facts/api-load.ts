@@ -25,10 +25,7 @@ export type Load = {
 };
 
 /** Lists from the watch cache count as well: they spare etcd, but not the API server's CPU. Heaviest first. */
-export function listFloods(
-  replicas: Replicas,
-  clients: readonly ApiClient[] = [],
-): (Load & { readonly bytes: number })[] {
+export function listFloods(replicas: Replicas, clients: readonly ApiClient[] = []): Load[] {
   const lists = { verb: "LIST" };
   const seconds = secondsOf(replicas);
   const counts = growthBy(replicas, "apiserver_request_duration_seconds_count", "resource", lists);
@@ -43,13 +40,7 @@ export function listFloods(
     const bytes = count > 0 ? of(sent) / count : of(everSent) / (of(everListed) || 1);
     const seen = clientsOf(clients, "list", resource).find(({ source }) => source === "requests in flight");
     const inFlight = seen?.count ?? of(times) / seconds;
-    const load = {
-      resource,
-      perSecond: count / seconds,
-      bytesPerSecond: of(sent) / seconds,
-      inFlight,
-      bytes,
-    };
+    const load = { resource, perSecond: count / seconds, bytesPerSecond: of(sent) / seconds, inFlight };
     const isHeavy =
       load.perSecond >= LIST_LIMITS.perSecond ||
       load.bytesPerSecond >= LIST_LIMITS.bytesPerSecond ||

@@ -135,9 +135,9 @@ export function showCluster(observation: Observation, field: string): Shell {
 }
 
 /** `aws eks COMMAND --name NAME --region REGION`, the form of most commands. */
-export function awsEks(observation: Observation, command: Shell, nameFlag = sh`--name`): Shell {
+export function awsEks(observation: Observation, command: Shell): Shell {
   const { name = "NAME", region = "REGION" } = observation.eks ?? {};
-  return sh`aws eks ${[command]} ${[nameFlag]} ${name} --region ${region}`;
+  return sh`aws eks ${[command]} --name ${name} --region ${region}`;
 }
 
 export function daysUntil({ takenAt }: Observation, time: string | undefined): number | undefined {

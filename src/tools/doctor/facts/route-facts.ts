@@ -67,8 +67,8 @@ export function namedServer({ kubernetes, route }: Observation): DirectView | un
   if (kubernetes === undefined || route === undefined) return undefined;
   const { hostname, port } = new URL(kubernetes.server);
   const resolved =
-    route?.lookup?.name === hostname ? route.lookup.addresses.map(({ address }) => address) : [];
-  return route?.servers?.find(({ url, by }) => {
+    route.lookup?.name === hostname ? route.lookup.addresses.map(({ address }) => address) : [];
+  return route.servers?.find(({ url, by }) => {
     const direct = new URL(url);
     return by !== "address" && direct.port === port && [hostname, ...resolved].includes(direct.hostname);
   });

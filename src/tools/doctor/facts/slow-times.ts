@@ -6,7 +6,7 @@ import type { Severity } from "../finding.ts";
 import { grade, type Limits } from "../judge.ts";
 import type { MetricsView } from "../observation.ts";
 import type { Metric } from "./metric-catalog.ts";
-import { type Labels, meanOf, quantile } from "./metrics-view.ts";
+import { meanOf, quantile } from "./metrics-view.ts";
 
 const COUNT_MIN = 10;
 /** Operations that take this long are too few for that, although they may follow each other without a pause. */
@@ -21,32 +21,27 @@ export type Slow = {
   readonly mean: number | undefined;
   /** The 10th percentile. A busy CPU delays many operations, whereas a slow disk delays all. */
   readonly fastest: number;
-  readonly count: number;
   /** False if the values are totals since the process started. The totals of a saved page still count as current. */
   readonly isNow: boolean;
   readonly span: string;
 };
 
-export function slowTimes(
-  metrics: MetricsView | undefined,
-  name: Metric,
-  labels: Labels = {},
-): Slow | undefined {
-  const mean = meanOf(metrics, name, labels);
+export function slowTimes(metrics: MetricsView | undefined, name: Metric): Slow | undefined {
+  const mean = meanOf(metrics, name);
   const countMin = (mean ?? 0) >= FEW.seconds ? FEW.count : COUNT_MIN;
-  const p99 = quantile(metrics, name, 0.99, labels, countMin);
+  const at = (share: number) => quantile(metrics, name, share, {}, countMin);
+  const p99 = at(0.99);
   if (p99 === undefined) return undefined;
   const { count, since } = p99;
   const isNow = since === "readings";
-  const value = count >= MANY ? p99 : quantile(metrics, name, 0.9, labels, countMin)!;
+  const value = count >= MANY ? p99 : at(0.9)!;
   const over = isNow ? `over ${Math.round(metrics!.seconds)} s` : "since the member started";
   return {
     seconds: value.value,
     what: count >= MANY ? "p99" : "p90",
-    median: quantile(metrics, name, 0.5, labels, countMin)!.value,
+    median: at(0.5)!.value,
     mean,
-    fastest: quantile(metrics, name, 0.1, labels, countMin)!.value,
-    count,
+    fastest: at(0.1)!.value,
     isNow: isNow || metrics!.isSaved === true,
     span: `${countOf(count, "sample")} ${over}`,
   };

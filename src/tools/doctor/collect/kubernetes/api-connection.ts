@@ -29,14 +29,7 @@ export type ApiLogin = {
 export type ApiStep = "dns" | "tcp" | "tls" | "http";
 
 export type ApiAnswer =
-  | {
-      readonly ok: true;
-      readonly code: number;
-      readonly body: string;
-      readonly millis: number;
-      /** The API server's clock, Unix milliseconds. */
-      readonly date: number | undefined;
-    }
+  | { readonly ok: true; readonly code: number; readonly body: string; readonly millis: number }
   | { readonly ok: false; readonly failedAt: ApiStep; readonly error: string };
 
 type Sent = {
@@ -132,10 +125,10 @@ export class ApiConnection {
       const limit = this.#deadline.left(mostMillis);
       const cancel = ownClock.after(limit, () => call.destroy(new Error(`no response within ${limit} ms`)));
       const response = responseTo(call, STRETCH_MAX * limit, BODY_BYTES_MAX, onLine);
-      const { code, body, date } = await response.finally(cancel);
+      const { code, body } = await response.finally(cancel);
       const millis = Math.round(Math.max(elapsed(), pendingMillis));
       if (millis > LATE_MILLIS) this.#deadline.extend("the API server responds slowly");
-      return { ok: true, code, body, millis, date };
+      return { ok: true, code, body, millis };
     } catch (error) {
       return { ok: false, failedAt: stepOf(error, step), error: errorText(error) };
     }
