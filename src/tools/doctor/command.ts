@@ -191,11 +191,9 @@ async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
   const options = optionsOf(flags, request);
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
   if (name === "") {
-    const { root, configFile, dataDirectory } = options.node;
+    const { node } = options;
     const asked = await askedTarget(flags);
-    const target = await withWatchdog(SLOW_MILLIS, HUNG, () =>
-      findOnMachine(asked, root, configFile, dataDirectory),
-    );
+    const target = await withWatchdog(SLOW_MILLIS, HUNG, () => findOnMachine(asked, node.root, node));
     const attempt = attemptOf(request, options, target.auth.password);
     return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }

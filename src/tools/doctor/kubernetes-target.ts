@@ -9,6 +9,7 @@ import type { EksAsked } from "./collect/eks/eks.ts";
 import { eksInKubeconfig } from "./collect/kubernetes/eks-cluster.ts";
 import {
   ADMIN_KUBECONFIGS,
+  type Environment,
   findKubeconfig,
   type KubeSource,
   leadsElsewhere,
@@ -50,7 +51,7 @@ const LOCAL_MILLIS = 300;
 export async function scopeOf(
   { by, target, hasNoEtcd = false }: Found,
   asked: KubernetesAsked,
-  environment: Readonly<Record<string, string | undefined>> = process.env,
+  environment: Environment = process.env,
 ): Promise<Scope> {
   const server = asked.kubectl?.server?.replace(/^(?!https?:)/, "https://");
   const isNamed = Boolean(asked.kubeconfig || asked.context || server || (asked.kubectl && by !== "machine"));
@@ -92,7 +93,7 @@ export function isOfThisMachine(
 export function eksTarget(
   { name, region }: EksAsked,
   asked: KubernetesAsked,
-  environment: Readonly<Record<string, string | undefined>> = process.env,
+  environment: Environment = process.env,
 ): EksFound {
   const foundBy = "--eks";
   const source = findKubeconfig(asked, environment);

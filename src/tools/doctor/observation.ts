@@ -3,6 +3,7 @@
 // a private key.
 
 import type { CgroupUsage } from "../../node/host/cgroup.ts";
+import type { StuckConnection } from "../../node/host/connections.ts";
 import type { Mount } from "../../node/host/mounts.ts";
 import type { Growth } from "../../wire/load.ts";
 import type { Listed, Peer } from "../host/cluster/peer.ts";
@@ -22,6 +23,7 @@ import type {
 import type { MisdirectedProbe } from "../host/settings/probes.ts";
 import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
+import type { ReasonId } from "./logs/exit-reasons.ts";
 
 export type { PathFailure };
 
@@ -395,11 +397,7 @@ export type NodeView = Usage & {
     readonly misdirected?: readonly MisdirectedProbe[];
   };
   /** Connections from this machine to members' client ports with retransmissions (/proc/net/tcp). */
-  readonly stuckConnections?: readonly {
-    /** `10.0.0.2:2379` */
-    readonly remote: string;
-    readonly retransmits: number;
-  }[];
+  readonly stuckConnections?: readonly Pick<StuckConnection, "remote" | "retransmits">[];
   readonly isRunning?: boolean;
   /** Only a saved log was read, not the machine. */
   readonly isLogOnly?: boolean;
@@ -489,22 +487,6 @@ export type Rejection = {
   readonly last: string;
 };
 
-/** The rows of logs/exit-reasons.ts. */
-// biome-ignore format: a list
-export type ReasonId =
-  | "journal-stopped" | "journal-durability" | "journal-format" | "other-format" | "cairn-directory"
-  | "journal-denied" | "journal-full" | "journal-standby" | "journal-timeout" | "journal-unreachable" | "replica-url"
-  | "replica-foreign" | "replica-twice" | "replica-rebuild" | "space" | "device"
-  | "mount-point" | "permission" | "locked" | "port" | "address"
-  | "descriptors" | "memory" | "flag" | "name" | "removed"
-  | "wiped" | "refused" | "version" | "unreachable" | "membership"
-  | "certificate" | "settings" | "differs" | "snapshot" | "wal"
-  | "database" | "program" | "file" | "probe" | "timeout"
-  | "mount" | "lease-lost" | "token" | "waiting" | "killed" | "system-call" | "executable-memory"
-  | "stopped" | "manifest-invalid" | "manifest-twice" | "manifest-missing" | "manifest-aside"
-  | "kubelet" | "absent" | "masked" | "volume" | "damaged"
-  | "repairs" | "unknown";
-
 /** Why a member does not run. */
 export type StartFault = {
   readonly reason: ReasonId;
@@ -553,26 +535,7 @@ export type KubernetesView = {
     /** namespace/name */
     readonly service?: string;
   }[];
-  readonly webhooks?: readonly {
-    readonly name: string;
-    readonly failurePolicy: string;
-    readonly timeoutSeconds: number;
-    readonly catchAll: boolean;
-    readonly hasEndpoints?: boolean;
-    /** host:port of its URL or of a ready endpoint, that endpoint's pod, and the name that its certificate needs. */
-    readonly address?: string;
-    readonly pod?: string;
-    readonly serverName?: string;
-    /** Read only after a failed call. `bundle` lists the subjects in its caBundle. */
-    readonly certificate?: { readonly issuer: string; readonly bundle: string; readonly isTrusted: boolean };
-    /** The resources, among those that the doctor can create in a dry run, that its rules match. */
-    readonly matches?: readonly string[];
-    /** Kind and name of the webhook's configuration, in kubectl's form, and its index there. */
-    readonly configuration?: string;
-    readonly index?: number;
-    /** namespace/name */
-    readonly service?: string;
-  }[];
+  readonly webhooks?: readonly WebhookView[];
   /** The resources that were listed because the metrics count errors for them. */
   readonly testedLists?: readonly TestedList[];
   /** The addresses of the control-plane nodes, by name. */
@@ -581,6 +544,27 @@ export type KubernetesView = {
   readonly etcdUrls?: readonly string[];
   /** Number of objects by resource, if the API server reports it. */
   readonly objects?: Readonly<Record<string, number>>;
+};
+
+export type WebhookView = {
+  readonly name: string;
+  readonly failurePolicy: string;
+  readonly timeoutSeconds: number;
+  readonly catchAll: boolean;
+  readonly hasEndpoints?: boolean;
+  /** host:port of its URL or of a ready endpoint, that endpoint's pod, and the name that its certificate needs. */
+  readonly address?: string;
+  readonly pod?: string;
+  readonly serverName?: string;
+  /** Read only after a failed call. `bundle` lists the subjects in its caBundle. */
+  readonly certificate?: { readonly issuer: string; readonly bundle: string; readonly isTrusted: boolean };
+  /** The resources, among those that the doctor can create in a dry run, that its rules match. */
+  readonly matches?: readonly string[];
+  /** Kind and name of the webhook's configuration, in kubectl's form, and its index there. */
+  readonly configuration?: string;
+  readonly index?: number;
+  /** namespace/name */
+  readonly service?: string;
 };
 
 /** The hops of a request before it reaches the API server. Each is absent if it was not examined. */

@@ -20,7 +20,7 @@ import type { MemberSettings } from "../host/settings/member-settings.ts";
 import { datastoreOf, findPrograms } from "../host/settings/programs.ts";
 import type { Connection } from "./collect/connection.ts";
 import { directoryView } from "./collect/directory.ts";
-import { configuredMember, findWithNamed, usesDirectory } from "./collect/local-members.ts";
+import { configuredMember, findWithNamed, type Named, usesDirectory } from "./collect/local-members.ts";
 import { supervisorOf } from "./collect/local-target.ts";
 import type { Target } from "./observation.ts";
 
@@ -53,13 +53,8 @@ const USUAL_ADDRESS = "the usual address";
 const NO_FILES: TlsFiles = { cacert: "", cert: "", key: "" };
 
 /** Like `findTarget`, with the member that this machine is set up to run, even if that is stopped. */
-export async function findOnMachine(
-  asked: Asked,
-  root = "",
-  configFile = "",
-  dataDirectory = "",
-): Promise<Found> {
-  const found = await locateTarget(asked, root, configFile, dataDirectory);
+export async function findOnMachine(asked: Asked, root = "", named: Named = {}): Promise<Found> {
+  const found = await locateTarget(asked, root, named);
   const hasSecret = asked.auth.password !== undefined || asked.auth.token !== undefined;
   const doubt = found.by === "guess" ? "no member of this node was found there" : found.distrust;
   if (hasSecret && asked.endpoints.length === 0 && doubt !== undefined)
@@ -73,8 +68,7 @@ export async function findOnMachine(
 async function locateTarget(
   asked: Asked,
   root: string,
-  configFile: string,
-  dataDirectory: string,
+  { configFile = "", dataDirectory = "" }: Named,
 ): Promise<Found> {
   const { members } = await findWithNamed(root, { configFile, dataDirectory });
   if (configFile !== "") return findTarget(asked, root, await configuredMember(configFile, members));

@@ -3,9 +3,7 @@
 import { type Shell, sh } from "../../../base/shell.ts";
 import { kubectl } from "../facts/api-view.ts";
 import type { Step } from "../finding.ts";
-import type { KubernetesView, Observation } from "../observation.ts";
-
-export type WebhookView = NonNullable<KubernetesView["webhooks"]>[number];
+import type { Observation, WebhookView } from "../observation.ts";
 
 /** `service` is namespace/name. */
 export function serviceStep(observation: Observation, service: string | undefined): Step {

@@ -6,13 +6,13 @@ import { errorText } from "../../../base/error-text.ts";
 import type { Attempt } from "../attempt.ts";
 import { type ChildOptions, runChild } from "../collect/child.ts";
 import { known } from "../collect/known.ts";
-import { foreignWriter, leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";
 import {
   type Environment,
-  findKubectl,
-  ownKubeconfig,
-  sudoCaller,
-} from "../collect/kubernetes/own-kubeconfig.ts";
+  foreignWriter,
+  leadsElsewhere,
+  readKubeconfig,
+} from "../collect/kubernetes/kubeconfig.ts";
+import { findKubectl, ownKubeconfig, sudoCaller } from "../collect/kubernetes/own-kubeconfig.ts";
 import type { Scope } from "../kubernetes-target.ts";
 import { type CommandLine, parseCommand } from "./command-line.ts";
 import { errorIn } from "./error-output.ts";

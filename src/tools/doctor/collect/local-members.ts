@@ -20,7 +20,7 @@ export type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings
 export type Processes = Pick<FoundMembers, "members" | "ignored">;
 export const NO_PROCESSES: Processes = { members: [], ignored: [] };
 
-type Named = {
+export type Named = {
   readonly configFile?: string;
   readonly dataDirectory?: string;
   readonly walDirectory?: string;

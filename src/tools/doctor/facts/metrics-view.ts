@@ -27,7 +27,7 @@ export function keptSeries(text: string): Record<string, number> {
 /** Labels that a series must have, with their values. */
 export type Labels = Readonly<Record<string, string>>;
 
-type Series = Readonly<Record<string, number>>;
+type Series = MetricsView["last"];
 type Row = { readonly series: string; readonly value: number };
 
 /**

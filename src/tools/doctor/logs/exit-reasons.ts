@@ -1,6 +1,5 @@
 // Why a member does not run. The texts are those of the fatal exits and panics of etcd 3.5.21, 3.6.17 and 3.7.4
 // (etcdmain, embed, config, bootstrap.go, wal, schema, membership, raft), of Cairn, systemd, kubelet and Linux.
-import type { ReasonId, StartFault } from "../observation.ts";
 import { HARDWARE, SIGNATURES } from "./signatures.ts";
 
 export type Reason = {
@@ -19,12 +18,15 @@ export type Reason = {
   readonly kind?: "symptom" | "journal" | "setting" | "damage";
 };
 
+export type ReasonId = keyof typeof TABLE;
+type Fault = { readonly reason: ReasonId };
+
 /** A file of `collect` may come from a version with other reasons. */
-export function reasonOf({ reason }: StartFault): Reason {
+export function reasonOf({ reason }: Fault): Reason {
   return REASONS[reason] ?? REASONS.unknown;
 }
 
-export function signatureOf(fault: StartFault): string {
+export function signatureOf(fault: Fault): string {
   return reasonOf(fault).signature ?? "";
 }
 
@@ -50,7 +52,7 @@ function ofJournal(texts: RegExp): Reason {
 }
 
 /** The first match counts. Operating system errors come first: "failed to open WAL: permission denied" is not damage. */
-export const REASONS: Readonly<Record<ReasonId, Reason>> = {
+const TABLE = {
   // These quote PostgreSQL, whose disk and permissions are not this machine's.
   "journal-stopped": ofJournal(/the journal contradicts/),
   "journal-durability": ofJournal(/cannot use the journal.{0,1000}(fsync|primary key|UNLOGGED)/),
@@ -324,4 +326,6 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     says: "it exits with an error that the doctor does not know",
     remedy: "read the quoted lines, and leave the data directory as it is until it is understood.",
   },
-};
+} satisfies Record<string, Reason>;
+
+export const REASONS: Readonly<Record<ReasonId, Reason>> = TABLE;

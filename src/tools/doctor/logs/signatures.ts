@@ -1,6 +1,5 @@
 // The log signatures of etcd 3.2 to 3.7, Cairn, k3s, RKE2, the API server and its clients. One table serves live and
 // saved logs. A signature must never advise a change of data or membership, because a log does not show the other members.
-import type { Severity } from "../finding.ts";
 
 export type Signature = {
   /** Absent for the causes that slow-requests.ts derives from many lines. */
@@ -19,7 +18,7 @@ export type Signature = {
 
 export type Report = {
   readonly finding: string;
-  readonly severity: Severity;
+  readonly severity: "critical" | "warning";
   /** Follows "the log of NAME shows ". */
   readonly shows: string;
   readonly next: string;
@@ -33,7 +32,7 @@ export type Report = {
 
 type Limits = Pick<Report, "countMin" | "isRoutine" | "unless">;
 
-function reportAs(severity: Severity) {
+function reportAs(severity: Report["severity"]) {
   return (finding: string, shows: string, next: string, limits?: Limits): Report => ({
     finding,
     severity,

@@ -59,6 +59,8 @@ export type ExecPlugin = {
   readonly cluster?: Readonly<Record<string, unknown>>;
 };
 
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 /** An entry, and the directory to which its paths are relative. */
 type Entry = { readonly fields: Fields; readonly folder: string; readonly writer?: Writer | undefined };
 type Merged = {
@@ -84,7 +86,7 @@ export const ADMIN_KUBECONFIGS = [
  */
 export function findKubeconfig(
   asked: { readonly kubeconfig: string; readonly context: string },
-  environment: Readonly<Record<string, string | undefined>> = process.env,
+  environment: Environment = process.env,
 ): KubeSource | undefined {
   const { kubeconfig, context } = asked;
   if (kubeconfig !== "")
@@ -100,11 +102,9 @@ export function findKubeconfig(
   return { paths: [own], foundBy: own, context, kubectlFlag: "" };
 }
 
-export type KubeconfigRead =
-  | { readonly access: KubeAccess; readonly notes: readonly Gap[] }
-  | { readonly problem: Gap };
+type Usable = { readonly access: KubeAccess; readonly notes: readonly Gap[] };
 
-export function readKubeconfig(source: KubeSource): KubeconfigRead {
+export function readKubeconfig(source: KubeSource): Usable | { readonly problem: Gap } {
   try {
     return accessOf(mergeFiles(source), source);
   } catch (error) {
@@ -190,7 +190,7 @@ function parseFile(path: string): unknown {
   }
 }
 
-function accessOf(merged: Merged, source: KubeSource): Exclude<KubeconfigRead, { problem: Gap }> {
+function accessOf(merged: Merged, source: KubeSource): Usable {
   const contexts = [...merged.contexts.keys()];
   const context = source.context || merged.current || (contexts.length === 1 ? contexts[0]! : "");
   const listed = contexts.slice(0, 20).join(", ");

@@ -4,7 +4,7 @@ import { basename, delimiter, join } from "node:path";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readText } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
-import type { KubeSource } from "./kubeconfig.ts";
+import type { Environment, KubeSource } from "./kubeconfig.ts";
 
 export type OwnKubeconfig = {
   /** Absent if kubectl would use the administrator's kubeconfig, or would find none. */
@@ -15,8 +15,6 @@ export type OwnKubeconfig = {
   readonly isAnotherUsers?: boolean;
   readonly gap?: Gap;
 };
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 export function ownKubeconfig(adminPath: string, environment: Environment = process.env): OwnKubeconfig {
   const at = (paths: readonly string[], foundBy: string): OwnKubeconfig =>

@@ -2,7 +2,7 @@
 // admission and stores nothing. A request that the cluster's rules deny says nothing about its health, and is a gap.
 
 import { sum } from "../../facts/api-view.ts";
-import type { ApiRequest, Gap, KubernetesView, RequestFailure } from "../../observation.ts";
+import type { ApiRequest, Gap, RequestFailure, WebhookView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import { ownClock } from "../own-delay.ts";
 import { type ApiAnswer, ApiConnection, type ApiLogin } from "./api-connection.ts";
@@ -44,10 +44,7 @@ export const SAMPLES: Readonly<Record<string, object>> = {
   },
 };
 
-type Plan = {
-  readonly spanMillis: number;
-  readonly webhooks: Promise<NonNullable<KubernetesView["webhooks"]>>;
-};
+type Plan = { readonly spanMillis: number; readonly webhooks: Promise<readonly WebhookView[]> };
 
 export async function timeRequests(
   login: ApiLogin,

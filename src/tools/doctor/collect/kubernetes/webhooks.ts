@@ -6,13 +6,13 @@ import { isIP } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import { sentCertificates } from "../../../../node/tls/peer-certificate.ts";
 import { pemBlocks } from "../../../../node/x509/pem.ts";
-import type { KubernetesView } from "../../observation.ts";
+import type { WebhookView } from "../../observation.ts";
 import { certificateView } from "../certificate.ts";
 import { asFields, asList, type Fields, textOf, valueAt } from "./fields.ts";
 import { SAMPLES } from "./timed-requests.ts";
 
 /** `caBundle` is in base64, and is left out of the observation. */
-export type Webhook = NonNullable<KubernetesView["webhooks"]>[number] & { readonly caBundle?: string };
+export type Webhook = WebhookView & { readonly caBundle?: string };
 
 /** Kubernetes' own default. */
 const TIMEOUT_SECONDS = 10;

@@ -3,7 +3,7 @@
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { EXAMINE_NODE, onControlPlane } from "../../advice/control-plane-steps.ts";
-import { ignoreSteps, pauseSteps, serviceStep, type WebhookView } from "../../advice/webhook-steps.ts";
+import { ignoreSteps, pauseSteps, serviceStep } from "../../advice/webhook-steps.ts";
 import { webhookCause } from "../../errors/failed-calls.ts";
 import { evidence, percentText, secondsText } from "../../evidence.ts";
 import {
@@ -25,7 +25,7 @@ import {
 import { hopOfOwn } from "../../facts/route-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { grade, judged } from "../../judge.ts";
-import type { Observation } from "../../observation.ts";
+import type { Observation, WebhookView } from "../../observation.ts";
 import {
   apiTroubles,
   failedEtcdChecks,

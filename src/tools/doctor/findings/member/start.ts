@@ -13,9 +13,9 @@ import { candidatesOf, isKilledByProbe, nodesOf } from "../../facts/node-facts.t
 import { isMemberHostDown } from "../../facts/process-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, logHit, memberHere, NO_LOG } from "../../judge.ts";
-import { reasonOf } from "../../logs/exit-reasons.ts";
+import { type ReasonId, reasonOf } from "../../logs/exit-reasons.ts";
 import { reportsOf } from "../../logs/log-verdict.ts";
-import type { NodeView, Observation, ReasonId, StartFault } from "../../observation.ts";
+import type { NodeView, Observation, StartFault } from "../../observation.ts";
 import { recoverySteps, unlistedSteps } from "../../planner/recovery-steps.ts";
 
 /** With these faults a member runs, but may serve the wrong data, or will not start again. */
