@@ -87,11 +87,11 @@ function explained(gap: Gap, paths: readonly PathView[]): Gap {
 }
 
 function clientPaths(observation: Observation, { tls }: Connection): Path[] {
-  const { voters, learners } = cluster(observation);
+  const { listed } = cluster(observation);
   const scheme = tls === undefined ? "http://" : "https://";
   return observation.members.flatMap((member) => {
     const asked = /^(https?|unixs?):/.test(member.endpoint) ? member.endpoint : scheme + member.endpoint;
-    const advertised = [...voters, ...learners].find(({ id }) => id === member.id)?.clientUrls ?? [];
+    const advertised = listed.find(({ id }) => id === member.id)?.clientUrls ?? [];
     return [...new Set([asked, ...advertised])].map(
       (url): Path => ({
         kind: "client",
@@ -110,8 +110,8 @@ function peerPaths(
   { memberName: from, flags, directory }: NodeView,
   read: ReadFiles,
 ): Path[] {
-  const { voters, learners } = cluster(observation);
-  const listed = voters.length > 0 ? [...voters, ...learners] : (directory?.members ?? []);
+  const facts = cluster(observation);
+  const listed = facts.voters.length > 0 ? facts.listed : (directory?.members ?? []);
   if (listed.length < 2) return [];
   const files = peerFiles(flags);
   // With --peer-auto-tls, members do not verify each other.

@@ -15,6 +15,8 @@ import { nodesOf } from "./node-facts.ts";
 export type ClusterFacts = {
   readonly voters: readonly Listed[];
   readonly learners: readonly Listed[];
+  /** The voters, and then the learners. */
+  readonly listed: readonly Listed[];
   /** Voters that answer. */
   readonly up: readonly MemberView[];
   /** Those of them that count for the quorum, and how many more may fail. */
@@ -37,6 +39,7 @@ export function cluster({ members }: Observation): ClusterFacts {
 function factsOf(members: Observation["members"]): ClusterFacts {
   const list = commonList(members.map(({ memberList }) => memberList ?? []));
   const voters = votersOf(list);
+  const learners = list.filter(({ isLearner }) => isLearner);
   const up = members.filter(({ id, reachable }) => reachable && voters.some((voter) => voter.id === id));
   const leaderId = up.map(({ status }) => status?.leader ?? "0").find((id) => id !== "0");
   const counting = countingMembers(up);
@@ -44,7 +47,8 @@ function factsOf(members: Observation["members"]): ClusterFacts {
     voters,
     counting,
     spare: faultTolerance(counting.length, voters.length),
-    learners: list.filter(({ isLearner }) => isLearner),
+    learners,
+    listed: [...voters, ...learners],
     up,
     quorum: quorumOf(voters.length),
     leaderless: up.length > 0 && leaderId === undefined,

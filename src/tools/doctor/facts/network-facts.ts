@@ -28,8 +28,7 @@ export function remoteMembers({ members }: Observation): MemberView[] {
 }
 
 export function peerUrlOf(observation: Observation, { id }: MemberView): string | undefined {
-  const { voters, learners } = cluster(observation);
-  return [...voters, ...learners].find((listed) => listed.id === id)?.peerUrls[0];
+  return cluster(observation).listed.find((one) => one.id === id)?.peerUrls[0];
 }
 
 /** The local member's connections with `member`. */

@@ -13,7 +13,15 @@ import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { gauge, historySeries, rate } from "../../facts/metrics-view.ts";
 import { BUMPED_REVISION, isNewlyRestored } from "../../facts/node-facts.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
-import { eachMember, isCairn, type Judgement, judged, logHit, uptimeSeconds } from "../../judge.ts";
+import {
+  eachMember,
+  isCairn,
+  type Judgement,
+  judged,
+  logHit,
+  memberHere,
+  uptimeSeconds,
+} from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { emptiedSteps, recoverySteps } from "../../planner/recovery-steps.ts";
 
@@ -155,10 +163,9 @@ function corruptMembers(observation: Observation): Judgement[] {
 }
 
 function differentHashes(observation: Observation): Judgement[] {
-  const { voters, learners } = cluster(observation);
   const { compared, odd, hasMajority } = compareHashes(observation);
   if (odd.length === 0)
-    return voters.length + learners.length === 1 || compared.length > 1
+    return cluster(observation).listed.length === 1 || compared.length > 1
       ? []
       : ["no hashes of two members at the same revision"];
   const common = {
@@ -248,7 +255,7 @@ function loweredRevision(observation: Observation): Judgement {
       ),
       "the API server may keep some resources in another etcd (--etcd-servers-overrides)",
     );
-  const here = members.find((one) => nameOf(one) === node?.memberName);
+  const here = memberHere(observation);
   const own = { memberIds: here?.memberList?.map(({ id }) => id), revision };
   const [ahead] = isNewlyRestored(here) ? rivalsOfMember(node?.spareCopies ?? [], own) : [];
   if (ahead !== undefined && (uptimeSeconds(observation, here!) ?? 0) <= RECENT_SECONDS)

@@ -47,8 +47,8 @@ export const identityFindings: readonly Finding[] = [
     title: "A member advertises an address that clients cannot use",
     symptom: "Clients fail after they switched to another member.",
     cause: "--advertise-client-urls was copied from --listen-client-urls, or from an example.",
-    check: withList((observation, { voters, learners }) => {
-      const listed = [...voters, ...learners].filter(({ clientUrls }) => clientUrls.length > 0);
+    check: withList((observation, facts) => {
+      const listed = facts.listed.filter(({ clientUrls }) => clientUrls.length > 0);
       // If all members run on one machine, as in a test, 127.0.0.1 is correct.
       const isSpread =
         listed.length > 1 && !listed.every(({ peerUrls }) => peerUrls.every((url) => LOOPBACK.test(url)));
@@ -138,8 +138,7 @@ function hasFoundedCluster(
 }
 
 function removedMembers(observation: Observation): Judgement[] {
-  const { voters, learners } = cluster(observation);
-  const listed = [...voters, ...learners];
+  const { listed } = cluster(observation);
   const isOneCluster =
     new Set(observation.members.flatMap(({ status }) => status?.clusterId ?? [])).size === 1;
   const removed = (name: string | undefined, proof: Evidence): Occurrence => ({

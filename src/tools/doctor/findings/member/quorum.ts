@@ -74,7 +74,7 @@ export const quorumFindings: readonly Finding[] = [
     symptom: "Nothing, or some clients wait until they try another member.",
     cause: "Its process has exited, its machine is off, or its client port cannot be reached.",
     check: withList((observation, facts) =>
-      [...facts.voters, ...facts.learners]
+      facts.listed
         .filter(
           ({ id, name }) =>
             name !== "" &&
@@ -148,8 +148,8 @@ export const quorumFindings: readonly Finding[] = [
     title: "A member was added and never started",
     symptom: "`etcdctl member list` shows a member without a name, as `unstarted`.",
     cause: "`member add` was run, and the new member did not start or has wrong flags.",
-    check: withList((observation, { voters, learners, quorum, up }) =>
-      [...voters, ...learners]
+    check: withList((observation, { voters, listed, quorum, up }) =>
+      listed
         .filter(({ name }) => name === "")
         .map(({ id, peerUrls, isLearner }) => ({
           severity: "warning",

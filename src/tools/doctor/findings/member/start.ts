@@ -140,8 +140,8 @@ function withoutData(observation: Observation): Occurrence | undefined {
   const { node } = observation;
   if (node?.hasData !== false || node.isRunning || memberHere(observation)?.reachable) return undefined;
   const { memberName: name, dataDirectory } = node;
-  const { voters, learners } = cluster(observation);
-  const isMember = voters.length === 0 || [...voters, ...learners].some((one) => one.name === name);
+  const { voters, listed } = cluster(observation);
+  const isMember = voters.length === 0 || listed.some((one) => one.name === name);
   const faults = faultsOf(node, observation);
   const hasOtherCause = faults.some((one) => reasonOf(one).kind !== "symptom");
   if (!isMember || faults.length === 0 || hasOtherCause || isJournal(observation)) return undefined;
