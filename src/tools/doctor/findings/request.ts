@@ -58,13 +58,11 @@ function checkOf(kind: "failed" | "slow"): Finding["check"] {
 
 function occurrenceOf({ attempt, summary, known }: Complaint, observation: Observation): Occurrence {
   const { hop } = known?.row ?? {};
-  const { cause, measurement } = known
-    ? adviceFor(known, observation)
-    : { cause: undefined, measurement: undefined };
+  const advice = known && adviceFor(known, observation);
   const { program, command } = attempt;
   const error = (known?.line ?? attempt.error)?.replace(/\s+/g, " ");
   const where = hop === undefined ? "" : ` at the hop "${HOP_LABELS[hop]}"`;
-  const meaning = cause?.summary ?? known?.row.meaning;
+  const meaning = advice?.cause?.summary ?? known?.row.meaning;
   const unknown = error
     ? ` with an error that the doctor does not know${error === "…" ? " (--keep-text keeps it)" : `: ${error}`}`
     : ", and no check explains it";
@@ -76,7 +74,7 @@ function occurrenceOf({ attempt, summary, known }: Complaint, observation: Obser
     evidence: [
       evidence("its error", error || "none", undefined, attempt.source === "pasted" ? "pasted" : "now"),
     ],
-    fix: cause?.fix ?? [measurement ?? trace],
+    fix: advice?.cause?.fix ?? [advice?.measurement ?? trace],
     verify: command ? recordedWords(command) : sh`# repeat the request that failed`,
   };
 }

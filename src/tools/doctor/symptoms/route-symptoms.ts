@@ -41,16 +41,10 @@ function failures(observation: Observation): Trouble[] {
     add(`${only.path} cannot be used`, "kubeconfig");
   if (lost[0] !== undefined) {
     const error = connectionError(lost[0]);
-    if (isApiReached(observation))
-      add(
-        `${lost.length} of ${kubernetes!.replicas.length} connections to the API server fail: ${error}`,
-        "api-outage",
-      );
-    else
-      add(
-        `the API server does not respond: ${error}`,
-        observation.route?.lookup?.error ? "lookup" : "api-outage",
-      );
+    const some = `${lost.length} of ${kubernetes!.replicas.length} connections`;
+    const hop = observation.route?.lookup?.error ? "lookup" : "api-outage";
+    if (isApiReached(observation)) add(`${some} to the API server fail: ${error}`, "api-outage");
+    else add(`the API server does not respond: ${error}`, hop);
   }
   // An API server that has lost its data knows no roles.
   if (only?.failedAt === "auth")

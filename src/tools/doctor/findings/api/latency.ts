@@ -93,10 +93,7 @@ export const apiLatencyFindings: readonly Finding[] = [
     symptom: "kubectl and controllers are slow, while etcd responds quickly.",
     cause: "Too many requests, large lists, too little CPU for the API server, or a slow network to it.",
     check: slowPart("apiserver", "its own work or the network to it", (observation) => [
-      {
-        text: "see which users have the most requests in flight.",
-        command: showRequestsInFlight(observation),
-      },
+      inFlightStep(observation),
       onControlPlane(
         "if no client stands out, check the API server's CPU and memory, and give it more.",
         sh`top -b -n 1 | head -15`,
@@ -129,10 +126,7 @@ export const apiLatencyFindings: readonly Finding[] = [
       unit: perSecondText,
       summary: ({ subject }, rate) => `requests of the ${subject} are rejected, ${rate}`,
       fix: ({ schema }, observation) => [
-        {
-          text: "see which users have the most requests in flight.",
-          command: showRequestsInFlight(observation),
-        },
+        inFlightStep(observation),
         {
           text: "fix or stop that client; if it must go on, give it a separate flow schema and priority level.",
           command: kubectl(observation, sh`get flowschema ${schema} -o yaml`),
@@ -142,6 +136,11 @@ export const apiLatencyFindings: readonly Finding[] = [
     }),
   ),
 ];
+
+function inFlightStep(observation: Observation): Step {
+  const text = "see which users have the most requests in flight.";
+  return { text, command: showRequestsInFlight(observation) };
+}
 
 /** The user's own request may have been rejected before the first reading of the metrics. */
 function withOwnRejection(finding: Finding): Finding {
@@ -263,10 +262,8 @@ function slowPart(
     if (hasFailed && failedEtcdChecks(observation.kubernetes!).length > 0) return [];
     const felt = troubles.flatMap(({ summary, portions, isRefusal }): Slow[] => {
       const seconds = totalSeconds(portions);
-      const [etcd, apiserver] = [
-        totalSeconds(portions, "etcd") / seconds,
-        totalSeconds(portions, "apiserver") / seconds,
-      ];
+      const etcd = totalSeconds(portions, "etcd") / seconds;
+      const apiserver = totalSeconds(portions, "apiserver") / seconds;
       // If the request has failed, the API server's error says more than the time that it took.
       if (seconds === 0 || (part === "apiserver" && isRefusal)) return [];
       return [{ what: summary, seconds, etcd, apiserver }];

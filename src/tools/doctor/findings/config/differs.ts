@@ -119,13 +119,10 @@ function compare(
 ): Occurrence | undefined {
   const { name, title, of, judge, fix } = property;
   const members = all.filter((member) => of(member, all) !== undefined);
-  const groups = [...new Set(members.map((member) => of(member, all)!))].map((value) => ({
-    value,
-    names: members
-      .filter((member) => of(member, all) === value)
-      .map(nameOf)
-      .join(" and "),
-  }));
+  const groups = [...new Set(members.map((member) => of(member, all)!))].map((value) => {
+    const agreeing = members.filter((member) => of(member, all) === value);
+    return { value, names: agreeing.map(nameOf).join(" and ") };
+  });
   if (groups.length < 2) return undefined;
   return {
     severity: "info",

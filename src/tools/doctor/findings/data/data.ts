@@ -87,15 +87,12 @@ export const dataFindings: readonly Finding[] = [
         summary: `${name} ${has(now, flag) ? "runs with" : "has in its settings"} --${flag}${isOn ? "" : "=false"}: ${why}`,
         evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
         fix: [
-          has(next, flag)
-            ? {
-                text: `remove --${flag} from ${settings?.path ?? "its flags"}, before anything restarts it.`,
-                on: name,
-              }
-            : {
-                text: `its settings no longer have --${flag}: make sure that its supervisor has read them, and restart ${name}.`,
-                on: name,
-              },
+          {
+            text: has(next, flag)
+              ? `remove --${flag} from ${settings?.path ?? "its flags"}, before anything restarts it.`
+              : `its settings no longer have --${flag}: make sure that its supervisor has read them, and restart ${name}.`,
+            on: name,
+          },
         ],
         verify: sh`cairn doctor   # without data.unsafe-flags`,
       }));

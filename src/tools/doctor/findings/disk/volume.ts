@@ -96,14 +96,12 @@ export const volumeFindings: readonly Finding[] = [
           nodeOf(observation, nameOf(one)) === undefined &&
           (isFullDevice(one) || refusesSnapshots(observation, one)),
       );
+      const measured = nodesOf(observation).filter(({ filesystem }) => filesystem);
       // A member of Cairn reports a full disk itself. For etcd, only an observation of its machine shows it.
       const unseen = observation.members
         .filter(({ metrics }) => gauge(metrics, "cairn_device_full") === undefined)
         .map(nameOf)
-        .filter(
-          (name) =>
-            !nodesOf(observation).some(({ memberName, filesystem }) => memberName === name && filesystem),
-        );
+        .filter((name) => !measured.some(({ memberName }) => memberName === name));
       return verdictOf([
         observation.node && fullHere(observation, observation.node),
         ...remote.map(fullElsewhere),

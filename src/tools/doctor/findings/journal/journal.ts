@@ -115,16 +115,18 @@ export const journalFindings: readonly Finding[] = [
     title: "The database's disk is full",
     symptom: "Writes time out; PostgreSQL logs `No space left on device`.",
     cause: "Tables have filled the volume, or WAL that a replication slot or a failing archive holds back.",
-    check: (observation) =>
-      databaseVerdict(
+    check: (observation) => {
+      const fix = manual(
+        "enlarge the database's volume; the replicas then resume by themselves.",
+        "look for retained WAL in `pg_replication_slots` and `pg_stat_archiver`. Never delete the journal's rows, or files in pg_wal.",
+      );
+      return databaseVerdict(
         observation,
         troublesOf(observation, "full"),
         "PostgreSQL has no space left",
-        manual(
-          "enlarge the database's volume; the replicas then resume by themselves.",
-          "look for retained WAL in `pg_replication_slots` and `pg_stat_archiver`. Never delete the journal's rows, or files in pg_wal.",
-        ),
-      ),
+        fix,
+      );
+    },
   },
   memberThreshold({
     id: "journal.lagging",
@@ -240,10 +242,8 @@ export const journalFindings: readonly Finding[] = [
     isAdvisory: true,
     check: withMetrics((observation, member) => {
       const name = nameOf(member);
-      const [rows = 0, entries = 0] = [
-        gauge(member.metrics, RESTORED_ROWS),
-        gauge(member.metrics, RESTORED_ENTRIES),
-      ];
+      const rows = gauge(member.metrics, RESTORED_ROWS) ?? 0;
+      const entries = gauge(member.metrics, RESTORED_ENTRIES) ?? 0;
       if (rows === 0) return undefined;
       return {
         severity: entries > 0 ? "warning" : "info",
@@ -308,12 +308,8 @@ export const journalFindings: readonly Finding[] = [
         "from a replica's machine, try each host of --journal-url with `pg_isready -h HOST`; one must be the primary.",
         "leave the replicas running and their directories alone: they reconnect by themselves.",
       );
-      return databaseVerdict(
-        observation,
-        troublesOf(observation, "unreachable"),
-        "no writable PostgreSQL server can be reached",
-        fix,
-      );
+      const summary = "no writable PostgreSQL server can be reached";
+      return databaseVerdict(observation, troublesOf(observation, "unreachable"), summary, fix);
     },
   },
 ];

@@ -24,6 +24,12 @@ import { withList } from "./quorum.ts";
 const WILDCARD = /^[a-z]+:\/\/(0\.0\.0\.0|\[::\])(:|\/|$)/;
 const LOOPBACK = /^[a-z]+:\/\/(127\.[\d.]+|localhost|\[::1\])(:|\/|$)/;
 const ONE_CLUSTER = sh`endpoint status --cluster -w json   # one cluster_id`;
+const STOP_NAMED = {
+  text: "the log line names the removed member: run `cairn member stop --apply` on its node, and disable its unit.",
+};
+const STOP_OR_ADD = {
+  text: "if it was removed on purpose, run `cairn member stop --apply` on its node, and disable its unit. Otherwise add it to the cluster again.",
+};
 
 export const identityFindings: readonly Finding[] = [
   {
@@ -149,17 +155,8 @@ function removedMembers(observation: Observation): Judgement[] {
     against: ["for some seconds after `member remove` this is normal"],
     fix:
       name === undefined
-        ? [
-            {
-              text: "the log line names the removed member: run `cairn member stop --apply` on its node, and disable its unit.",
-            },
-          ]
-        : [
-            {
-              text: "if it was removed on purpose, run `cairn member stop --apply` on its node, and disable its unit. Otherwise add it to the cluster again.",
-            },
-            ...recoverySteps(observation, { kind: "unusable", member: name }),
-          ],
+        ? [STOP_NAMED]
+        : [STOP_OR_ADD, ...recoverySteps(observation, { kind: "unusable", member: name })],
     verify: etcdctl(observation, sh`member list -w table`),
   });
   const running = (isOneCluster && listed.length > 0 ? observation.members : []).filter(

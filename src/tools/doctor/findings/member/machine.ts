@@ -35,7 +35,6 @@ import {
   NO_LOG,
   NO_MEMBER,
   uptimeSeconds,
-  verdictOf,
 } from "../../judge.ts";
 import { SIGNATURES } from "../../logs/signatures.ts";
 import type { MemberView, NodeView, Observation } from "../../observation.ts";
@@ -235,16 +234,14 @@ export const machineFindings: readonly Finding[] = [
       "Clients of the other members notice nothing. One member logs `this member is degraded`, or refuses requests with `cannot keep up`.",
     cause:
       "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time. Or it reports another condition in which the others cannot rely on it.",
-    check: (observation) => {
+    check: judged((observation) => {
       // A member that is rebuilding its data does not respond to clients.
       const running = observation.members.filter(
         (member) => member.reachable || impairmentsOf(member).length > 0,
       );
-      const judgements = running.map(
-        (member) => impairment(observation, member) ?? degradation(observation, member),
-      );
-      return verdictOf(running.length === 0 ? [NO_MEMBER] : judgements);
-    },
+      if (running.length === 0) return NO_MEMBER;
+      return running.map((member) => impairment(observation, member) ?? degradation(observation, member));
+    }),
   },
 ];
 

@@ -75,23 +75,7 @@ export const quorumFindings: readonly Finding[] = [
     cause: "Its process has exited, its machine is off, or its client port cannot be reached.",
     check: withList((observation, facts) =>
       facts.listed
-        .filter(
-          ({ id, name }) =>
-            name !== "" &&
-            !observation.members.some(
-              (view) => view.id === id && (view.reachable || isExplained(view, facts)),
-            ),
-        )
-        .filter(
-          (member) =>
-            standInOf(observation, member) === undefined && !isBehindBadPath(observation, member.id),
-        )
-        // If this machine may be the one that is cut off, quorum.lost says so.
-        .filter(
-          ({ id }) =>
-            !partitionOrOutage(observation) ||
-            !isSilentMachine(observation.members.find((one) => one.id === id)),
-        )
+        .filter((member) => isDown(observation, member, facts))
         .map((member) => memberDown(observation, member, facts)),
     ),
   },
@@ -364,6 +348,14 @@ function allRefuse(observation: Observation): Judgement {
     fix: recoverySteps(observation, { kind: "quorum" }),
     verify: etcdctl(observation, sh`endpoint health`),
   };
+}
+
+function isDown(observation: Observation, member: Listed, facts: ClusterFacts): boolean {
+  const views = observation.members.filter(({ id }) => id === member.id);
+  if (member.name === "" || views.some((view) => view.reachable || isExplained(view, facts))) return false;
+  if (standInOf(observation, member) !== undefined || isBehindBadPath(observation, member.id)) return false;
+  // If this machine may be the one that is cut off, quorum.lost says so.
+  return !partitionOrOutage(observation) || !isSilentMachine(views[0]);
 }
 
 /** True if there is a leader, and another finding names the condition that keeps this member from responding. */

@@ -80,10 +80,8 @@ function ofKubelet(observation: Observation): Occurrence[] {
   const kubelet = observation.processes?.find(({ certificates }) => certificates !== undefined);
   if (kubelet === undefined || faultOf(observation, kubelet)?.kind === "credentials") return [];
   return Object.entries(kubelet.certificates!).flatMap(([use, certificate]) => {
-    const [severity, left] = [
-      severityFor(observation, certificate, KUBELET),
-      daysLeft(observation, certificate),
-    ];
+    const severity = severityFor(observation, certificate, KUBELET);
+    const left = daysLeft(observation, certificate);
     if (severity === undefined) return [];
     const [isClient, hasExpired] = [use === "client", left < 0];
     const effect = isClient

@@ -223,15 +223,15 @@ function refusedClients(observation: Observation): Judgement {
       verify,
     };
   }
-  const hits = REFUSALS.map((row) => ({ ...row, hit: logHit(observation, row.signature) }));
-  const { hit, says, text } = hits.find((one) => (one.hit?.count ?? 0) >= REFUSALS_MIN) ?? hits[0]!;
-  if (hit !== undefined && hit.count >= REFUSALS_MIN) {
-    const summary = says(hit.name);
+  for (const { signature, says, text } of REFUSALS) {
+    const hit = logHit(observation, signature);
+    if (hit === undefined || hit.count < REFUSALS_MIN) continue;
+    const { name: subject, evidence: proof } = hit;
     return {
       severity: "warning",
-      subject: hit.name,
-      summary,
-      evidence: [hit.evidence],
+      subject,
+      summary: says(subject),
+      evidence: [proof],
       fix: [{ text }],
       verify,
     };
@@ -239,7 +239,7 @@ function refusedClients(observation: Observation): Judgement {
   const isKnown = observation.members.some(
     ({ access, reachable, certificate }) => access || (reachable && !certificate),
   );
-  return isKnown || hit ? undefined : "no member showed which clients it accepts";
+  return isKnown || observation.node?.log ? undefined : "no member showed which clients it accepts";
 }
 
 function openPort(observation: Observation, member: MemberView): Judgement {
