@@ -2,6 +2,7 @@
 // running or in the run queue must never count as waiting for a server.
 import { type SpawnOptions, spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readText } from "../../../node/read-text.ts";
 
 export type ChildOptions = Pick<SpawnOptions, "env" | "uid" | "gid"> & {
@@ -72,14 +73,12 @@ export function runChild([command, ...args]: readonly string[], options: ChildOp
 
 /** The threads of a process and of its descendants. */
 function threadsOf(pid: string): { isAsleep: boolean; busyMillis: number }[] {
-  try {
-    return readdirSync(`/proc/${pid}/task`).flatMap((id) => {
-      const read = (name: string): string => readText(`/proc/${pid}/task/${id}/${name}`);
-      const [running = 0, queued = 0] = read("schedstat").split(" ").map(Number);
-      const thread = { isAsleep: read("stat").includes(") S "), busyMillis: (running + queued) / 1e6 };
-      return [thread, ...(read("children").match(/\d+/g) ?? []).flatMap(threadsOf)];
-    });
-  } catch {
-    return []; // The process has exited, or this is not Linux.
-  }
+  // There are none if the process has exited, or this is not Linux.
+  const ids = unlessRefused(() => readdirSync(`/proc/${pid}/task`)) ?? [];
+  return ids.flatMap((id) => {
+    const read = (name: string): string => readText(`/proc/${pid}/task/${id}/${name}`);
+    const [running = 0, queued = 0] = read("schedstat").split(" ").map(Number);
+    const thread = { isAsleep: read("stat").includes(") S "), busyMillis: (running + queued) / 1e6 };
+    return [thread, ...(read("children").match(/\d+/g) ?? []).flatMap(threadsOf)];
+  });
 }

@@ -226,14 +226,7 @@ export class Nodes {
     const files = new MachineFiles(root);
     const apiServer = await apiServerFlags(files);
     this.#problems.push(...files.problems);
-    const attempt = <T>(what: string, read: () => T): T | undefined => {
-      try {
-        return read();
-      } catch (error) {
-        gaps.push(fileGap(`${what} of ${name}`, error));
-        return undefined;
-      }
-    };
+    const attempt = <T>(what: string, read: () => T) => readOrGap(`${what} of ${name}`, gaps, read);
     const apiLines = member.distribution && attempt("API server's log", () => apiServerLogLines(root));
     const source: LogSource | undefined = logFile === "" ? log : { kind: "file", path: logFile };
     const readLog = async (one: LogSource): Promise<string[]> => {
@@ -314,9 +307,14 @@ export class Nodes {
 
 const NODE_ADVICE = "run the doctor as root, or as the member's user";
 
-function fileGap(what: string, error: unknown): Gap {
-  const advice = isDiskErrorCode(error, "ENOENT") ? "check its path and its mount" : NODE_ADVICE;
-  return { ...gapOf(what, error), advice };
+function readOrGap<T>(what: string, gaps: Gap[], read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    const advice = isDiskErrorCode(error, "ENOENT") ? "check its path and its mount" : NODE_ADVICE;
+    gaps.push({ ...gapOf(what, error), advice });
+    return undefined;
+  }
 }
 
 function lastChanges(
@@ -392,16 +390,12 @@ function filesIn(directory: string): number[] {
 
 function certificates(flags: MemberFlags, inside: (path: string) => string, gaps: Gap[]): CertificateView[] {
   const paths = new Set(CERTIFICATE_FLAGS.flatMap((name) => flags[name] ?? []).filter((path) => path !== ""));
-  return [...paths].flatMap((path) => {
-    try {
-      const file = inside(path);
-      const modified = statSync(file).mtime.toISOString();
-      return [{ ...certificateView(readRegularFile(file).bytes, path), modified }];
-    } catch (error) {
-      gaps.push(fileGap(`certificate ${path}`, error));
-      return [];
-    }
-  });
+  const read = (path: string): CertificateView => {
+    const file = inside(path);
+    const modified = statSync(file).mtime.toISOString();
+    return { ...certificateView(readRegularFile(file).bytes, path), modified };
+  };
+  return [...paths].flatMap((path) => readOrGap(`certificate ${path}`, gaps, () => read(path)) ?? []);
 }
 
 async function logOf(

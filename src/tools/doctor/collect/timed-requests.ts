@@ -2,11 +2,11 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { ZERO_BYTE } from "../../../base/key-range.ts";
-import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { CallOptions } from "../../../client/transport/rpc.ts";
 import { DOCTOR_KEY } from "../logs/log-view.ts";
 import type { MemberView, RequestFailure, Timed } from "../observation.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, clientAt } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
 import { known } from "./known.ts";
 import { CALL_MILLIS } from "./member-calls.ts";
@@ -36,7 +36,7 @@ export async function timedRequests(
   until: Promise<unknown> | undefined,
 ): Promise<Reads> {
   // A large request that gets stuck would hold up all others on its connection.
-  const connect = () => new ServiceClient({ endpoints: [endpoint], ...(tls === undefined ? {} : { tls }) });
+  const connect = () => clientAt(endpoint, { tls, auth: {} });
   const [client, second] = [connect(), connect()];
   const timer = new RequestTimer(deadline, until);
   const list =

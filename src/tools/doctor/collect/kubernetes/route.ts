@@ -7,6 +7,7 @@ import { isIP } from "node:net";
 import { errorText } from "../../../../base/error-text.ts";
 import { proxyFor } from "../../../../client/transport/proxy.ts";
 import { nameResolver } from "../../../../node/dns/resolver.ts";
+import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { failureOf } from "../../../host/cluster/failure.ts";
 import { keyPairProblem } from "../../../host/settings/client-access.ts";
 import { hostOf } from "../../addresses.ts";
@@ -17,7 +18,7 @@ import { Deadline } from "../deadline.ts";
 import { known } from "../known.ts";
 import { ownClock } from "../own-delay.ts";
 import { type ApiAnswer, ApiConnection } from "./api-connection.ts";
-import { asFields, asList, fieldsIn } from "./fields.ts";
+import { asList, fieldsIn } from "./fields.ts";
 import { isOtherCluster, type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
 import { type CollectedKubernetes, collectKubernetes, type Keep, type Login, logIn } from "./kubernetes.ts";
 import type { OwnKubeconfig } from "./own-kubeconfig.ts";
@@ -194,10 +195,8 @@ async function tryKubeconfig(
 async function groupsOf(connection: ApiConnection): Promise<string[] | undefined> {
   const answer = await connection.dryRun(WHO_AM_I, "timeout=5s", {}, REQUEST_MILLIS);
   if (!answer.ok || answer.code >= 300) return undefined;
-  const { groups } = asFields(asFields(fieldsIn(answer.body)?.["status"])["userInfo"]);
-  return asList(groups)
-    .map(String)
-    .filter((group) => group !== "system:authenticated");
+  const groups = asList(fieldsIn(answer.body), "status", "userInfo", "groups").map(String);
+  return groups.filter((group) => group !== "system:authenticated");
 }
 
 function expiryOf(token = ""): string | undefined {
@@ -220,12 +219,9 @@ function failureIn(answer: ApiAnswer): Pick<KubeconfigView, "failedAt" | "error"
 }
 
 function validityOf({ tls }: KubeAccess): Pick<KubeconfigView, "notBefore" | "notAfter"> {
-  try {
-    const { notBefore, notAfter } = certificateView(tls.cert ?? "", "");
-    return { notBefore, notAfter };
-  } catch {
-    return {}; // The kubeconfig has no certificate, or the request will report what is wrong with it.
-  }
+  // The kubeconfig may have no certificate, or the request will report what is wrong with it.
+  const certificate = unlessRefused(() => certificateView(tls.cert ?? "", ""));
+  return certificate ? { notBefore: certificate.notBefore, notAfter: certificate.notAfter } : {};
 }
 
 function proxyOf({ server, proxy }: Pick<KubeAccess, "server" | "proxy">): string {
