@@ -32,12 +32,12 @@ export type Diagnosis = Conclusion &
     /** What the doctor has seen on its machine, beyond the evidence of the first problem, as clauses. */
     readonly standsOut: readonly string[];
     /** A sentence that says what the members run. It is absent if no member's release is known. */
-    readonly releases?: string;
+    readonly releases?: string | undefined;
     /** Risks that are not faults of the running cluster; one entry for each finding. */
     readonly advisories: readonly Problem[];
     readonly gaps: readonly Gap[];
     /** Says why the doctor has taken longer than usual. */
-    readonly waited?: string;
+    readonly waited?: string | undefined;
     /** Findings without enough data for a verdict, and what was missing. */
     readonly undecided: readonly { readonly id: string; readonly missing: readonly string[] }[];
     /** The number of findings that found no problem; 0 if the status is unknown. */
@@ -75,35 +75,31 @@ export function diagnose(
     symptoms: scene.symptoms,
     explanations,
     problems: problems.map((one, at) => (at === 0 ? withCommonError(observation, one) : one)),
-    standsOut: (observation.seen ?? [])
-      .filter(
-        ({ at }) => !problems[0]?.occurrence.evidence.some(({ what }) => what === seenHere(observation, at)),
-      )
-      .flatMap(({ at, lines }) =>
-        lines.length === 0 ? [] : `${seenHere(observation, at)}: ${lines.join("; ")}`,
-      ),
+    standsOut: (observation.seen ?? []).flatMap(({ at, lines }) => {
+      const place = seenHere(observation, at);
+      const isQuoted = problems[0]?.occurrence.evidence.some(({ what }) => what === place);
+      return isQuoted || lines.length === 0 ? [] : `${place}: ${lines.join("; ")}`;
+    }),
     names: namesIn(observation),
     changes: changesIn(observation),
-    ...releasesIn(observation),
+    releases: releasesIn(observation),
     advisories,
     gaps: unexplainedGaps(observation),
-    ...waitedFor(observation),
+    waited: waitedFor(observation),
     undecided,
     healthy,
   };
 }
 
-function releasesIn({ members }: Observation): Pick<Diagnosis, "releases"> {
+function releasesIn({ members }: Observation): string | undefined {
   const texts = [...new Set(members.flatMap((member) => releaseOf(member) ?? []))].map((release) => {
     const names = members.filter((member) => releaseOf(member) === release).map(nameOf);
     return `${release} on ${names.join(", ")}`;
   });
-  if (texts.length === 0) return {};
+  if (texts.length === 0) return undefined;
   const unknown = members.filter((member) => releaseOf(member) === undefined).map(nameOf);
   const rest = unknown.length === 0 ? "" : `; unknown on ${unknown.join(", ")}`;
-  return {
-    releases: `${texts.length === 1 ? "Release" : "The releases differ"}: ${texts.join("; ")}${rest}.`,
-  };
+  return `${texts.length === 1 ? "Release" : "The releases differ"}: ${texts.join("; ")}${rest}.`;
 }
 
 function changesIn(observation: Observation): string[] {
@@ -164,14 +160,14 @@ function withLooks(observation: Observation, occurrence: Occurrence): Occurrence
 /** Even with a whole CPU, the doctor's own work stalls it, but for less than this. */
 const SHORT_OF_CPU = { seconds: 3, share: 0.3 };
 
-function waitedFor({ extendedFor, ownDelay }: Observation): Pick<Diagnosis, "waited"> {
+function waitedFor({ extendedFor, ownDelay }: Observation): string | undefined {
   const { seconds = 0, ofSeconds = 0 } = ownDelay ?? {};
   const sentences = extendedFor ? [`The doctor has waited longer than usual: ${extendedFor}.`] : [];
   if (seconds >= Math.max(SHORT_OF_CPU.seconds, SHORT_OF_CPU.share * ofSeconds))
     sentences.push(
       `The doctor itself was short of CPU for ${Math.round(seconds)} of ${Math.round(ofSeconds)} s. Its measurements exclude that time, so the real times can be longer.`,
     );
-  return sentences.length === 0 ? {} : { waited: sentences.join(" ") };
+  return sentences.join(" ") || undefined;
 }
 
 /**
@@ -198,11 +194,8 @@ function judge(finding: Finding, observation: Observation): Verdict {
   const verdicts = views.map((one) => checked(finding, one));
   if (verdicts.length === 1) return verdicts[0]!;
   const distinct = new Map<string, Occurrence>();
-  for (const { occurrences } of verdicts)
-    for (const occurrence of occurrences) {
-      const { subject = "", summary } = occurrence;
-      distinct.set(`${subject}\n${summary}`, occurrence);
-    }
+  for (const one of verdicts.flatMap(({ occurrences }) => occurrences))
+    distinct.set(`${one.subject ?? ""}\n${one.summary}`, one);
   return {
     occurrences: [...distinct.values()],
     missing: [...new Set(verdicts.flatMap(({ missing = [] }) => missing))],

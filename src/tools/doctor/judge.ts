@@ -40,9 +40,7 @@ export function judged(judge: (seen: Observation) => Judgement | readonly Judgem
 export const NO_MEMBER = "no member responds";
 
 export function verdictOf(judgements: readonly Judgement[]): Verdict {
-  const occurrences = judgements.filter(
-    (one): one is Occurrence => one !== undefined && typeof one !== "string",
-  );
+  const occurrences = judgements.filter((one) => typeof one === "object");
   const missing = judgements.filter((one) => typeof one === "string");
   return missing.length > 0 ? { occurrences, missing } : { occurrences };
 }

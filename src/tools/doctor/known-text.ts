@@ -86,12 +86,8 @@ function mapTexts(value: unknown, named: Change, other: Change, field = ""): unk
         ? !AWS_TEXT.test(key)
         : NAMED.has(key) && field !== "samples" && field !== "reasons";
     const isAws = key === "answers" || (field === "answers" && typeof one === "object");
-    return [
-      [
-        key,
-        isAws ? mapTexts(one, named, other, "answers") : mapTexts(one, named, isNamed ? named : other, key),
-      ],
-    ];
+    if (isAws) return [[key, mapTexts(one, named, other, "answers")]];
+    return [[key, mapTexts(one, named, isNamed ? named : other, key)]];
   });
   return Object.fromEntries(entries);
 }

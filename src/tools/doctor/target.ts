@@ -154,14 +154,8 @@ export function findTarget(
   };
   const isKubernetes =
     (local?.distribution ?? "systemd") !== "systemd" || existsSync(`${root}/etc/kubernetes/admin.conf`);
-  const by =
-    asked.endpoints.length > 0
-      ? "named"
-      : local === undefined
-        ? "guess"
-        : isKubernetes
-          ? "machine"
-          : "service";
+  const byFiles = isKubernetes ? "machine" : "service";
+  const by = asked.endpoints.length > 0 ? "named" : local === undefined ? "guess" : byFiles;
   const readable = isAsked ? files : filesBelow(root, files);
   return {
     target,

@@ -11,12 +11,9 @@ type Known = ReadonlyMap<string, Problem>;
 /** Problems by id, member and severity, which identify them in the next diagnosis. */
 function keyed(problems: readonly Problem[]): Known {
   const faults = problems.filter(isFault);
-  return new Map(
-    faults.map((one) => [
-      `${one.finding.id} ${one.occurrence.subject ?? ""} ${one.occurrence.severity}`,
-      one,
-    ]),
-  );
+  const keyOf = ({ finding, occurrence: { subject = "", severity } }: Problem): string =>
+    `${finding.id} ${subject} ${severity}`;
+  return new Map(faults.map((one) => [keyOf(one), one]));
 }
 
 /** Describes new and resolved problems; "" if there are none. */
@@ -24,9 +21,8 @@ export function changesText(earlier: Diagnosis, later: Diagnosis, takenAt: strin
   const [before, after] = [escaped(earlier), escaped(later)];
   const [old, now] = [keyed(before.problems), keyed(after.problems)];
   const time = takenAt.slice(11, 19);
-  const line = (mark: string, { finding, occurrence }: Problem, text: string): string => {
-    return `${time} ${mark} ${headingOf({ finding, occurrence }, after.names)}: ${text} (${finding.id})\n`;
-  };
+  const line = (mark: string, problem: Problem, text: string): string =>
+    `${time} ${mark} ${headingOf(problem, after.names)}: ${text} (${problem.finding.id})\n`;
   // A fault that cannot be observed any more is not gone.
   if (after.status === "unknown" && before.status !== "unknown") {
     const why = after.gaps.map(({ what, why }) => `${time}   ${what}: ${why}\n`);

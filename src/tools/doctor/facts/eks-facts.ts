@@ -115,10 +115,8 @@ export function ofEks<Operation extends keyof EksAnswers, T>(
   return (observation) => {
     if (observation.eks === undefined) return ["no EKS cluster was examined"];
     const answer = eksAnswers(observation)[operation];
-    return [answer === undefined || answer === null ? absent : read(answer, observation)].flat() as (
-      | T
-      | string
-    )[];
+    if (answer === undefined || answer === null) return [absent];
+    return [read(answer, observation)].flat() as (T | string)[];
   };
 }
 

@@ -23,16 +23,11 @@ export function links({ members }: Observation): Link[] {
   const up = members
     .map(identified)
     .filter(({ reachable, metrics, id }) => (reachable || metrics !== undefined) && id !== "");
-  return up.flatMap((a, at) =>
-    up
-      .slice(at + 1)
-      .map(
-        (b): Link =>
-          isSilent(a, b) || isSilent(b, a) || missEachOther(a, b, up)
-            ? { a, b, fromA: "down", fromB: "down" }
-            : { a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) },
-      ),
-  );
+  const linkOf = (a: MemberView, b: MemberView): Link =>
+    isSilent(a, b) || isSilent(b, a) || missEachOther(a, b, up)
+      ? { a, b, fromA: "down", fromB: "down" }
+      : { a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) };
+  return up.flatMap((a, at) => up.slice(at + 1).map((b) => linkOf(a, b)));
 }
 
 /** With this many interruptions between the readings, a connection counts as down, even if it is up at times. */
@@ -51,12 +46,8 @@ const HEARTBEAT_SECONDS_MIN = 4.9;
  */
 function isSilent(lost: MemberView, other: MemberView): boolean {
   const [own, theirs] = [lost.metrics, other.metrics];
-  if (
-    own === undefined ||
-    theirs === undefined ||
-    Math.min(own.seconds, theirs.seconds) < SILENCE_SECONDS_MIN
-  )
-    return false;
+  if (own === undefined || theirs === undefined) return false;
+  if (Math.min(own.seconds, theirs.seconds) < SILENCE_SECONDS_MIN) return false;
   const isPeer =
     lost.status?.clusterId === other.status?.clusterId && other.memberList?.some(({ id }) => id === lost.id);
   const stays = (metrics: MetricsView, value: number): boolean =>

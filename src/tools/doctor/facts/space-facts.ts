@@ -75,17 +75,16 @@ export type History = { readonly revision: number; readonly compacted: number; r
 
 /** Revisions that no compaction has removed yet. */
 export function historyOf({ members }: Observation): History | undefined {
-  const revisions = members.flatMap(({ status, metrics }) => {
-    const revision = status?.revision ?? gauge(metrics, "etcd_debugging_mvcc_current_revision");
-    return revision === undefined ? [] : [revision];
-  });
-  const compactions = members.flatMap(({ hash, metrics }) => {
-    const compacted = hash?.compactRevision ?? gauge(metrics, "etcd_debugging_mvcc_compact_revision");
-    return compacted === undefined ? [] : [Math.max(0, compacted)];
-  });
+  const revisions = members.flatMap(
+    ({ status, metrics }) => status?.revision ?? gauge(metrics, "etcd_debugging_mvcc_current_revision") ?? [],
+  );
+  const compactions = members.flatMap(
+    ({ hash, metrics }) =>
+      hash?.compactRevision ?? gauge(metrics, "etcd_debugging_mvcc_compact_revision") ?? [],
+  );
   if (revisions.length === 0 || compactions.length === 0) return undefined;
   const revision = Math.max(...revisions);
-  const compacted = Math.max(...compactions);
+  const compacted = Math.max(0, ...compactions);
   return { revision, compacted, kept: Math.max(0, revision - compacted) };
 }
 

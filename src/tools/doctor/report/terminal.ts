@@ -122,9 +122,8 @@ function layout(
   const hasFault = first !== undefined && isFault(first);
   const further = listed.map((one) => listedLines(page, one, !hasFault));
   const areGapsNamed = gaps.length === 0 || context.some((text) => text.startsWith(paint("bold", UNSEEN)));
-  const unseen = `${UNSEEN}: ${onePerReason(gaps)
-    .map(({ what }) => what)
-    .join(", ")}.`;
+  const unread = onePerReason(gaps).map(({ what }) => what);
+  const unseen = `${UNSEEN}: ${unread.join(", ")}.`;
   const more = omitted === 0 ? "" : `${countOf(omitted, "more finding")}, `;
   return paragraphs([
     paint(status, clipped(said, width, "", 3 * room.lines)),
