@@ -98,11 +98,13 @@ export function methodTable(
   const settle = settling(replica, explain);
   const overload = new Overload({
     clock,
-    // A transaction counts as a write, but may only read.
-    progress: (writes) =>
-      writes && replica.proposals.size > 0
-        ? replica.engine.appliedIndex
-        : replica.applyContext.counts.ranges + replica.pacedWork.turns,
+    progress: (writes) => {
+      // Serializable reads go on without a quorum. The other calls must fail with an error that clients retry elsewhere.
+      if (replica.engine.leader === 0n) return undefined;
+      // A transaction counts as a write, but may only read.
+      if (writes && replica.proposals.size > 0) return replica.engine.appliedIndex;
+      return replica.applyContext.counts.ranges + replica.pacedWork.turns;
+    },
     onLimit: memory.onLimit,
   });
   add(table, handlers, {

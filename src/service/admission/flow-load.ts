@@ -74,10 +74,16 @@ export class FlowLoad {
     return this.open === 0 && now - this.#arrivedAt > this.#steadyMillisMax;
   }
 
-  /** `progress` changes while the member serves calls of this kind. */
-  arrived(now: number, progress: number): void {
+  /** `progress` changes while the member serves calls of this kind, and is undefined in a known outage. */
+  arrived(now: number, progress: number | undefined): void {
     const millis = now - this.#periodBegan;
-    if (millis >= PERIOD_MILLIS && (progress !== this.#progress || this.#ratedAt > this.#periodBegan)) {
+    if (progress === undefined) {
+      this.#excess = 0;
+      this.#forgetGrowth();
+    } else if (
+      millis >= PERIOD_MILLIS &&
+      (progress !== this.#progress || this.#ratedAt > this.#periodBegan)
+    ) {
       this.#periodBegan = now;
       this.#progress = progress;
       this.#judgeTrial(now, millis);
@@ -113,16 +119,20 @@ export class FlowLoad {
     } else {
       this.#steadyMillis += PERIOD_MILLIS;
       if (isKnown && this.#steadyMillis <= this.#steadyMillisMax) return;
-      this.#grownMillis = 0;
-      this.#growthNeeded = this.open + GROWTH_MIN;
-      this.#worstMillis = 0;
-      this.#slowestMillis = 0;
-      this.#hasRejected = false;
-      this.#trialAt = Number.POSITIVE_INFINITY;
-      this.#pauseMillis = PAUSE_MILLIS_MIN;
+      this.#forgetGrowth();
     }
     this.#steadyMillis = 0;
     this.#excess = 0;
+  }
+
+  #forgetGrowth(): void {
+    this.#grownMillis = 0;
+    this.#growthNeeded = this.open + GROWTH_MIN;
+    this.#worstMillis = 0;
+    this.#slowestMillis = 0;
+    this.#hasRejected = false;
+    this.#trialAt = Number.POSITIVE_INFINITY;
+    this.#pauseMillis = PAUSE_MILLIS_MIN;
   }
 
   /** The call has already waited for `ageMillis`. Unless the flow `isCause` of the overload, only a late call is rejected. */

@@ -35,6 +35,7 @@ class Server {
   readonly clock = new ManualClock();
   readonly shed = new Set<string>();
   isDown = false;
+  hasLeader = true;
   /** The time from the end of a call's work to its response, as on a slow disk. */
   delayMillis = 0;
   readonly #queue = new Fifo<Call>();
@@ -47,7 +48,7 @@ class Server {
     const { clock } = this;
     const overload = new Overload({
       clock,
-      progress: () => this.#progress,
+      progress: () => (this.hasLeader ? this.#progress : undefined),
       onLimit: (_limit, _address, whose) => this.shed.add(whose!.flow),
     });
     const pipeline = pipelineOf({ overload }, { clock });
@@ -298,6 +299,19 @@ test("an outage rejects nothing, and its backlog is served however old it is, al
     server.offer(15, load);
     assert.equal(server.shed.size, 0);
   }));
+
+test("the rejections of a flood end with the leader, and begin again under the next one", () => {
+  const server = new Server();
+  const load = { load: 2, timeoutMillis: 5000 };
+  server.offer(6, load);
+  assert.equal(server.shed.size, 1);
+  server.shed.clear();
+  [server.isDown, server.hasLeader] = [true, false];
+  server.offer(3, load);
+  assert.equal(server.shed.size, 0);
+  [server.isDown, server.hasLeader] = [false, true];
+  assert.ok(goodput(server, 12, load).share > 0.9);
+});
 
 test("a member that keeps up counts no call", () => {
   assert.ok(new Server().offer(5, { load: 1 })[0]!.every(({ ticket }) => ticket === undefined));

@@ -18,8 +18,8 @@ const UNSERVED: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceede
 
 export type OverloadOptions = {
   readonly clock: Pick<Clock, "now">;
-  /** A number that changes while the member serves writes, or reads. It stands still in an outage. */
-  readonly progress: (writes: boolean) => number;
+  /** A number that changes while the member serves writes, or reads. In an outage it stands still, or is undefined. */
+  readonly progress: (writes: boolean) => number | undefined;
   readonly onLimit: OnLimit;
 };
 

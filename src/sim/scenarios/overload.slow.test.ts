@@ -1,5 +1,6 @@
 // Goal: under a flood of writes, a rejected write is never applied and an acknowledged one always is, most of the capacity
-// is answered in time, and the leader stays. Method: every write costs each member simulated CPU time, and has its own key.
+// is answered in time, and the leader stays. An outage is no overload. Method: every write costs each member simulated CPU
+// time, and has its own key.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
@@ -97,3 +98,27 @@ for (const [members, load, isCostly, killsLeader] of [
     assert.equal(leader.member.replica.engine.term, term);
   });
 }
+
+test("a member without a leader rejects no call, although it still serves serializable reads", async () => {
+  const cluster = await started(3);
+  const alone = await cluster.leader();
+  // A member that is still starting would hold serializable reads too.
+  await cluster.pass(2000);
+  const others = cluster.machines.filter((machine) => machine !== alone);
+  cluster.network.partition([[alone.id], others.map(({ id }) => id)]);
+  await cluster.until("the leader steps down", () => alone.member.replica.engine.leader === 0n);
+  const read = (key: string, serializable: boolean): LocalCall => {
+    const request = encodeRangeRequest({ ...rangeRequest(key), serializable });
+    const deadline = alone.member.replica.clock.now() + TIMEOUT_MILLIS;
+    const call = alone.call("/etcdserverpb.KV/Range", request, () => {}, { deadline })!;
+    cluster.clock.after(TIMEOUT_MILLIS, () => call.cancel());
+    return call;
+  };
+  const calls: LocalCall[] = [];
+  for (let millis = 0; millis < 2 * TIMEOUT_MILLIS; millis += STEP_MILLIS) {
+    calls.push(read(`${PREFIX}a`, false), read("/other/a", true));
+    await cluster.pass(STEP_MILLIS);
+  }
+  assert.equal(calls.filter(({ messages }) => messages.length > 0).length, calls.length / 2);
+  assert.equal(calls.filter(({ error }) => error === errors.tooManyRequests).length, 0);
+});
