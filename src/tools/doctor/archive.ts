@@ -1,6 +1,8 @@
 // `doctor collect FILE` and `--from FILE`: one observation as compressed JSON, for support cases. The file
 // contains no values, tokens or private keys, because observations never do.
 
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
 import { otherFormatText } from "../../base/format-version.ts";
@@ -11,6 +13,7 @@ import { DoctorExit } from "./exit.ts";
 import { OBSERVATION_FORMAT, type Observation } from "./observation.ts";
 
 const FILE_MODE = 0o600;
+const EXISTS = "it exists already";
 
 /** Never overwrites a file, because an archive may be the only record of an incident. */
 export function writeArchive(path: string, observation: Observation): number {
@@ -19,11 +22,20 @@ export function writeArchive(path: string, observation: Observation): number {
     writeNewFile(path, bytes, FILE_MODE);
     syncName(path);
   } catch (error) {
-    const why = (error as NodeJS.ErrnoException).code === "EEXIST" ? "it exists already" : errorText(error);
-    const next = "name a new file in a directory that exists: cairn doctor collect FILE";
-    throw new ExitError(DoctorExit.CouldNotLook, `cannot write ${path}: ${why}; ${next}`);
+    throw cannotWrite(path, (error as NodeJS.ErrnoException).code === "EEXIST" ? EXISTS : errorText(error));
   }
   return bytes.length;
+}
+
+/** An observation can take minutes, so the usual mistakes in its file's name are reported before it begins. */
+export function checkArchivePath(path: string): void {
+  if (existsSync(path)) throw cannotWrite(path, EXISTS);
+  if (!existsSync(dirname(path))) throw cannotWrite(path, "its directory does not exist");
+}
+
+function cannotWrite(path: string, why: string): ExitError {
+  const next = "name a new file in a directory that exists: cairn doctor collect FILE";
+  return new ExitError(DoctorExit.CouldNotLook, `cannot write ${path}: ${why}; ${next}`);
 }
 
 /** Throws if the text is not an observation that this version reads. */

@@ -9,7 +9,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { withWatchdog } from "../../node/process/watchdog.ts";
-import { writeArchive } from "./archive.ts";
+import { checkArchivePath, writeArchive } from "./archive.ts";
 import { type Request, readRequest } from "./attempt/request.ts";
 import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
 import { readBackupStore } from "./collect/backup-store.ts";
@@ -116,6 +116,7 @@ export function runExplain({ args, output }: Invocation): void {
 
 export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
   const path = args[0]!;
+  checkArchivePath(path);
   const { seen: _, ...observation } = await collectObservation(flags, await readRequest(flags));
   const bytes = writeArchive(path, flags.bool("keep-text") ? observation : withKnownText(observation));
   const reached = observation.members.filter(({ reachable }) => reachable).length;

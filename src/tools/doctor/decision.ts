@@ -22,7 +22,7 @@ export type Conclusion = {
   readonly isUnexplained?: boolean;
 };
 
-const INCOMPLETE = "This report is incomplete: the doctor ran out of time.";
+const INCOMPLETE = "This report is incomplete: the doctor ran out of time (--timeout 5m gives it more).";
 /** Further causes are listed below the first entry. */
 const CAUSES_MAX = 3;
 
