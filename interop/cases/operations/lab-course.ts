@@ -164,7 +164,7 @@ class Terminal {
 type Printed = { readonly command: string; readonly shows?: string; readonly lacks?: string };
 
 function stepsIn(text: string): Printed[] {
-  const step = /^ {7}(cairn lab .*)(?:\n {5}Look for: (.*))?(?:\n {5}Not there: (.*))?/gm;
+  const step = /^ {7}(cairn lab .*)(?:\n {5}Look for: (.*))?(?:\n {5}You should not see: (.*))?/gm;
   const steps = [...text.matchAll(step)].map(([, command, shows, lacks]) => ({
     command: command!,
     ...(shows !== undefined && { shows }),
@@ -318,7 +318,9 @@ async function diagnose(
   ];
   const isRepair = ({ command }: Placed): boolean => script.repairs?.test(command) === true;
   for (const placed of printed) if (!isRepair(placed)) await look(terminal, script, placed);
-  check((await terminal.type("cairn lab check")).code !== 0, "the fault has lasted until its repair");
+  const { code, output } = await terminal.type("cairn lab check");
+  check(code !== 0, "the fault has lasted until its repair");
+  if (name === "partition-leader") match(output, /still present on m1, m2, m3;/, "the nodes with a rule");
   return printed.filter(isRepair);
 }
 

@@ -155,11 +155,12 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
   const stopped = (await lab.members()).filter(({ isRunning }) => !isRunning).map(({ name }) => name);
   if (stopped.length > 0) return no(`${membersAre(stopped)} not running`);
   try {
-    if ((await lesson.byHand?.isDone(lab)) === false)
-      return no(
-        `the cause of the fault is still present; for help, run: ${labCommand(lab.directory)} hint`,
-        "fault",
-      );
+    if ((await lesson.byHand?.isDone(lab)) === false) {
+      const nodes = (await lesson.byHand?.nodesLeft?.(lab)) ?? [];
+      const where = nodes.length === 0 ? "" : ` on ${nodes.join(", ")}`;
+      const help = `for help, run: ${labCommand(lab.directory)} hint`;
+      return no(`the cause of the fault is still present${where}; ${help}`, "fault");
+    }
     if (!(await lab.isHealthy()))
       return no(
         "a member is not serving reads, reports an error, or disagrees about the leader",

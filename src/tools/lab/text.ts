@@ -28,7 +28,7 @@ function stepText({ text, on, command, shows, lacks }: Step, number: number): st
     `  ${number}. ${wrapText(text, WIDTH, "     ").trimStart()}`,
     `       ${on === undefined ? command : `cairn lab shell ${on} ${quoted(command)}`}`,
     ...(shows === undefined ? [] : [`     Look for: ${shows}`]),
-    ...(lacks === undefined ? [] : [`     Not there: ${lacks}`]),
+    ...(lacks === undefined ? [] : [`     You should not see: ${lacks}`]),
   ].join("\n");
 }
 

@@ -57,11 +57,15 @@ export const openFirewall: Repair = {
     if (!lab.state.isRouted) return await repairNetwork().do(lab);
     for (const name of MEMBER_NAMES) await operate(lab, name, ["nft", "flush", "ruleset"]);
   },
-  isDone: async (lab) => {
-    if (!lab.state.isRouted) return await repairNetwork().isDone(lab);
-    const listed = await Promise.all(
-      MEMBER_NAMES.map((name) => operate(lab, name, ["nft", "list", "ruleset"])),
-    );
-    return !listed.some((rules) => /\b(drop|reject)\b/.test(rules));
-  },
+  isDone: async (lab) =>
+    lab.state.isRouted ? (await nodesWithRules(lab)).length === 0 : await repairNetwork().isDone(lab),
+  nodesLeft: nodesWithRules,
 };
+
+async function nodesWithRules(lab: Lab): Promise<string[]> {
+  if (!lab.state.isRouted) return [];
+  const listed = await Promise.all(
+    MEMBER_NAMES.map((name) => operate(lab, name, ["nft", "list", "ruleset"])),
+  );
+  return MEMBER_NAMES.filter((_, at) => /\b(drop|reject)\b/.test(listed[at]!));
+}

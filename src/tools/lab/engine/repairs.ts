@@ -25,6 +25,8 @@ export type Repair = {
   readonly do: (lab: Lab) => Promise<void>;
   /** Checks the state of the lab, because a learner may have made the repair in another way. */
   readonly isDone: (lab: Lab) => Promise<boolean>;
+  /** For a repair on several nodes: those on which it is not done yet. */
+  readonly nodesLeft?: (lab: Lab) => Promise<string[]>;
 };
 
 export function repairNetwork(what = "the network was fixed", cause: Repair["cause"] = "network"): Repair {
