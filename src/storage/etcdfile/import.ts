@@ -395,12 +395,13 @@ function assemble(
       `the log ends at entry ${end}, but the database has entry ${tables.consistentIndex}`,
     );
   }
-  const gap = entries[0] !== undefined && entries[0].index !== tables.consistentIndex + 1;
-  if (gap)
+  // A log that ends with a snapshot has no entry that would show a gap before it.
+  const next = entries[0]?.index ?? end + 1;
+  if (next !== tables.consistentIndex + 1)
     throw corrupt(
       walDirectory,
       0,
-      `the log continues at entry ${entries[0]!.index}, but the database ends at ${tables.consistentIndex}`,
+      `the log continues at entry ${next}, but the database ends at ${tables.consistentIndex}`,
     );
   return {
     databasePath: database.path,
