@@ -41,7 +41,7 @@ import {
 import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
-import { hasNewerWrites, isLoss } from "../host/procedure/loss.ts";
+import { hasNewerWrites, isAnnounced, isLoss } from "../host/procedure/loss.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
 import { asDryRun, type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
@@ -279,14 +279,8 @@ class Restore {
     }
   }
 
-  /** The operator has accepted only the loss that the plan named, and a failing disk may have lost more since. */
-  #requireAnnounced({ revision, unreadableKeys }: Loss): void {
-    const named = new Set(this.#loss?.unreadableKeys);
-    if (
-      this.#loss === undefined ||
-      revision < this.#loss.revision ||
-      unreadableKeys.some((key) => !named.has(key))
-    )
+  #requireAnnounced(loss: Loss): void {
+    if (!isAnnounced(loss, this.#loss))
       throw new Refusal(
         "more data is damaged than the plan has named. The member's data is unchanged",
         this.#procedure.again(),

@@ -99,6 +99,15 @@ export function hasNewerWrites(comparison: Comparison | undefined, wal: WalFacts
   );
 }
 
+type Salvage = Pick<Loss, "revision" | "unreadableKeys">;
+
+/** The operator has accepted only the loss that the plan named, and a failing disk may have lost more since. */
+export function isAnnounced(found: Salvage, planned: Salvage | undefined): boolean {
+  if (planned === undefined || found.revision < planned.revision) return false;
+  const named = new Set(planned.unreadableKeys);
+  return found.unreadableKeys.every((key) => named.has(key));
+}
+
 function sentences(...parts: readonly (string | false | undefined)[]): string | undefined {
   return parts.filter(Boolean).join(" ") || undefined;
 }
