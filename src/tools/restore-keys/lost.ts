@@ -23,10 +23,15 @@ import { Refusal } from "../host/procedure/plan.ts";
 import { describePoint } from "../restore/describe-point.ts";
 import { withSnapshotFile } from "../restore/source.ts";
 import { findLostKeys, hasLostValue, isSaved, type LostKey, withSavedValues } from "./lost-keys.ts";
-import { type Connect, checkBackupIsOf, withRunningCluster } from "./running-cluster.ts";
+import { type Connect, checkBackupIsOf, type WithCluster, withRunningCluster } from "./running-cluster.ts";
 
-export function restoreLostFromStore(task: Task, catalog: Catalog, wish: Wish): Promise<void> {
-  return withRunningCluster(task, async (client, connect) => {
+export function restoreLostFromStore(
+  task: Task,
+  catalog: Catalog,
+  wish: Wish,
+  withCluster: WithCluster = withRunningCluster,
+): Promise<void> {
+  return withCluster(task, async (client, connect) => {
     const { header } = await client.cluster.memberList();
     if (!task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, catalog);
     const point = await findPoint(catalog, wish);
@@ -37,10 +42,14 @@ export function restoreLostFromStore(task: Task, catalog: Catalog, wish: Wish): 
   });
 }
 
-export async function restoreLostFromFile(invocation: Invocation, path: string): Promise<void> {
+export async function restoreLostFromFile(
+  invocation: Invocation,
+  path: string,
+  withCluster: WithCluster = withRunningCluster,
+): Promise<void> {
   const { flags } = invocation;
   await withTask((task) =>
-    withRunningCluster(task, (client, connect) =>
+    withCluster(task, (client, connect) =>
       withSnapshotFile(path, flags.bool("skip-hash-check"), async ({ bytes }) => {
         const file = new BoltFile(bytes);
         if (!flags.bool("adopt")) await checkSnapshotIsOf(client, file);

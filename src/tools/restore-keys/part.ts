@@ -22,7 +22,7 @@ import { describePoint } from "../restore/describe-point.ts";
 import { type Deleted, findDeleted } from "./deletions.ts";
 import { inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
 import { batches, type ComparedKey, compareKey, type PastKey, pastKeys, writeBatch } from "./part-keys.ts";
-import { checkBackupIsOf, withRunningCluster } from "./running-cluster.ts";
+import { checkBackupIsOf, type WithCluster, withRunningCluster } from "./running-cluster.ts";
 import { selectedRanges, selectedRevisions, typedKey } from "./selection.ts";
 import { withSetAside } from "./set-aside.ts";
 
@@ -50,18 +50,27 @@ function ttlsOf(file: BoltFile): Map<bigint, number> {
   return new Map(readTables(file).leases.map(({ id, ttl }) => [id, ttl]));
 }
 
-export function restorePart(task: PlainTask, catalog: Catalog, wish: Wish): Promise<void> {
-  return withRestore(task, FIND_POINT, (restore) => restore.fromBackup(catalog, wish));
+export function restorePart(
+  task: PlainTask,
+  catalog: Catalog,
+  wish: Wish,
+  withCluster: WithCluster = withRunningCluster,
+): Promise<void> {
+  return withRestore(task, withCluster, FIND_POINT, (restore) => restore.fromBackup(catalog, wish));
 }
 
 export function restoreSetAside(task: PlainTask): Promise<void> {
-  return withRestore(task, "without a selection, the command lists all keys that differ", (restore) =>
-    withSetAside(task.flags.strings("set-aside"), task.work, (file) => restore.fromCopy(file)),
+  return withRestore(
+    task,
+    withRunningCluster,
+    "without a selection, the command lists all keys that differ",
+    (restore) => withSetAside(task.flags.strings("set-aside"), task.work, (file) => restore.fromCopy(file)),
   );
 }
 
 async function withRestore(
   task: PlainTask,
+  withCluster: WithCluster,
   advice: string,
   use: (restore: PartialRestore) => Promise<void>,
 ): Promise<void> {
@@ -70,7 +79,7 @@ async function withRestore(
     throw new BackupError(
       "--prefix or --namespace is empty: name one. To restore everything, use cairn restore",
     );
-  await withRunningCluster(task, (client) => use(new PartialRestore(task, advice, client)));
+  await withCluster(task, (client) => use(new PartialRestore(task, advice, client)));
 }
 
 class PartialRestore {

@@ -11,6 +11,9 @@ import { BackupError } from "../backup/errors.ts";
 /** Returns a client of other endpoints, with the same credentials. */
 export type Connect = (endpoints: readonly string[]) => ServiceClient;
 
+/** The way to the cluster. Tests pass one that leads to a model. */
+export type WithCluster = typeof withRunningCluster;
+
 /** Calls `use` with a client of --endpoints, and closes all clients afterwards. */
 export async function withRunningCluster(
   invocation: Invocation,
