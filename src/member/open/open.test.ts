@@ -10,8 +10,10 @@ import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { abandonLog } from "../damage/rebuild/damaged-log.ts";
 import { VoteFile, type VoteRecord } from "../damage/rebuild/vote-file.ts";
+import { JOURNAL_FILE } from "../directory/layout.ts";
 import { clock, DIRECTORY, digest, fill, newDisk, open } from "../testing/snapshots.ts";
 import type { World } from "../world.ts";
+import { NoDataError } from "./open.ts";
 
 const DAMAGE = new LogOpenError("corrupt", DIRECTORY, "a test");
 const OTHER = { id: memberId(7n), isLearner: false, name: "", peerUrls: [], clientUrls: [] };
@@ -83,4 +85,14 @@ test("a forced start refuses a damaged entry, which only another voter could rep
   const path = [...disk.inodes.keys()].find((each) => Buffer.from(disk.bytesOf(each)).includes("k-0k-0"))!;
   disk.flipBit(path, Buffer.from(disk.bytesOf(path)).indexOf("k-0k-0"), 0);
   await assert.rejects(open(disk, "", { forceNewCluster: true }), { kind: "corrupt" });
+});
+
+test("a member does not begin a cluster by itself unless it may, and never in the directory of a replica", async () => {
+  const disk = newDisk();
+  const restart = async (mayBeginAlone: boolean) => (await open(disk, "", { mayBeginAlone })).close();
+  await assert.rejects(restart(false), NoDataError);
+  await restart(true);
+  await restart(false);
+  disk.place(`/data/${JOURNAL_FILE}`, new Uint8Array(1));
+  await assert.rejects(restart(true), /belongs to a replica of a journal/);
 });

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import type { Index, Term } from "../../base/brand.ts";
 import { type Message, newSnapshot } from "../../core/raft/message.ts";
 import type { SimDisk } from "../../sim/disk.ts";
+import { database, TABLES, v2Store } from "../../storage/etcdfile/testing/database.ts";
 import {
   createPutRequest,
   encodeDeleteRangeRequest,
@@ -30,6 +31,7 @@ import {
   source,
   stateOn,
 } from "../testing/snapshots.ts";
+import { MAGIC } from "./copy-format.ts";
 import type { PeerSnapshots } from "./peer-snapshots.ts";
 
 for (const form of FORMS)
@@ -320,3 +322,40 @@ for (const form of FORMS)
     member.stop();
     assert.equal(await stateOn(disk), state);
   });
+
+test("a snapshot cancels one that is being received only if it is newer", async () => {
+  const { message, body } = await source("copy", 1);
+  const disk = newDisk();
+  const member = await open(disk);
+  const snapshots = newSnapshots(member, disk, new Raft());
+  const { metadata, data } = message.snapshot!;
+  const first = snapshots.receive(message, chunksOf(body));
+  const later = newSnapshot(metadata.index + 1, metadata.term, metadata.confState, data);
+  await Promise.all(
+    [message, { ...message, term: message.term - 1, snapshot: later }].map((other) =>
+      assert.rejects(snapshots.receive(other, chunksOf(body)), /a snapshot of entry \d+ is being received/),
+    ),
+  );
+  await first;
+  member.stop();
+});
+
+test("a snapshot is rejected if it has keys of the v2 API, or a newer format", async () => {
+  const { message, body } = await source("copy", 1);
+  const disk = newDisk();
+  const member = await open(disk);
+  const snapshots = newSnapshots(member, disk, new Raft());
+  const { term, confState } = message.snapshot!.metadata;
+  const fromEtcd = (...keys: string[]): Promise<void> =>
+    snapshots.receive(
+      { ...message, snapshot: newSnapshot(TABLES.consistentIndex, term, confState, v2Store(...keys)) },
+      chunksOf(database({ ...TABLES, clusterVersion: "3.5.0" })),
+    );
+  await assert.rejects(fromEtcd("mine"), /holds 1 key of the v2 API/);
+  await fromEtcd();
+  const newer = Buffer.from(body);
+  newer[MAGIC.length - 1]!++;
+  await assert.rejects(snapshots.receive(message, chunksOf(newer)), /^Error: the copy .*format/);
+  await snapshots.receive(message, chunksOf(body));
+  member.stop();
+});

@@ -3,83 +3,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type MemberId, memberId } from "../../base/brand.ts";
-import { concatBytes, copyBytes, latin1ToBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { copyBytes, EMPTY, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { type Disk, DiskError, type DiskFile } from "../../ports/disk.ts";
 import { encodeKeyValue } from "../../wire/generated/mvccpb.ts";
 import { BoltFile, bytesSource } from "../bbolt/reader.ts";
-import { bucketOfRows, type Row } from "../bbolt/rows.ts";
 import { BoltWriter } from "../bbolt/writer.ts";
 import { type BackendTables, readTables } from "./backend.ts";
-import { backendBuckets } from "./backend-writer.ts";
-
-import { type EtcdDataError, type EtcdDataOptions, readEtcdDataDir } from "./import.ts";
+import { type EtcdDataError, type EtcdDataOptions, readEtcdDataDir, refuseUnsupported } from "./import.ts";
 import { decodeRevision, encodeRevision, KeyValueFields } from "./key-row.ts";
 
 import { decodeConfState, decodeMember, encodeConfState, encodeMember } from "./member-json.ts";
-import { decodeSnapFile, encodeSnapFile } from "./snap-file.ts";
+import { decodeSnapFile, encodeSnapFile, snapDatabaseName, snapName } from "./snap-file.ts";
+import { database, ID, TABLES, v2Store } from "./testing/database.ts";
 import { encodeV2Store } from "./v2-store.ts";
 import { WalEncoder } from "./wal-encoder.ts";
 import { walName } from "./wal-reader.ts";
-
-const ID = memberId(0xf51f_d5bb_aa0c_1fffn);
-
-const TABLES: BackendTables = {
-  consistentIndex: 77,
-  term: 2,
-  confState: { voters: [ID], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
-  scheduledCompactRevision: 40,
-  finishedCompactRevision: 39,
-  storageVersion: "3.7.0",
-  members: [
-    { id: ID, peerUrls: ["http://a:2380"], isLearner: false, name: "default", clientUrls: ["http://a:2379"] },
-  ],
-  removed: [5n as MemberId],
-  clusterVersion: "3.7.0",
-  downgrade: { enabled: false, targetVersion: "" },
-  leases: [
-    { id: 4871947054263796799n, ttl: 1000, remainingTtl: 0 },
-    { id: -3n, ttl: 5, remainingTtl: 2 },
-  ],
-  alarms: [{ memberId: ID, alarm: 1 }],
-  authEnabled: true,
-  authRevision: 7,
-  users: [
-    {
-      name: utf8ToBytes("root"),
-      password: utf8ToBytes("$2a$10$"),
-      roles: ["root"],
-      options: { noPassword: false },
-    },
-  ],
-  roles: [
-    {
-      name: utf8ToBytes("r1"),
-      keyPermission: [{ permType: 2, key: utf8ToBytes("a"), rangeEnd: utf8ToBytes("z") }],
-    },
-  ],
-};
-
-function put(main: number, key: string, value: string): Row {
-  const kv = {
-    key: utf8ToBytes(key),
-    createRevision: main,
-    modRevision: main,
-    version: 1,
-    value: utf8ToBytes(value),
-    lease: 0n,
-  };
-  return { key: encodeRevision(main, 0), value: encodeKeyValue(kv) };
-}
-
-function database(tables: BackendTables, rows: readonly Row[] = [put(2, "k", "v")]): Uint8Array {
-  const writer = new BoltWriter(backendBuckets(tables, bucketOfRows(latin1ToBytes("key"), rows).rows));
-  while (!writer.plan(1000));
-  const chunks: Uint8Array[] = [];
-  for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) chunks.push(chunk);
-  return copyBytes(concatBytes(chunks));
-}
 
 test("all tables are read back as they were written", () => {
   assert.deepEqual(readTables(new BoltFile(bytesSource(database(TABLES)))), {
@@ -303,4 +242,87 @@ test("a row with a malformed KeyValue throws a FormatError with its revision", a
     () => data.keys().next(),
     (error) => error instanceof FormatError && /revision 2\/0 is not a valid KeyValue/.test(error.message),
   );
+});
+
+type Change = {
+  readonly tables?: Partial<BackendTables>;
+  /** The WAL has the record of a leader's snapshot at entry 77, and no entry after this one. */
+  readonly afterSnapshot?: number;
+  /** The files below member/ to add or, if undefined, to remove. */
+  readonly files?: Readonly<Record<string, Uint8Array | undefined>>;
+  readonly options?: EtcdDataOptions;
+};
+
+async function outcomeOf({ tables, afterSnapshot, files, options }: Change): Promise<string> {
+  const found = directory().set("/d/member/snap/db", database({ ...TABLES, ...tables }));
+  if (afterSnapshot !== undefined) {
+    const wal = new WalEncoder({ nodeId: ID, clusterId: 9n });
+    for (const index of [0, 77]) wal.snapshot({ index, term: index && 2, confState: undefined });
+    for (let index = 78; index <= afterSnapshot; index++) wal.entry({ index, term: 2, type: 0, data: EMPTY });
+    wal.hardState({ term: 2, vote: ID, commit: 77 });
+    found.set(`/d/member/wal/${walName(0, 0)}`, wal.bytes());
+  }
+  for (const [path, bytes] of Object.entries(files ?? {}))
+    if (bytes === undefined) found.delete(`/d/member/${path}`);
+    else found.set(`/d/member/${path}`, bytes);
+  try {
+    refuseUnsupported(await readEtcdDataDir(diskOf(found), "/d", options), "/d");
+    return "imported";
+  } catch (error) {
+    return `${(error as EtcdDataError).kind}: ${(error as EtcdDataError).message}`;
+  }
+}
+
+test("a directory is imported up to the edge of each refusal, and not one step beyond", async () => {
+  const IMPORTED = /^imported$/;
+  const at = (consistentIndex: number, more: Change = {}): Change => ({
+    tables: { consistentIndex },
+    ...more,
+  });
+  const received = (consistentIndex: number, afterSnapshot: number): Change => {
+    const files = { [`snap/${snapDatabaseName(77)}`]: database({ ...TABLES, consistentIndex }) };
+    return at(10, { afterSnapshot, files });
+  };
+  const metadata = { index: 77, term: 2, confState: TABLES.confState };
+  const old = (data: Uint8Array | undefined, tables: Change["tables"] = {}): Change => ({
+    tables: { clusterVersion: "3.5.0", ...tables },
+    afterSnapshot: 77,
+    files: { [`snap/${snapName(2, 77)}`]: data && encodeSnapFile({ data, metadata }) },
+  });
+  const withoutTerm = (clusterVersion: string): Change => old(EMPTY, { term: 0, clusterVersion });
+  const options = { lock: async () => ({ state: "unknown", unlock: async () => {} }) as const };
+  const startingAt = (index: number): Change => ({
+    files: { [`wal/${walName(0, 0)}`]: undefined, [`wal/${walName(1, index)}`]: log().bytes() },
+  });
+  for (const [what, change, expected] of [
+    ["the log ends with the database", at(80), IMPORTED],
+    ["it ends one entry earlier", at(81), /^corrupt: .*ends at entry 80, but the database has entry 81/],
+    ["the database has the log's snapshot", at(77, { afterSnapshot: 78 }), IMPORTED],
+    [
+      "it lacks one entry of it",
+      at(76, { afterSnapshot: 78 }),
+      /^incomplete: .*does not match with snapshot/,
+    ],
+    ["a received database has that snapshot", received(77, 77), IMPORTED],
+    ["it lacks one entry before the log's first", received(76, 78), /^corrupt: .*continues at entry 78/],
+    ["it lacks one entry, and the log has none", received(76, 77), /^corrupt: .*continues at entry 78/],
+    ["the first segment has the snapshot", startingAt(0), IMPORTED],
+    ["it begins one entry later", startingAt(1), /^incomplete: .*file not found/],
+    ["the newest storage version", { tables: { storageVersion: "3.7.9" } }, IMPORTED],
+    ["the next major version", { tables: { storageVersion: "4.0.0" } }, /^newer-version/],
+    ["the highest revision", { tables: { scheduledCompactRevision: 8e15 } }, IMPORTED],
+    ["a higher one", { tables: { scheduledCompactRevision: 8e15 + 1 } }, /^unsupported: .*above 8/],
+    ["etcd 3.5", old(v2Store()), IMPORTED],
+    ["it has lost its member list", old(undefined), /^incomplete: .*newest .snap file/],
+    ["it has a key of the v2 API", old(v2Store("mine")), /^unsupported: .*1 key of the v2 API/],
+    ["etcd 3.4", withoutTerm("3.4.0"), /^unsupported: .*last written by etcd 3.4/],
+    ["etcd 3.5 in a cluster of 3.4", old(EMPTY, { clusterVersion: "3.4.0" }), IMPORTED],
+    ["a cluster of 3.5 without a stored term", withoutTerm("3.5.0"), IMPORTED],
+    ["a cluster whose members have not all started", withoutTerm("3.0.0"), IMPORTED],
+    ["no lock is visible, and etcd has stopped", { options, files: { "wal/0.tmp": undefined } }, IMPORTED],
+    ["it has its next WAL file ready", { options }, /^in-use: etcd has crashed or is still running/],
+  ] as const) {
+    const outcome = await outcomeOf(change);
+    assert.match(outcome, expected, `${what}: ${outcome}`);
+  }
 });
