@@ -11,7 +11,7 @@ import { AlarmRaiser } from "./alarm-raiser.ts";
 const QUOTA_BYTES = 1 << 20;
 const [OTHER_ID, REMOVED_ID] = [memberId(77n), memberId(78n)];
 
-function setup(version = "3.7.0") {
+function setup(version = "3.7.0", memoryCharged = 0) {
   const alarms = new Alarms();
   const store = { liveBytes: 0, rows: 0, keptTombstones: { count: 0, share: 0 } };
   const replica = fakeReplica({
@@ -20,13 +20,17 @@ function setup(version = "3.7.0") {
     membership: { version, localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
     store,
     lessor: { size: 0 },
-    options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
+    options: {
+      quotaBytes: QUOTA_BYTES,
+      electionMillis: 1000,
+      memory: { limitBytes: 2 ** 28, heapLimitBytes: 2 ** 28 },
+    },
   });
   const raiser = new AlarmRaiser(
     replica,
     () => "none",
     {
-      memoryCharged: 0,
+      memoryCharged,
       admits: () => true,
       admitsToReserve: (_, cost) => cost < 100,
       poll() {},
@@ -127,4 +131,20 @@ test("an alarm that an operator raised stays until an operator disarms it", asyn
   raiser.clearNoSpace();
   assert.ok(alarms.has(AlarmType.NoSpace));
   assert.equal(replica.proposed.length, 0);
+});
+
+test("a full memory quota raises the alarm, a full reserve ends all writes, and more stops the whole cluster", () => {
+  for (const [share, admitted, alarm] of [
+    [0.999, [true, true], "none"],
+    [1, [true, false], "growth"],
+    [1.099, [true, false], "growth"],
+    [1.1, [false, false], "growth"],
+    [1.149, [false, false], "growth"],
+    [1.15, [false, false], "writes"],
+  ] as const) {
+    const { raiser, alarms } = setup("3.7.0", share);
+    assert.deepEqual([raiser.admits(99), raiser.admits(100)], admitted, `${share}`);
+    raiser.checkMemory();
+    assert.equal(alarms.stopsWrites ? "writes" : alarms.stopsGrowth ? "growth" : "none", alarm, `${share}`);
+  }
 });
