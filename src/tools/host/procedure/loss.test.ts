@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Loss } from "../../../member/damage/salvage/loss.ts";
 import type { Comparison } from "../copies/compare.ts";
-import { type LossFacts, plannedLoss } from "./loss.ts";
+import { isAnnounced, type LossFacts, plannedLoss } from "./loss.ts";
 
 const EQUAL: Comparison = {
   relation: "equal",
@@ -140,3 +140,23 @@ for (const [name, facts, expected] of ROWS)
     assert.equal(planned.isLossless, expected.isLossless ?? false);
     assert.deepEqual(planned.lostKeys, expected.lostKeys ?? []);
   });
+
+test("a salvage may lose what its plan has named, and no revision or key more", () => {
+  const planned = { revision: 9, unreadableKeys: ["a", "b"] };
+  for (const [revision, keys, expected] of [
+    [9, "ab", true],
+    [10, "b", true],
+    [8, "ab", false],
+    [9, "ac", false],
+  ] as const)
+    assert.equal(
+      isAnnounced({ revision, unreadableKeys: [...keys] }, planned),
+      expected,
+      `${revision} ${keys}`,
+    );
+  assert.equal(
+    isAnnounced({ revision: 9, unreadableKeys: [] }, undefined),
+    false,
+    "the plan found no damage",
+  );
+});

@@ -160,8 +160,9 @@ export class LocalNode {
     const lookup = (name: string) => flags[name];
     const given = { lookup, changed: () => false, bool: (name: string) => lookup(name) === true };
     const texts = { string: (name: string) => lookup(name) ?? "", strings: () => [] };
+    const number = (name: string) => Number(lookup(name) ?? 0);
     return {
-      invocation: { args, flags: { ...given, ...texts } } as unknown as Invocation,
+      invocation: { args, flags: { ...given, ...texts, number } } as unknown as Invocation,
       local: this.#local(),
       access: { options: {}, peerTls: undefined, timeoutMillis: 1000, network: this.cluster.network },
       ...{ applies: !isDryRun, acceptsLoss, gone, endpoints },
