@@ -7,8 +7,10 @@ import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { sleep } from "../../client/clock.ts";
+import { MARKER, NOTICE_HEAD, NOTICE_NAME } from "../../member/directory/layout.ts";
 import { writeJoinMarker } from "../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
+import { writeFiles } from "../../node/testing/temporary-directory.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { rpcError } from "../host/testing/history.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
@@ -290,4 +292,33 @@ test("a join ends with the number of keys, and with a doubt if most are missing"
     /dry run: cairn export --data-dir=\/old (\S+) && restore \1/,
   );
   assert.match(await endBeside([], true), /^The cluster has 0 keys.* Done, but the cluster is empty/);
+});
+
+test("a join does not overlook a log in another --wal-dir, but replaces one that is lost", async (t) => {
+  useVirtualTime(t);
+  for (const isLost of [false, true]) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+    local.facts = { isLogMissing: true };
+    writeFiles(local.root, {
+      [`data/${MARKER}/${NOTICE_NAME}`]: `${NOTICE_HEAD}${local.root}/wal/cairn\n`,
+      ...(!isLost && { "wal/cairn/MANIFEST": "" }),
+    });
+    const { refusal = "" } = await local.run(join, { isDryRun: true });
+    assert.match(refusal, isLost ? /^$/ : /this member's log is in \S+\/wal\/cairn/);
+  }
+});
+
+test("a join fails if the new member is removed or exits before its promotion", async (t) => {
+  useVirtualTime(t);
+  for (const [reason, change] of [
+    [/member 101 was removed from the cluster meanwhile/, ({ cluster }: LocalNode) => cluster.members.pop()],
+    [/^a has exited$/, ({ node }: LocalNode) => Object.assign(node, { state: "stopped" })],
+  ] as const) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+    local.nextStart = { state: "stalled" };
+    local.cluster.onAction = (action) => action === "start" && sleep(1000).then(() => change(local));
+    const { refusal = "", actions } = await local.run(join);
+    assert.match(refusal, reason);
+    assert.equal(actions, "remove a1, add, start");
+  }
 });

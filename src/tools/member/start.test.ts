@@ -3,6 +3,7 @@
 // FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sleep } from "../../client/clock.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { restart, stop } from "./lifecycle.ts";
 import { start } from "./start.ts";
@@ -128,5 +129,31 @@ test("a member counts as the only one, and needs no copy, only if its directory 
     const local = new LocalNode({ own: "stopped", others: [] });
     local.facts = { condition };
     assert.deepEqual([(await local.run(start, { flags })).actions, local.copies.length], ["start", copies]);
+  }
+});
+
+test("a stop fails if a member still responds, although no process is seen to use the directory", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: ["up", "up"] });
+  local.facts = { use: { state: "free", pids: [] } };
+  local.cluster.onAction = () => Object.assign(local.node, { state: "up" });
+  assert.match((await local.run(stop)).refusal!, /a member still responds/);
+});
+
+test("a start fails if the member exits, at once or after it has served, or if nothing can start it", async (t) => {
+  useVirtualTime(t);
+  const exitLater = ({ cluster, node }: LocalNode): void => {
+    cluster.onAction = () => sleep(1).then(() => Object.assign(node, { state: "stopped" }));
+  };
+  const rows: [RegExp, (local: LocalNode) => unknown][] = [
+    [/^$/, () => {}],
+    [/a exits after its start/, (local) => Object.assign(local.nextStart, { state: "stopped" })],
+    [/a has exited since its start/, exitLater],
+    [/a was not started/, (local) => Object.assign(local, { hasService: false })],
+  ];
+  for (const [expected, arrange] of rows) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"] });
+    arrange(local);
+    assert.match((await local.run(start)).refusal ?? "", expected);
   }
 });
