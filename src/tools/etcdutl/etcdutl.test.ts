@@ -22,6 +22,7 @@ import { encodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { encodeKeyValue } from "../../wire/generated/mvccpb.ts";
+import { verifySnapshot } from "../datafile/verify-snapshot.ts";
 import { runEtcdutl } from "./main.ts";
 
 let directory = "";
@@ -212,6 +213,9 @@ test("restore creates a data directory of the new cluster with the snapshot's ke
     [again.code, again.err],
     [1, `Error: data-dir "${target}" not empty or could not be read\n`],
   );
+  const log = join(target, "member", "wal");
+  const over = await etcdutl("snapshot", "restore", snapshot, "--data-dir", `${target}-2`, "--wal-dir", log);
+  assert.deepEqual([over.code, over.err], [1, `Error: wal-dir "${log}" exists\n`]);
 });
 
 test("restore rejects a snapshot with any flipped bit, names it, and writes nothing", async () => {
@@ -223,6 +227,9 @@ test("restore rejects a snapshot with any flipped bit, names it, and writes noth
     bytes[at]! ^= 1 << (n % 8);
     writeFileSync(damaged, bytes);
     bytes[at]! ^= 1 << (n % 8);
+    assert.throws(() => verifySnapshot(damaged, false, () => {}), /expected sha256/);
+    // The whole command takes several fsyncs, and does the same wherever the bit is.
+    if (n % 50 !== 0) continue;
     const { code, err } = await etcdutl("snapshot", "restore", damaged, "--data-dir", target);
     assert.equal(code, 1);
     assert.match(err, /^Error: expected sha256 \[[\d ]+\], got/);
