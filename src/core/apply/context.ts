@@ -1,5 +1,6 @@
 // The state that committed entries are applied to: store, leases, membership, alarms and users. One object,
 // created once.
+import { assert } from "../../base/assert.ts";
 import type { Index, Term } from "../../base/brand.ts";
 import type { AccessControl } from "../auth/access-control.ts";
 import type { Alarms } from "../cluster/alarms.ts";
@@ -58,5 +59,7 @@ export type CurrentEntry = {
 
 /** Returns the offset in the log file of `bytes`, which must be a view of the entry's data. */
 export function offsetInFile(entry: CurrentEntry, bytes: Uint8Array): number {
-  return entry.offset + (bytes.byteOffset - entry.data.byteOffset);
+  const start = bytes.byteOffset - entry.data.byteOffset;
+  assert(start > 0 && start + bytes.length <= entry.data.length, "a value lies within its entry");
+  return entry.offset + start;
 }

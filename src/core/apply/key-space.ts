@@ -1,5 +1,6 @@
 // Applies puts and deletes within a write txn: single requests, txn branches and lease revocations.
 
+import { assert } from "../../base/assert.ts";
 import type { LeaseId, Revision } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { IdMap } from "../../base/client-maps.ts";
@@ -148,7 +149,13 @@ export function deleteLeased(context: ApplyContext, txn: WriteTxn, lease: LeaseI
   counts.deletes += keys.size;
   const walks = keys.size >= WALKED_LEASE_KEYS_MIN && store.keysAlive < WALK_SHARE * keys.size;
   if (walks && txn.deleteLeased(lease, keys.size, changed)) return;
-  for (const key of [...keys].sort()) txn.delete(keyToBytes(key), EMPTY, changed);
+  for (const key of [...keys].sort()) {
+    const deleted = txn.delete(keyToBytes(key), EMPTY, changed);
+    assert(
+      deleted === 1 && store.leaseOf(store.previousOf(changed.slots[changed.length - 1] as Slot)) === lease,
+      "a revocation deletes only the keys of its lease",
+    );
+  }
 }
 
 /** Returns false if the value is damaged or cold. */

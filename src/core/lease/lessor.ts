@@ -158,6 +158,7 @@ export class Lessor {
     lease.remainingTtl = 0;
     const keptUntil = Math.min(this.#overlapsUntil, lease.expiry - lease.ttl * 1000);
     this.#refresh(lease, now, Math.max(0, keptUntil - now));
+    assert(lease.expiry >= now + lease.ttl * 1000, "a renewed lease has its whole TTL");
   }
 
   /** Lets the lease live for its whole TTL from `now` on this primary. Unlike `renew`, it leaves the checkpoint as it is. */

@@ -1,5 +1,6 @@
 // The tables of one store: keys (arena, hash, tree), rows, leases and files, with their totals. Private to this
 // directory.
+import { assert } from "../../base/assert.ts";
 import type { LeaseId } from "../../base/brand.ts";
 import type { FileNumber, Slot } from "./contract.ts";
 import { FileTable } from "./file-table.ts";
@@ -99,6 +100,8 @@ export class Tables {
     const key = rows.word(slot, KEY);
     const previous = rows.word(slot, PREVIOUS);
     const next = rows.word(slot, NEXT);
+    if (rows.isTombstone(slot)) assert(previous === -1, "a tombstone outlives the values that it hides");
+    else assert(next !== -1, "compaction keeps the current value of a key");
     if (previous !== -1) rows.setWord(previous as Slot, NEXT, next);
     if (next !== -1) rows.setWord(next as Slot, PREVIOUS, previous);
     else arena.setNewest(key, previous);

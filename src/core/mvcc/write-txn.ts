@@ -40,6 +40,7 @@ export class StoreTxn implements WriteTxn {
 
   begin(): this {
     assert(!this.#open, "one write txn at a time");
+    assert(this.#tables.tip <= this.#tables.current, "no revision is used twice");
     this.#open = true;
     this.#changes = 0;
     this.#main = (this.#tables.current + 1) as Revision;

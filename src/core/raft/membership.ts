@@ -1,6 +1,7 @@
 // Installs a configuration after a membership change, a snapshot or a restart, and handles the consequences:
 // with fewer voters more entries may be committed, and a removed leader may have to step down.
 
+import { assert } from "../../base/assert.ts";
 import { inapplicable } from "../../base/inapplicable.ts";
 import { autoLeavesJoint, type ConfChangeV2, entersJoint, leavesJoint } from "./conf-change.ts";
 import {
@@ -13,7 +14,7 @@ import {
 } from "./confchange/changer.ts";
 import { panic } from "./errors.ts";
 import { type ConfState, NONE } from "./message.ts";
-import { jointHas } from "./quorum/joint.ts";
+import { isJoint, jointHas } from "./quorum/joint.ts";
 import { type Raft, StateType } from "./raft.ts";
 import { broadcastAppend, hasBacklog, maybeCommit, sendAppend } from "./replication.ts";
 import { abortLeaderTransfer, becomeFollower } from "./role.ts";
@@ -31,6 +32,12 @@ export function applyConfChange(raft: Raft, change: ConfChangeV2): ConfState {
   const base = changeBase(raft, raft.tracker.config, raft.tracker.progress);
   const result = nextConfig(base, change);
   if (!result.ok) inapplicable(`raft rejected its membership change (${result.problem})`);
+  const [before, after] = [base.config.voters, result.config.voters];
+  assert(after.incoming.length > 0, "a membership change leaves a voter");
+  assert(
+    isJoint(before) || isJoint(after) || Math.abs(after.incoming.length - before.incoming.length) <= 1,
+    "the quorums before and after a membership change overlap",
+  );
   return switchToConfig(raft, result.config, result.progress);
 }
 

@@ -258,12 +258,17 @@ export class WatchHub {
 
   /** Queues the rows of a finished txn for the synced watchers. `slots` may be reused afterwards. */
   notify(slots: SlotList): void {
-    if (this.#synced.size === 0) return;
+    if (this.#synced.size === 0 || slots.length === 0) return;
+    const revision = this.#view.mainOf(slots.slots[0]! as Slot);
+    assert(
+      revision === this.#view.currentRevision,
+      "the events of a revision are queued before the next write",
+    );
     if (slots.length > CHANGES_AT_ONCE_MAX) {
       this.#leaveToStore(slots);
       return;
     }
-    if (slots.length > 0) this.#queuedFrom ||= this.#view.mainOf(slots.slots[0]! as Slot);
+    this.#queuedFrom ||= revision;
     for (let i = 0; i < slots.length; i++) {
       const slot = slots.slots[i]! as Slot;
       const matched = this.#matchSynced(slot);
@@ -491,6 +496,7 @@ export class WatchHub {
    */
   #unsync(watcher: Watcher, at: number): void {
     assert(watcher.state === "synced", "only a synced watcher becomes unsynced");
+    assert(at >= watcher.minRevision, "a watcher never returns to an earlier revision");
     (this.#backlog?.groups ?? this.#synced).remove(watcher);
     watcher.state = "unsynced";
     watcher.minRevision = at;
@@ -510,6 +516,10 @@ export class WatchHub {
         watcher.sink.compacted(watcher, this.#view.compactedRevision);
         continue;
       }
+      assert(
+        watcher.minRevision >= this.#compactionHold.floor,
+        "no watcher catches up from a compacted revision",
+      );
       chosen.push(watcher);
     }
     return chosen;
