@@ -1,6 +1,7 @@
 // Applies committed entries in order: their rows go to the watch hub, and their results to the waiting
 // callers. Nothing here waits, and no other code applies entries.
 
+import { assert } from "../../base/assert.ts";
 import { leaseId } from "../../base/brand.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
@@ -117,8 +118,14 @@ export class ApplyLoop {
     };
     const result = this.#tryEntry(entry, current);
     if (result === undefined || result === "later") return result === undefined;
-    const { changed, budget } = replica.applyContext;
-    if (changed.length > 0) replica.hub.notify(changed);
+    const { changed, budget, store } = replica.applyContext;
+    if (changed.length > 0) {
+      assert(
+        result.response?.header?.revision === store.currentRevision,
+        "a write reports the revision that it has created",
+      );
+      replica.hub.notify(changed);
+    }
     this.#count(result, entry);
     const { error } = result;
     const success = error === undefined || error === errors.compacted;

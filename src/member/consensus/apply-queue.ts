@@ -111,6 +111,7 @@ export class ApplyQueue implements ApplyControl {
     if (this.#state === "running" && memory.holdsEntries) this.#state = "awaitingMemory";
     if (this.#state !== "running" || (this.#hasAppliedInTurn && clock.now() > until)) return 0;
     this.#hasAppliedInTurn = true;
+    assert(entries[0]!.index === this.index + 1, "entries are applied without a gap");
     const count = this.#host.apply(entries, until, this);
     if (count === 0) return 0;
     this.index = entries[count - 1]!.index;

@@ -193,6 +193,7 @@ export class RaftEngine implements Engine, RaftState {
       ask: (context) => {
         if (this.leader !== NONE) this.#node.readIndex(context);
       },
+      appliedIndex: () => this.appliedIndex,
       onLimit,
       onSlow: () => counters.slowReadIndexes++,
       onFailed: () => counters.readIndexesFailed++,

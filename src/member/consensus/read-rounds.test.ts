@@ -13,7 +13,7 @@ import { RecordingLogger } from "./testing/fixtures.ts";
 const A: MemberId = memberId(1n);
 const B: MemberId = memberId(2n);
 
-function rounds(): {
+function rounds(appliedIndex = Number.POSITIVE_INFINITY): {
   clock: SimClock;
   reads: ReadRounds;
   asked: Uint8Array[];
@@ -35,6 +35,7 @@ function rounds(): {
     nextId: () => ++id,
     timeoutMillis: 7000,
     ask: (context) => asked.push(context),
+    appliedIndex: () => appliedIndex,
     onSlow: () => {
       counts.slow++;
     },
@@ -276,6 +277,7 @@ for (const outcome of ["ready", "timed out", "refused", "stopped"])
       logger: new RecordingLogger(),
       nextId: () => 1n,
       ask: unused,
+      appliedIndex: () => Number.POSITIVE_INFINITY,
       onSlow: unused,
       onFailed: unused,
     };

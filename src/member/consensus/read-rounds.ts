@@ -3,6 +3,7 @@
 // the next round. Like etcd's linearizableReadLoop, but driven by the engine's turns. After an outage one round
 // has all reads that have waited, so they are answered in slices.
 
+import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
@@ -27,6 +28,8 @@ export type ReadRoundsOptions = {
   readonly onLimit?: OnLimit;
   /** Requests a read index from raft. The response, if one arrives, is a read state with the same context. */
   readonly ask: (context: Uint8Array) => void;
+  /** The last entry that this member has applied. */
+  readonly appliedIndex: () => number;
   /** Called when the last read of a round times out, or a response arrives after its round has ended (etcd's slow_read_indexes). */
   readonly onSlow: () => void;
   /** Called when a round must be repeated because a leader is new or back (etcd's read_indexes_failed). */
@@ -141,7 +144,9 @@ export class ReadRounds {
   applied(index: number): void {
     if (this.#confirmed.length === 0) return;
     const count = this.#confirmed.findLastIndex((each) => each.index <= index) + 1;
-    const last = this.#confirmed.splice(0, count).at(-1)?.last ?? 0;
+    const newest = this.#confirmed.splice(0, count).at(-1);
+    assert((newest?.index ?? 0) <= this.#options.appliedIndex(), "a read waits until its index is applied");
+    const last = newest?.last ?? 0;
     this.#readers.release(({ number }) => number <= last);
   }
 

@@ -181,6 +181,7 @@ export class JournalEngine implements Engine {
       nextId: () => replica.proposer.nextRequestId(),
       timeoutMillis: requestTimeoutMillis(replica.options),
       ask: (context) => this.#askForReadIndex(context),
+      appliedIndex: () => this.appliedIndex,
       onLimit: (limit) => counters.onLimit(limit),
       onSlow: () => counters.slowReadIndexes++,
       onFailed: () => counters.readIndexesFailed++,

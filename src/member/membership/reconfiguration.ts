@@ -1,6 +1,7 @@
 // Handles membership changes requested by clients and by other members. Each change is checked as in etcd (a quorum of
 // started and of connected members must remain) and then with a write probe, so that it never relies on a member that is
 // down, stalled or silent. The response is sent once member-change.ts has applied the change.
+import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/brand.ts";
 import type { Cancellation } from "../../base/cancellation.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
@@ -250,7 +251,12 @@ export class Reconfiguration {
       pending.delete(id);
       results.set(id, result);
       // Another change may have been applied meanwhile, so the voters are read again.
-      if (keepsQuorum(change, membership.voters, results)) return undefined;
+      if (!keepsQuorum(change, membership.voters, results)) continue;
+      assert(
+        hasMajorityAfter(change, membership.voters, results),
+        "a majority of the new voters has stored the probe",
+      );
+      return undefined;
     }
     logger.warn(`rejecting member ${change.kind} request; the quorum would depend on unhealthy members`, {
       "unhealthy-member-ids": [...results.keys()].filter((id) => results.get(id) !== "healthy").map(hexId),
@@ -400,6 +406,19 @@ function keepsQuorum(
   return (
     count(remaining, "healthy") + (isBroken ? count(remaining, "impaired") : 0) >= quorumOf(remaining.length)
   );
+}
+
+/** The least that any change needs. It counts in its own way, because a lost quorum may leave no way to undo the change. */
+function hasMajorityAfter(
+  change: MemberChange,
+  voters: readonly ClusterMember[],
+  results: ReadonlyMap<MemberId, ProbeResult>,
+): boolean {
+  let margin = change.kind === "add" ? -1 : 0;
+  for (const { id } of voters)
+    if (change.kind !== "remove" || id !== change.id)
+      margin += (results.get(id) ?? "failed") === "failed" ? -1 : 1;
+  return margin > 0;
 }
 
 function describeChange(change: MemberChange): { readonly id: MemberId; readonly type: string } {
