@@ -2,6 +2,7 @@
 // fragments); the watch hub selects the events. While a client does not read, its stream is "full" and gets no events.
 // Its watchers later catch up from the store.
 
+import { assert } from "../base/assert.ts";
 import { concatBytes } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
 import { ColdDataError } from "../base/cold-data.ts";
@@ -338,11 +339,19 @@ class WatchStream implements RequestStream, WatchSink {
   advanced(): void {
     if (this.#progressRequests === undefined || this.#call.done) return;
     const state = this.#progressState();
-    if (state === "silent") this.#progressRequests = undefined;
-    else
-      this.#answerProgress(
-        state === "current" ? this.#replica.store.currentRevision : this.#laggingRevision(),
+    if (state === "silent") {
+      this.#progressRequests = undefined;
+      return;
+    }
+    const { hub, store } = this.#replica;
+    const revision = state === "current" ? store.currentRevision : this.#laggingRevision();
+    if (revision < this.#progressRequests[0]!) return;
+    for (const { watcher } of this.#doubtful)
+      assert(
+        revision < watcher.minRevision || hub.isUpToDate(watcher),
+        "progress is never reported ahead of an event",
       );
+    this.#answerProgress(revision);
   }
 
   /** Responds to the waiting requests that were made up to this revision. */

@@ -3,6 +3,7 @@
 // one turn are streamed (source.ts), so that memory depends neither on their length nor on the speed of the
 // client.
 
+import { assert } from "../../base/assert.ts";
 import { allocate } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
 import { isEtcdError } from "../../base/errors.ts";
@@ -153,7 +154,12 @@ function sendPicked(reply: Reply, more: boolean, count: number): void {
   if (sizes.length < scratch.length) sizes = new Int32Array(scratch.slots.length);
   let rowBytes = 0;
   for (let i = 0; i < scratch.length; i++) {
-    const size = keyValueSize(store, scratch.slots[i] as Slot, form);
+    const slot = scratch.slots[i] as Slot;
+    assert(
+      store.mainOf(slot) <= reply.at && !store.isTombstone(slot),
+      "a range returns only values that exist at its revision",
+    );
+    const size = keyValueSize(store, slot, form);
     sizes[i] = size;
     rowBytes += 1 + sizeDelimited(size);
   }
@@ -171,7 +177,8 @@ function sendPicked(reply: Reply, more: boolean, count: number): void {
     at = writeVarint32(sizes[i]!, out, at);
     at = writeKeyValue(store, scratch.slots[i] as Slot, form, reader, out, at);
   }
-  writeRangeTail(more, count, out, at);
+  at = writeRangeTail(more, count, out, at);
+  assert(at === total, "a range response fills its buffer");
   if (total <= SMALL_REPLY_BYTES_MAX) call.send(out);
   else call.sendFrom(new WholeReply(out, reply.memory));
   call.end();

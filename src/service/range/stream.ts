@@ -2,6 +2,7 @@
 // is encoded when the client has read the previous ones. If the revision is compacted in the meantime, the
 // stream ends with etcd's error.
 
+import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { allocate, concatBytes } from "../../base/bytes.ts";
 import { asCold } from "../../base/cold-data.ts";
@@ -285,6 +286,7 @@ function encodeChunk(
     at = writeVarint32(keyValueSize(store, slot, form), out, at);
     at = writeKeyValue(store, slot, form, reader, out, at);
   }
-  if (ending !== undefined) writeRangeTail(ending.more, ending.count, out, at);
+  if (ending !== undefined) at = writeRangeTail(ending.more, ending.count, out, at);
+  assert(at === out.length, "a chunk of a range fills its buffer");
   return { bytes: out, size };
 }
