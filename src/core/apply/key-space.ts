@@ -69,8 +69,10 @@ export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest, r
     if (previousLease !== 0n && previousLease !== lease)
       lessor.detach(previousLease, keyFromBytes(request.key));
   }
-  // The lease still exists: it was checked before, and no earlier op of a txn can revoke it.
-  if (lease !== 0n) lessor.attach(lease, keyFromBytes(request.key));
+  // A requested lease still exists: it was checked before, and no earlier op of a txn can revoke it. A kept one may not,
+  // because an imported or salvaged database can have a key without its lease. etcd panics then.
+  const hasLease = lease !== 0n && (!request.ignoreLease || lessor.lookup(lease) !== undefined);
+  if (hasLease) lessor.attach(lease, keyFromBytes(request.key));
   const slot = txn.put(request.key, lease, file, offset, length);
   txn.setChecksum(
     slot,
