@@ -17,7 +17,6 @@ import { retryLater } from "../../member/reads/retry-later.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { MessageSource } from "../../ports/call.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
-import type { Headers } from "../headers.ts";
 import { addFollowing, logWait, type Reply, rangeTailSize, writeRangeTail, writeRows } from "./parts.ts";
 import { BlockPlan, type RowBlockCache } from "./row-block-cache.ts";
 
@@ -133,7 +132,8 @@ class ListSource implements MessageSource {
   readonly totalBytes: number;
   readonly #replica: Replica;
   readonly #call: ColdCall;
-  readonly #headers: Headers;
+  /** Encoded when the length is announced, because a later term may need another byte. */
+  readonly #header: Uint8Array;
   readonly #rowBlocks: RowBlockCache;
   /**
    * The store that the cursor reads. If the member has since received a snapshot, this is no longer its current store.
@@ -142,7 +142,6 @@ class ListSource implements MessageSource {
   readonly #cursor: RangeCursor;
   readonly #shape: Shape;
   readonly #measured: Measured;
-  readonly #revision: Revision;
   readonly #pin: { release(): void };
   readonly #rowsPerStep: number;
   /** Encoded chunks that are not sent yet, in reverse order. */
@@ -164,13 +163,13 @@ class ListSource implements MessageSource {
   ) {
     this.#replica = replica;
     this.#call = call;
-    this.#headers = headers;
+    this.#header = allocate(headers.size(revision));
+    headers.write(revision, this.#header, 0);
     this.#rowBlocks = rowBlocks;
     this.#store = store;
     this.#cursor = cursor;
     this.#shape = shape;
     this.#measured = measured;
-    this.#revision = revision;
     this.#pin = pin;
     this.#rowsLeft = measured.rows;
     this.#busyMillis = busyMillis;
@@ -178,7 +177,7 @@ class ListSource implements MessageSource {
     const bytes = shape.form === KeyValueForm.Full ? BLOCKS_BYTES_MAX : CHUNK_BYTES_MAX;
     this.#rowsPerStep = Math.max(1, Math.min(ROWS_PER_STEP, Math.floor(bytes / average)));
     this.totalBytes =
-      headers.size(revision) + measured.rowBytes + rangeTailSize(isCut(measured), measured.count);
+      this.#header.length + measured.rowBytes + rangeTailSize(isCut(measured), measured.count);
   }
 
   next(_bytesMax: number, wake: () => void): Uint8Array | EtcdError | undefined {
@@ -210,9 +209,7 @@ class ListSource implements MessageSource {
     if (this.#store.retired) return errors.compacted;
     if (this.#stage === "header") {
       this.#stage = this.#rowsLeft > 0 ? "rows" : "tail";
-      const out = allocate(this.#headers.size(this.#revision));
-      this.#headers.write(this.#revision, out, 0);
-      return out;
+      return this.#header;
     }
     const made = this.#encoded.pop();
     if (made !== undefined) return made;
