@@ -71,6 +71,17 @@ test("all reads that wait when a round starts share its index; later reads wait 
   assert.equal(asked.length, 2);
 });
 
+test("an engine that would release a read before it has applied its index fails an assertion", () => {
+  const { reads, asked, results, add } = rounds(4);
+  add("a");
+  reads.begin(A);
+  assert.throws(
+    () => reads.received({ index: 5, requestContext: asked[0]! }, 5),
+    /until its index is applied/,
+  );
+  assert.deepEqual(results, []);
+});
+
 test("reads are released only when the index is applied", () => {
   const { reads, asked, results, add } = rounds();
   add("a");

@@ -130,6 +130,18 @@ test("a voter is added only when enough members are started and connected", asyn
   assert.equal(await add({ members: three, connected: HEALTHY }, 2), errors.memberExist);
 });
 
+test("a voter is added only if the voters that pass the probe are a quorum of the larger cluster", async () => {
+  const add = (members: readonly ClusterMember[], probed: Record<number, ProbeResult>): Promise<Outcome> => {
+    const { reconfiguration } = setup({ members, connected: { ...HEALTHY, 4: 6000, 5: 6000 }, probed });
+    return ask((waiter) => reconfiguration.add(member(9, { name: "" }), waiter));
+  };
+  assert.equal(await add(three, { 3: "failed" }), errors.unhealthy);
+  assert.equal(await add(three, { 3: "impaired" }), errors.unhealthy);
+  const five = [...three, member(4), member(5)];
+  assert.equal(await add(five, { 5: "failed" }), 6);
+  assert.equal(await add(five, { 4: "failed", 5: "failed" }), errors.unhealthy);
+});
+
 test("a voter is removed while a quorum of started and connected members remains", async () => {
   const remove = (given: Setup, n: number): Promise<Outcome> =>
     ask((waiter) => setup(given).reconfiguration.remove(id(n), waiter));
