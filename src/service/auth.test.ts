@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8ToBytes } from "../base/bytes.ts";
+import type { ReadWaiter } from "../member/requests/applied-waits.ts";
 import type { ProcessClock } from "../sim/clock.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -32,6 +33,7 @@ import {
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
   encodeLeaseRevokeRequest,
+  encodeLeaseTimeToLiveRequest,
   encodeMemberListRequest,
   encodePutRequest,
   encodeRangeRequest,
@@ -264,6 +266,44 @@ test("changing the password or deleting the user invalidates tokens, and logins 
   await cluster.ok("Auth/Authenticate", encodeAuthenticateRequest({ name: "reader", password: "new" }));
   await cluster.ok("Auth/AuthDisable", EMPTY, "root");
   assert.equal(await cluster.ask("KV/Range", read, ""), "ok");
+});
+
+test("a login fails if the password is changed while the old one is checked", async (t) => {
+  const cluster = await Cluster.start();
+  const { passwords } = cluster.serving.machine.member;
+  const matches = passwords.matches.bind(passwords);
+  const waiting: Parameters<typeof matches>[] = [];
+  t.mock.method(passwords, "matches", (...check: Parameters<typeof matches>) => void waiting.push(check));
+  const request = encodeAuthenticateRequest({ name: "reader", password: "pw reader" });
+  const login = cluster.begin("Auth/Authenticate", request, "");
+  const change = { name: "reader", password: "new", hashedPassword: "" };
+  await cluster.ok("Auth/UserChangePassword", encodeAuthUserChangePasswordRequest(change), "root");
+  t.mock.reset();
+  assert.equal(waiting.length, 1);
+  matches(...waiting[0]!);
+  await cluster.serving.until(login.ended);
+  assert.equal(login.error?.message, "etcdserver: authentication failed, invalid user ID or password");
+});
+
+test("a list of a lease's keys fails with etcd's error when users change while it waits", async (t) => {
+  const cluster = await Cluster.start();
+  await cluster.ok("Lease/LeaseGrant", encodeLeaseGrantRequest({ id: 7n, ttl: 100 }), "root");
+  const waiting: ReadWaiter[] = [];
+  t.mock.method(
+    cluster.serving.machine.member.replica,
+    "whenCaughtUp",
+    (waiter: ReadWaiter) => void waiting.push(waiter),
+  );
+  const calls = [true, false].map((keys) =>
+    cluster.begin("Lease/LeaseTimeToLive", encodeLeaseTimeToLiveRequest({ id: 7n, keys }), "reader"),
+  );
+  await cluster.ok("Auth/RoleAdd", encodeAuthRoleAddRequest({ name: "meanwhile" }), "root");
+  for (const waiter of waiting) waiter.ready();
+  await cluster.serving.until(Promise.all(calls.map(({ ended }) => ended)));
+  assert.deepEqual(
+    calls.map(({ error }) => error && `${error.code} ${error.message}`),
+    [OLD, undefined],
+  );
 });
 
 test("users, roles and the revision survive a restart and a snapshot of the state", async () => {

@@ -8,6 +8,7 @@ import { Serving } from "../sim/testing/member.ts";
 import {
   CompareResult,
   CompareTarget,
+  decodeRangeResponse,
   decodeTxnResponse,
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
@@ -162,4 +163,31 @@ test("the alarm stays until space was freed, even if the store is below the quot
   await compact(6);
   await serving.pass(3000);
   assert.equal(alarms.get(1).length, 0, "something was freed, and half of the quota is free");
+});
+
+test("only serializable reads are served without a read index, and a waiting read keeps its keys", async (t) => {
+  const serving = await Serving.start();
+  for (const key of ["a", "b", "c"]) await serving.put(key, "v");
+  const { engine } = serving.machine.member.replica;
+  const waiting: (() => void)[] = [];
+  t.mock.getter(engine, "canReadNow", () => false);
+  t.mock.method(engine, "barrier", (ready: () => void) => void waiting.push(ready));
+  const [stale, fresh] = [rangeRequest("a", "c", { serializable: true }), rangeRequest("a", "c")];
+  const bytes = encodeRangeRequest(fresh);
+  const calls = [
+    serving.begin("KV/Range", bytes),
+    serving.begin("KV/Range", encodeRangeRequest(stale)),
+    serving.begin("KV/Txn", txn([op.range(stale)], [op.range(fresh)])),
+    serving.begin("KV/Txn", txn([op.range(stale)], [op.range(stale)])),
+  ];
+  // A socket reuses its buffer.
+  bytes.fill(0);
+  await serving.pass(10);
+  assert.deepEqual(
+    calls.map(({ done }) => done),
+    [false, true, false, true],
+  );
+  for (const ready of waiting) ready();
+  await serving.until(Promise.all(calls.map(({ ended }) => ended)));
+  assert.equal(decodeRangeResponse(calls[0]!.messages[0]!).count, 2);
 });

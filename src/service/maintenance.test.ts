@@ -240,3 +240,14 @@ test("concurrent snapshots share one slice per turn, and a stalled one holds up 
   for (const { error } of calls) assert.equal(error, undefined);
   assert.deepEqual([mostInTurn, stalled.done], [1, false]);
 });
+
+test("the header of a hash has the current revision, whichever revision was hashed", async () => {
+  const serving = await Serving.start();
+  for (const value of ["2", "3"]) await serving.put("a", value);
+  const found = await serving.call(
+    "Maintenance/HashKV",
+    encodeHashKVRequest({ revision: 2 }),
+    decodeHashKVResponse,
+  );
+  assert.deepEqual(isEtcdError(found) ? found : [found.hashRevision, found.header!.revision], [2, 3]);
+});

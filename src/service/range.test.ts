@@ -2,6 +2,7 @@
 // Method: values on a simulated disk, and a reader that takes one chunk at a time.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isEtcdError } from "../base/errors.ts";
 import { deleteRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -12,6 +13,7 @@ import {
   encodeRangeRequest,
   SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
+import { LocalCall } from "./local-call.ts";
 
 const KEYS = 300;
 const VALUE_BYTES = 20_000;
@@ -111,4 +113,27 @@ test("RangeStream continues counting from its last row, as etcd does, even if a 
     counts.push(decodeRangeStreamResponse(call.messages[0]!).rangeResponse!.count);
   }
   assert.deepEqual(counts, [3, 4]);
+});
+
+test("RangeStream reads at the compacted revision, but not below it", async () => {
+  const serving = await Serving.start();
+  for (const value of ["2", "3", "4"]) await serving.put("a", value);
+  await serving.call("KV/Compact", encodeCompactionRequest({ revision: 3, physical: true }), () => undefined);
+  const at = (revision: number): Uint8Array => encodeRangeRequest(rangeRequest("a", "b", { revision }));
+  const chunk = await serving.call("KV/RangeStream", at(3), decodeRangeStreamResponse);
+  assert.equal(isEtcdError(chunk) ? chunk : chunk.rangeResponse!.kvs[0]!.modRevision, 3);
+  assert.match(await serving.fails("KV/RangeStream", at(2)), /has been compacted/);
+});
+
+test("a streamed list has its announced length, even if the term needs another byte before it is read", async (t) => {
+  const serving = await Serving.start();
+  // Only a list of more than 4 MiB is streamed.
+  for (const n of [1, 2, 3]) await serving.put(name(n), ".".repeat(1_400_000));
+  const sendFrom = t.mock.method(LocalCall.prototype, "sendFrom");
+  const call = serving.begin("KV/Range", ALL, { reading: false });
+  await serving.pass(10);
+  const { totalBytes } = sendFrom.mock.calls[0]!.arguments[0];
+  t.mock.getter(serving.machine.member.replica.engine, "term", () => 128);
+  call.read(100);
+  assert.equal(call.messages[0]?.length, totalBytes);
 });

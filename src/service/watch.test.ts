@@ -14,6 +14,7 @@ import {
   encodeDeleteRangeRequest,
   encodeTxnRequest,
   encodeWatchRequest,
+  FilterType,
   type RequestOp,
   type WatchCreateRequest,
   type WatchResponse,
@@ -73,6 +74,15 @@ function show(response: WatchResponse): string {
     );
   }
   return words.join(" ");
+}
+
+/** With this weight, a stream is full while it has any unread message. */
+const FULL_AT_ONCE = 1 << 20;
+
+async function readAll(serving: Serving, { call }: Stream): Promise<void> {
+  call.reading = true;
+  call.read();
+  await serving.pass(50);
 }
 
 async function compact(serving: Serving, revision: number): Promise<void> {
@@ -167,6 +177,49 @@ test("a bounded number of progress requests wait for past events, or until their
   stream.progress();
   stream.cancel(1n);
   assert.deepEqual(stream.news(), ["1@2 created", "1@2 canceled", "-1@2"]);
+});
+
+test("a watcher that is catching up gets progress only up to the last event that it was sent", async () => {
+  const serving = await Serving.start();
+  // Each of these values needs a slice of its own.
+  const put = (value: string): Promise<number> => serving.put("a", value.padEnd(600_000, "."));
+  await put("2");
+  const stream = openStream(serving, FULL_AT_ONCE, { reading: false });
+  stream.create("a", { startRevision: 2 });
+  stream.progress();
+  await put("3");
+  await put("4");
+  await readAll(serving, stream);
+  assert.deepEqual(stream.news(), [
+    "0@2 created",
+    "0@2 a=2.......",
+    "-1@2",
+    "0@3 a=3.......",
+    "0@4 a=4.......",
+  ]);
+});
+
+test("a watcher that has fallen behind gets no progress of either kind before its events", async () => {
+  const serving = await Serving.start({ watchProgressMillis: 1000 });
+  const stream = openStream(serving, FULL_AT_ONCE, { reading: false });
+  stream.create("a", { progressNotify: true });
+  await serving.put("a", "2");
+  stream.progress();
+  await serving.pass(1200);
+  await readAll(serving, stream);
+  assert.deepEqual(stream.news(), ["0@1 created", "0@2 a=2", "-1@2"]);
+});
+
+test("each filter of a watcher removes its kind of event", async () => {
+  const serving = await Serving.start();
+  const stream = openStream(serving);
+  const { NOPUT, NODELETE } = FilterType;
+  for (const filters of [[NOPUT], [NODELETE], [NOPUT, NODELETE], [NODELETE, NOPUT]])
+    stream.create("a", { filters });
+  stream.news();
+  await serving.put("a", "2");
+  await serving.call("KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("a")), () => undefined);
+  assert.deepEqual(stream.news(), ["1@2 a=2", "0@3 -a"]);
 });
 
 test("a progress request gets no response if a watcher starts in the future", async () => {

@@ -192,6 +192,20 @@ test("a candidate that campaigns again changes its value, and one that disconnec
   assert.deepEqual(await namesOf(serving), ["n/1"]);
 });
 
+test("a resignation from an earlier campaign leaves the same candidate's later one alone", async () => {
+  const serving = await Serving.start();
+  await grant(serving, 1n);
+  const resign = (leader: LeaderKey) =>
+    serving.call(`${ELECTION}/Resign`, encodeResignRequest({ leader }), () => undefined);
+  const first = await elected(serving, campaign(serving, 1n, "one"));
+  await resign(first);
+  const second = await elected(serving, campaign(serving, 1n, "two"));
+  await resign(first);
+  assert.deepEqual(await namesOf(serving), ["n/1"]);
+  await resign(second);
+  assert.deepEqual(await namesOf(serving), []);
+});
+
 test("an election without a leader, or a request without one, gets etcd's error", async () => {
   const serving = await Serving.start();
   const leader = encodeLeaderRequest({ name: NAME });
