@@ -137,3 +137,16 @@ test("a streamed list has its announced length, even if the term needs another b
   call.read(100);
   assert.equal(call.messages[0]?.length, totalBytes);
 });
+
+test("a get at an old revision returns the key as it was then", async () => {
+  const serving = await Serving.start();
+  for (const key of ["a", "b", "a"]) await serving.put(key, "");
+  const found: number[][] = [];
+  for (const revision of [1, 2, 3, 4]) {
+    const request = encodeRangeRequest(rangeRequest("a", "", { revision }));
+    const response = await serving.call("KV/Range", request, decodeRangeResponse);
+    assert.ok(!isEtcdError(response));
+    found.push(response.kvs.map(({ modRevision }) => modRevision));
+  }
+  assert.deepEqual(found, [[], [2], [2], [4]]);
+});
