@@ -202,7 +202,8 @@ export class Host {
 
   async #world(run: Run, config: Config, metrics: MetricsRegistry): Promise<NodeWorld> {
     const { sandbox, logger } = run;
-    const real = nodeWorld(config, logger, metrics, await signedTokens(config, logger));
+    const tokens = await signedTokens(config, logger, sandbox.clock.wall);
+    const real = nodeWorld(config, logger, metrics, tokens && sandbox.signedTokens(tokens));
     const disk = this.plan.isPrivate
       ? { ...real.disk, lock: async () => ({ unlock: async () => {} }) }
       : real.disk;

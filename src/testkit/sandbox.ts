@@ -2,7 +2,7 @@
 // ends, none of the member's callbacks run and nothing more is written, as after kill -9.
 import { nodeClock } from "../node/clock.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { Passwords } from "../ports/credentials.ts";
+import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Disk, DiskFile } from "../ports/disk.ts";
 import type { Timeline } from "./timeline.ts";
 
@@ -68,12 +68,19 @@ export class Sandbox {
   /** Wraps `passwords` so that simulated time waits for hashing to complete. */
   passwords(passwords: Passwords): Passwords {
     // The cancellation is left out, because simulated time would wait forever for a withdrawn hash.
-    const wait = <T>(begin: (done: (result: T) => void) => void, done: (result: T) => void): void =>
-      void this.#run(() => new Promise<T>(begin)).then(done);
     return {
-      hash: (password, cost, done) => wait((ended) => passwords.hash(password, cost, ended), done),
+      hash: (password, cost, done) => this.#wait((ended) => passwords.hash(password, cost, ended), done),
       matches: (password, hash, host, done) =>
-        wait((ended) => passwords.matches(password, hash, host, ended), done),
+        this.#wait((ended) => passwords.matches(password, hash, host, ended), done),
+    };
+  }
+
+  /** Wraps `tokens` so that simulated time waits for signatures, which are computed on other threads. */
+  signedTokens(tokens: SignedTokens): SignedTokens {
+    return {
+      known: (token) => tokens.known(token),
+      verify: (token, done) => this.#wait((ended) => tokens.verify(token, ended), done),
+      sign: (user, revision, done) => this.#wait((ended) => tokens.sign(user, revision, ended), done),
     };
   }
 
@@ -109,6 +116,10 @@ export class Sandbox {
   #own(release: () => Promise<void>): () => Promise<void> {
     this.#releases.add(release);
     return () => this.#run(async () => (this.#releases.delete(release) ? release() : undefined));
+  }
+
+  #wait<T>(begin: (done: (result: T) => void) => void, done: (result: T) => void): void {
+    void this.#run(() => new Promise<T>(begin)).then(done);
   }
 
   /** Never settles after the sandbox has ended, so that the waiting code does not continue. */

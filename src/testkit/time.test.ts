@@ -1,6 +1,7 @@
 // Goal: advancing time expires what is due and nothing else. Method: whole clusters, through the public API.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { enableAuthentication, jwtFlag, ROOT } from "./testing/authentication.ts";
 import { started } from "./testing/started.ts";
 
 const HOUR = 3_600_000;
@@ -67,4 +68,15 @@ test("periodic compaction follows simulated time", async (t) => {
   await client.put("a", "2");
   await cairn.advance(3 * HOUR);
   await assert.rejects(client.get("a", { revision }), /compacted/);
+});
+
+test("a JSON web token expires in simulated time, and the next one is valid", async (t) => {
+  const { cairn, client } = await started(t, { flags: [jwtFlag(60)] });
+  await enableAuthentication(client);
+  const refusals: string[] = [];
+  const root = cairn.client({ ...ROOT, onFailedAttempt: ({ error }) => refusals.push(error.message) });
+  await root.put("a", "1");
+  await cairn.advance(61_000);
+  await Promise.all([root.put("a", "2"), cairn.simulate(100)]);
+  assert.deepEqual(refusals, ["etcdserver: invalid auth token"]);
 });

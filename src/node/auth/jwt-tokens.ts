@@ -18,25 +18,32 @@ type Jose = typeof import("jose");
 
 /**
  * `options` are the parts of --auth-token after `jwt`. Rejects with etcd's message if the options or keys are invalid.
+ * `wall` must be the member's wall clock, because the member compares a token's expiry with that clock.
  */
-export async function jwtTokens(options: readonly string[], logger: Logger): Promise<SignedTokens> {
+export async function jwtTokens(
+  options: readonly string[],
+  logger: Logger,
+  wall = (): number => Date.now(),
+): Promise<SignedTokens> {
   const keys = new JwtKeyFiles(options, logger);
-  return new JwtTokens(await import("jose"), keys, logger);
+  return new JwtTokens(await import("jose"), keys, logger, wall);
 }
 
 class JwtTokens implements SignedTokens {
   readonly #jose: Jose;
   readonly #files: JwtKeyFiles;
   readonly #logger: Logger;
+  readonly #wall: () => number;
   readonly #known = new Map<string, Caller>();
   /** The calls that arrive with a token while it is being verified share that work. */
   readonly #verifying = new Map<string, Promise<Caller>>();
   #refreshed = 0;
 
-  constructor(jose: Jose, files: JwtKeyFiles, logger: Logger) {
+  constructor(jose: Jose, files: JwtKeyFiles, logger: Logger, wall: () => number) {
     this.#jose = jose;
     this.#files = files;
     this.#logger = logger;
+    this.#wall = wall;
   }
 
   known(token: string): Caller | undefined {
@@ -69,14 +76,17 @@ class JwtTokens implements SignedTokens {
     }
     new this.#jose.SignJWT({ username: user, revision })
       .setProtectedHeader({ alg: method, typ: "JWT" })
-      .setExpirationTime(Math.floor((Date.now() + ttlMillis) / 1000))
+      .setExpirationTime(Math.floor((this.#wall() + ttlMillis) / 1000))
       .sign(keys.sign)
       .then(done, (error: unknown) => done(etcdError(Code.Unknown, errorText(error))));
   }
 
   async #verify(token: string, key: KeyObject | Uint8Array): Promise<Caller> {
     // Accept only the configured signing method, so that a token cannot select its own verification algorithm.
-    const { payload } = await this.#jose.jwtVerify(token, key, { algorithms: [this.#files.method] });
+    const { payload } = await this.#jose.jwtVerify(token, key, {
+      algorithms: [this.#files.method],
+      currentDate: new Date(this.#wall()),
+    });
     const { username, revision, exp } = payload;
     if (typeof username !== "string") throw new Error("the claim username is missing");
     if (typeof revision !== "number") throw new Error("the claim revision is missing");

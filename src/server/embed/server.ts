@@ -237,11 +237,12 @@ async function answeringProbes(
 export async function signedTokens(
   { authToken }: Config,
   logger: NodeLogger,
+  wall?: () => number,
 ): Promise<SignedTokens | undefined> {
   const [kind, ...options] = authToken.split(",");
   if (kind !== "jwt") return undefined;
   const named = logger.named("node/auth/jwt-tokens.ts");
-  return jwtTokens(options, named).catch((error: unknown) => cannotStartFor("discovery failed", error));
+  return jwtTokens(options, named, wall).catch((error: unknown) => cannotStartFor("discovery failed", error));
 }
 
 /** Closes the member and the peer network if a socket cannot be opened. */
