@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2";
 import { after, before, beforeEach, test } from "node:test";
+import { Code, errors } from "../../base/errors.ts";
 import { prefixEnd } from "../../base/key-range.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
 import {
@@ -21,6 +22,7 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { type ClientClock, systemClock } from "../clock.ts";
 import { RpcError } from "../errors.ts";
 import type { FailedAttempt } from "../transport/rpc.ts";
 import { ServiceClient } from "./service-client.ts";
@@ -261,23 +263,24 @@ test("a malformed response is an error, not a crash", async () => {
   });
 });
 
-test("an expired token is renewed, and the call is repeated", async () => {
-  const tokens: unknown[] = [];
-  handlers["Authenticate"] = (stream, message, count) => {
-    const { name, password } = decodeAuthenticateRequest(message);
-    assert.deepEqual([name, password], ["root", "pw"]);
-    reply(stream, encodeAuthenticateResponse({ header: undefined, token: `token${count}` }));
-  };
-  handlers["Put"] = (stream, _, count) => {
-    tokens.push(requestTokens.get(stream));
-    if (count === 1) fail(stream, 16, "etcdserver: invalid auth token");
-    else reply(stream, encodePutResponse(createPutResponse()));
-  };
-  const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw" });
-  await client.kv.put("k", "v");
-  client.close();
-  assert.deepEqual(tokens, ["token1", "token2"]);
-});
+for (const { code, message } of [errors.invalidAuthToken, errors.authOldRevision]) {
+  test(`a token that is refused with "${message}" is renewed, and the call is repeated`, async () => {
+    const tokens: unknown[] = [];
+    handlers["Authenticate"] = (stream, request, count) => {
+      const { name, password } = decodeAuthenticateRequest(request);
+      assert.deepEqual([name, password], ["root", "pw"]);
+      reply(stream, encodeAuthenticateResponse({ header: undefined, token: `token${count}` }));
+    };
+    handlers["Put"] = (stream, _, count) => {
+      tokens.push(requestTokens.get(stream));
+      if (count === 1) fail(stream, code, message);
+      else reply(stream, encodePutResponse(createPutResponse()));
+    };
+    const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw" });
+    await client.kv.put("k", "v").finally(() => client.close());
+    assert.deepEqual(tokens, ["token1", "token2"]);
+  });
+}
 
 test("a cluster without authentication is asked for a token only once", async () => {
   handlers["Authenticate"] = (stream) => fail(stream, 9, "etcdserver: authentication is not enabled");
@@ -359,6 +362,54 @@ test("after a lost connection a watch resumes at the first revision it has not r
   });
 });
 
+/** Sends `responses` to a watch and breaks its stream. Returns the revision at which the watch resumes. */
+async function resumedAt(revision: number, responses: readonly Partial<WatchResponse>[]): Promise<number> {
+  let resumed = 0;
+  counts = {};
+  handlers["Watch"] = (stream, message, count) => {
+    const { requestUnion } = decodeWatchRequest(message);
+    if (requestUnion?.case !== "createRequest") return;
+    resumed = requestUnion.value.startRevision;
+    for (const response of count === 1 ? responses : [{ created: true }, put(1000)])
+      watchReply(stream, response);
+    if (count > 1) return;
+    // Unlike a reset, these trailers arrive after the responses.
+    stream.removeAllListeners("wantTrailers");
+    stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": `${Code.Unavailable}` })).end();
+  };
+  await withClient(async (client) => {
+    // Leaving a loop over the watch would send a cancellation, which could reach the handler of the next test.
+    const watcher = client.watch("k", { revision });
+    let events: WatchResponse["events"] = [];
+    while (events.at(-1)?.kv?.modRevision !== 1000) events = (await watcher.next()).value!.events;
+    assert.equal(events.length, 1, "the fragments of a lost stream must be discarded");
+  });
+  return resumed;
+}
+
+const at = (revision: number): Partial<WatchResponse> => ({ header: put(revision).header });
+
+test("a watch that is far behind resumes after its last event, not after the member's revision", async () => {
+  // etcd puts its current revision into every header. Cairn's header ends with the events, and would hide the error.
+  assert.equal(
+    await resumedAt(3, [
+      { created: true, ...at(900) },
+      { ...put(5), ...at(900) },
+    ]),
+    6,
+  );
+});
+
+test("a watch resumes after its creation or its newest progress, and before an incomplete response", async () => {
+  const created = { created: true, ...at(7) };
+  assert.equal(await resumedAt(0, [created]), 8);
+  assert.equal(await resumedAt(3, [created]), 3);
+  assert.equal(await resumedAt(3, [created, at(9)]), 10);
+  assert.equal(await resumedAt(20, [created, at(9)]), 20, "the progress of a lagging member");
+  assert.equal(await resumedAt(3, [created, { ...at(7), watchId: -1n }]), 3, "the progress of older watches");
+  assert.equal(await resumedAt(3, [created, { ...put(5), fragment: true }]), 3);
+});
+
 test("watches share a stream, receive only their events, and are not affected by a rejected watch", async () => {
   handlers["Watch"] = (stream, message, count) => {
     if (decodeWatchRequest(message).requestUnion?.case !== "createRequest") return;
@@ -394,6 +445,41 @@ test("watches share a stream, receive only their events, and are not affected by
     assert.equal(refused.error?.message, "mvcc: watcher range is empty");
     assert.equal((await refused.next()).done, true);
   });
+});
+
+/** Refuses the first `refusals` requests for a watch. Returns its first response, and the tokens of the requests. */
+async function watchRefused(refusals: number, cancelReason: string) {
+  const tokens = new Set<unknown>();
+  counts = {};
+  handlers["Authenticate"] = (stream, _, count) =>
+    reply(stream, encodeAuthenticateResponse({ header: undefined, token: `token${count}` }));
+  handlers["Watch"] = (stream, _, count) => {
+    tokens.add(requestTokens.get(stream));
+    const refusal = count > refusals ? {} : { canceled: true, watchId: -1n, cancelReason };
+    watchReply(stream, { created: true, ...refusal });
+    watchReply(stream, put(5));
+  };
+  const delays: number[] = [];
+  const skipBackoff: ClientClock["after"] = (millis, callback, isBackground) => {
+    // Longer timers are timeouts, which must not fire.
+    if (millis > 100) return systemClock.after(millis, callback, isBackground);
+    delays.push(millis);
+    const immediate = setImmediate(callback);
+    return { cancel: () => clearImmediate(immediate) };
+  };
+  const clock = { ...systemClock, after: skipBackoff };
+  const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw", clock });
+  const { value } = await client.watch("k").next();
+  client.close();
+  return { isCanceled: value!.canceled, tokens: tokens.size, delays };
+}
+
+test("a watch gets new tokens while they are refused as stale, with a backoff and up to a limit", async () => {
+  for (const { message } of [errors.invalidAuthToken, errors.authOldRevision])
+    assert.deepEqual(await watchRefused(3, message), { isCanceled: false, tokens: 4, delays: [1, 2, 4] });
+  const { isCanceled, tokens } = await watchRefused(1000, errors.invalidAuthToken.message);
+  assert.deepEqual([isCanceled, tokens], [true, 21]);
+  assert.equal((await watchRefused(1, errors.permissionDenied.message)).isCanceled, true);
 });
 
 test("the range end of a prefix is the next prefix, or open", () => {

@@ -41,6 +41,11 @@ const NO_ID = -1n;
 /** Number of unread responses of one watch at which the whole stream is paused. */
 const BUFFER_RESPONSES_MAX = 1024;
 const BACKOFF_MILLIS_MAX = 100;
+/**
+ * A new token can be refused too: a partitioned member does not know it, or a role changes again. With the backoff,
+ * this many logins take more than a second.
+ */
+const RENEWALS_MAX = 20;
 const PATH = "/etcdserverpb.Watch/Watch";
 
 /** Returns the error if the response ends its watch, otherwise undefined. */
@@ -60,8 +65,8 @@ export class Watcher implements AsyncIterable<WatchResponse> {
   id = NO_ID;
   error: RpcError | undefined;
   ended = false;
-  /** True if the stream was reopened with a new token for this watch. */
-  renewed = false;
+  /** How often the stream was reopened with a new token since the server last confirmed this watch. */
+  renewals = 0;
   fragments: WatchResponse | undefined;
   readonly isResumedByOwner: boolean;
   readonly #namespace: Namespace | undefined;
@@ -235,7 +240,7 @@ class WatchStream {
       this.#lost(error);
       return;
     }
-    this.#backoff = 1;
+    if (!response.canceled) this.#backoff = 1;
     if (response.created) this.#created(response);
     else if (response.canceled && response.compactRevision === 0) this.#canceled(response);
     else this.#events(response);
@@ -244,12 +249,12 @@ class WatchStream {
   #created(response: WatchResponse): void {
     const watcher = this.#pending.shift();
     if (watcher === undefined) return;
-    if (response.canceled && !watcher.renewed && this.#mayHaveStaleToken(watcher, response.cancelReason)) {
-      watcher.renewed = true;
+    if (response.canceled && watcher.renewals < this.#renewalsMax(watcher, response.cancelReason)) {
+      watcher.renewals++;
       this.#reopen();
       return;
     }
-    watcher.renewed = false;
+    watcher.renewals = 0;
     if (response.watchId === NO_ID || (response.canceled && response.cancelReason !== "")) {
       const error = refusal(response, watcher);
       // A token that the user supplied cannot be renewed.
@@ -269,13 +274,15 @@ class WatchStream {
     void requestProgressRegularly(this.#rpc, this.#call!, this.#progress.signal);
   }
 
-  #mayHaveStaleToken(watcher: Watcher, reason: string): boolean {
-    if (this.#rpc.mayRenewToken({ message: reason })) return true;
+  /** How many new tokens are tried for a watch that was refused for this reason. */
+  #renewalsMax(watcher: Watcher, reason: string): number {
+    // An owner that resumes its watch reports the interruption, and then tries again by itself.
+    if (this.#rpc.mayRenewToken({ message: reason })) return watcher.isResumedByOwner ? 1 : RENEWALS_MAX;
     // etcd 3.4 reports an expired token as a missing permission.
     const isDenied = [errors.permissionDenied, errors.userEmpty].some(({ message }) =>
       reason.endsWith(message),
     );
-    return isDenied && watcher.isResumedByOwner && this.#rpc.options.username !== undefined;
+    return isDenied && watcher.isResumedByOwner && this.#rpc.options.username !== undefined ? 1 : 0;
   }
 
   #canceled(response: WatchResponse): void {
