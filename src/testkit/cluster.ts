@@ -1,5 +1,6 @@
 // The members of one test cluster: starts and stops them, finds their leader, and advances their time.
 import type { Member } from "../member/member.ts";
+import { passwordThread } from "../node/auth/password-thread.ts";
 import { Host, type HostPlan } from "./host.ts";
 import { PeerLinks } from "./peer-links.ts";
 import { checkMillis } from "./plan.ts";
@@ -29,7 +30,8 @@ export class Cluster {
   constructor(plans: readonly HostPlan[], flows: boolean) {
     this.timeline = new Timeline(flows);
     this.links = new PeerLinks(this.timeline);
-    const around = { timeline: this.timeline, links: this.links, methods: this.refusals.methods };
+    const { timeline, links, refusals } = this;
+    const around = { timeline, links, passwords: passwordThread(), methods: refusals.methods };
     this.hosts = plans.map((plan) => new Host(plan, around));
     this.members = this.hosts.map((host) => this.#publicMember(host));
   }

@@ -12,6 +12,7 @@ import { createLogger, type NodeLogger } from "../node/logger/logger.ts";
 import type { MetricsRegistry } from "../node/metrics/registry.ts";
 import { urlTexts } from "../node/net/urls.ts";
 import type { MethodTable } from "../ports/call.ts";
+import type { Passwords } from "../ports/credentials.ts";
 import type { Disk } from "../ports/disk.ts";
 import { ClientEdge } from "../server/embed/client-edge.ts";
 import { memberOptions } from "../server/embed/networked-member.ts";
@@ -51,6 +52,8 @@ export type HostPlan = {
 export type HostEnvironment = {
   readonly timeline: Timeline;
   readonly links: PeerLinks;
+  /** All members share one thread for hashes, because starting it costs more than a test's few logins. */
+  readonly passwords: Passwords;
   readonly methods: (table: MethodTable) => MethodTable;
 };
 type Run = {
@@ -212,7 +215,7 @@ export class Host {
       clock: sandbox.clock,
       digest: nodeDigest(),
       disk: sandbox.disk(this.plan.disk ?? disk, this.flushes.wait),
-      passwords: sandbox.passwords(real.passwords),
+      passwords: sandbox.passwords(this.#around.passwords),
       connect: this.#around.links.connector(urlTexts(config.advertisePeerUrls), sandbox.clock),
       logLimits: TEST_LOG_LIMITS,
       onFatal: (error) => this.#failed(run, error),
