@@ -246,7 +246,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/client/watcher.ts",
     from: "this.#start = this.#history.revision + 1;",
     to: "this.#start = this.#history.revision;",
-    test: "src/client/faults.slow.test.ts",
+    test: "src/client/chaos.test.ts",
     words: "all guarantees hold",
   },
   {

@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { moduleUrl } from "../node/process/module-url.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { forEachSeed } from "../sim/testing/seeds.ts";
 import { startCairn } from "../testkit/index.ts";
 import { Client, CompactedError, LostError } from "./index.ts";
 import { shown, shownEvent, take } from "./testing/behaviours.ts";
@@ -97,8 +97,8 @@ test("no socket and no timer is left after close", async (context) => {
   assert.equal(stdout, "true []\n");
 });
 
-test("all guarantees hold through four simulated minutes of restarts, partitions and compactions", async () => {
-  const random = new SeededRandom(1);
-  const counts = await runChaos(4, (bound) => random.below(bound));
-  assert.ok(counts.events > 100 && counts.resumed > 0 && counts.holders > 5, JSON.stringify(counts));
+test("all guarantees hold through faults that outlast the client's timeouts", async () => {
+  await forEachSeed({ short: 3, long: 15 }, async (_, seed) => {
+    await runChaos(seed, { lingerMillisMax: 25_000 });
+  });
 });

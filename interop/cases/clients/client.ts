@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../../src/client/testing/behaviours.ts";
 import { runChaos } from "../../../src/client/testing/chaos.ts";
-import { SeededRandom } from "../../../src/sim/random.ts";
 import {
   type Case,
   check,
@@ -65,13 +64,8 @@ async function behaves(command: ServerCommand): Promise<void> {
 
 async function simulatedHour({ seed }: Settings): Promise<void> {
   console.log(`        --seed ${seed}`);
-  const random = new SeededRandom(seed);
-  const counts = await runChaos(60, (bound) => random.below(bound));
+  const counts = await runChaos(seed, { lingerMillisMax: 25_000, minutes: 60 });
   console.log(`        ${JSON.stringify(counts)}`);
-  check(
-    Object.values(counts).every((count) => count > 0),
-    "each kind of incident has happened",
-  );
 }
 
 export const suite: Suite = { schedule: "weekly/api", covers: ["src/client/", "src/testkit/"] };

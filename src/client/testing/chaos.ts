@@ -1,12 +1,24 @@
-// A chaos test in simulated time: members restart, links break and history is compacted, while clients write, watch and
-// compete for a lock. Every write increments one of a few keys, so the versions show each missed or doubled event.
+// A chaos test of the client in simulated time: drawn faults strike a cluster, while clients write, watch and compete
+// for a lock. A run must never pass unless each of its faults has had its effect (docs/test-suite.md).
 import assert from "node:assert/strict";
-import { startCairn } from "../../testkit/index.ts";
-import { sleep } from "../clock.ts";
-import { type Client, CompactedError, LostError, op, RpcError } from "../index.ts";
-import { shown } from "./behaviours.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import type { Cairn } from "../../testkit/index.ts";
+import { ChaosCluster, TOKEN_KINDS } from "./chaos-cluster.ts";
+import { FAULTS, type Fault, type Scene, strike, TOKEN_FAULTS } from "./chaos-faults.ts";
+import { Traffic } from "./chaos-traffic.ts";
 
-type Cairn = Awaited<ReturnType<typeof startCairn>>;
+export type ChaosPlan = {
+  /** The longest time for which a fault lasts after it has struck. */
+  readonly lingerMillisMax: number;
+  /** If true, a round has only every second of the faults that need no token. The next seed has the others. */
+  readonly isHalved?: boolean;
+  /** Rounds of faults are added until this simulated time has passed. There is at least one. */
+  readonly minutes?: number;
+};
+
+/** A fault that has missed its effect is repeated without other faults, and then rarely misses again. */
+const ATTEMPTS_MAX = 10;
+const STRIKES_MAX = 3;
 
 /** Advances the simulated clock until the work is done. */
 export async function finish<T>(cairn: Cairn, work: Promise<T>): Promise<T> {
@@ -22,151 +34,56 @@ export async function finish<T>(cairn: Cairn, work: Promise<T>): Promise<T> {
   return work;
 }
 
-class Chaos {
-  readonly counts = { faults: 0, events: 0, resumed: 0, compacted: 0, holders: 0, locksLost: 0 };
-  readonly #cairn: Cairn;
-  readonly #random: (bound: number) => number;
-  readonly #clients: Client[];
-  /** The last version of each counter that the watch has seen. */
-  readonly #versions = new Map<string, number>();
-  #isOver = false;
-  #holder: { readonly fencingToken: number; readonly signal: AbortSignal } | undefined;
-
-  constructor(cairn: Cairn, random: (bound: number) => number) {
-    this.#cairn = cairn;
-    this.#random = random;
-    this.#clients = Array.from({ length: 4 }, () => cairn.client());
-  }
-
-  async run(minutes: number): Promise<void> {
-    const cairn = this.#cairn;
-    const [reader, writer, ...rivals] = this.#clients as [Client, Client, Client, Client];
-    const informer = await reader.informer("data/");
-    const watching = this.#watch(reader);
-    const loops = [
-      this.#repeat(() => this.#write(writer)),
-      ...rivals.map((each) => this.#repeat(() => this.#hold(each))),
-    ];
-    const end = cairn.clock.now() + minutes * 60_000;
-    const failed = Promise.all([watching, ...loops]);
-    while (cairn.clock.now() < end) await Promise.race([failed, this.#fault(writer)]);
-    this.#isOver = true;
-    await finish(cairn, Promise.all(loops));
-    await cairn.simulate(30_000);
-    await finish(cairn, writer.put("data/counter/last", ""));
-    await finish(cairn, Promise.all([watching, informer.sync()]));
-    assert.deepEqual(shown(informer.list()), shown(await writer.list("data/")), "the informer");
-    const counters = await writer.list("data/counter/");
-    assert.deepEqual(
-      this.#versions,
-      new Map(counters.map(({ key, version }) => [key, version])),
-      "the watch",
-    );
-  }
-
-  #pause(millisMax: number): Promise<void> {
-    return sleep(1 + this.#random(millisMax), undefined, this.#cairn.clock);
-  }
-
-  async #repeat(step: () => Promise<unknown>): Promise<void> {
-    while (!this.#isOver) {
-      await step().catch(passing);
-      await this.#pause(1000);
-    }
-  }
-
-  #write(client: Client): Promise<unknown> {
-    const key = `data/other/${this.#random(20)}`;
-    const other = this.#random(2) === 0 ? op.delete(key) : op.put(key, `${this.#random(1e6)}`);
-    return client.txn({ success: [op.put(`data/counter/${this.#random(5)}`, ""), other] });
-  }
-
-  async #hold(client: Client): Promise<void> {
-    const lock = await client.lock("lock", { ttlSeconds: 10 });
-    assert.ok(this.#holder?.signal.aborted ?? true, "the last holder still believes in its lock");
-    assert.ok(lock.fencingToken > (this.#holder?.fencingToken ?? 0), "the fencing token must rise");
-    this.#holder = lock;
-    this.counts.holders++;
-    await this.#pause(20_000);
-    const isReplaced = this.#holder !== lock;
-    const write = await client
-      .txn({ compare: [lock.isOwner], success: [op.put("fenced", "")] })
-      .catch(passing);
-    assert.ok(!(isReplaced && write?.succeeded), "a former holder could write");
-    if (lock.signal.aborted) this.counts.locksLost++;
-    await lock.release();
-  }
-
-  /** Lists and watches as an application would, until the last key arrives. */
-  async #watch(client: Client): Promise<void> {
-    while (!this.#versions.has("data/counter/last")) {
-      const listing = await client.list("data/counter/").catch(passing);
-      if (listing === undefined) continue;
-      for (const { key, version } of listing) this.#versions.set(key, version);
-      let { revision } = listing;
-      const options = { prefix: true, timeoutMillis: 0, onInterrupted: () => this.counts.resumed++ };
-      try {
-        for await (const event of client.watch("data/counter/", { ...options, revision: revision + 1 })) {
-          assert.ok(event.revision > revision, "events must come in order");
-          assert.equal(
-            event.entry?.version,
-            (this.#versions.get(event.key) ?? 0) + 1,
-            "a missed or doubled event",
-          );
-          revision = event.revision;
-          this.#versions.set(event.key, event.entry!.version);
-          this.counts.events++;
-          if (event.key.endsWith("last")) return;
-        }
-        assert.fail("the watch ended");
-      } catch (error) {
-        if (!(error instanceof CompactedError)) throw error;
-        assert.ok(error.compactRevision > revision, "only events that it has not seen may end a watch");
-        this.counts.compacted++;
+/** Throws if a guarantee is broken. Returns how many faults were injected, and how many revisions were compared. */
+export async function runChaos(
+  seed: number,
+  plan: ChaosPlan,
+): Promise<{ faults: number; revisions: number }> {
+  const random = new SeededRandom(seed);
+  // The kinds alternate, so that a few consecutive seeds cover them.
+  const world = new ChaosCluster(TOKEN_KINDS[seed % TOKEN_KINDS.length]!);
+  const injected: string[] = [];
+  try {
+    await world.start();
+    const traffic = new Traffic(world, random.fork());
+    await traffic.start();
+    await traffic.recover();
+    do {
+      const left = Object.entries(FAULTS).filter((_, at) => plan.isHalved !== true || (at + seed) % 2 === 0);
+      if (world.tokens !== "none") left.push(...Object.entries(TOKEN_FAULTS));
+      while (left.length > 0) {
+        const [name, fault] = left.splice(random.below(left.length), 1)[0]!;
+        injected.push(name);
+        await inject(fault, { world, traffic, random: random.fork() }, plan);
       }
-    }
+    } while (world.clock.now() < (plan.minutes ?? 0) * 60_000);
+    return { faults: injected.length, revisions: await traffic.check() };
+  } catch (cause) {
+    throw new Error(`with the tokens "${world.tokens}", after the faults ${injected.join(", ")}`, { cause });
+  } finally {
+    await world.close();
   }
+}
 
-  /** Cycles through the kinds of faults, so that even a short run has all of them. */
-  async #fault(writer: Client): Promise<void> {
-    const cairn = this.#cairn;
-    const { faults, members } = cairn;
-    const pass = (): Promise<void> => cairn.simulate(1000 + this.#random(25_000));
-    const member = this.#random(2) === 0 ? await finish(cairn, cairn.leader()) : members[this.#random(3)]!;
-    const down = async (some: typeof members, how: "kill" | "stop"): Promise<void> => {
-      await finish(cairn, Promise.all(some.map((each) => each[how]())));
-      await pass();
-      await finish(cairn, Promise.all(some.map((each) => each.start())));
+async function inject(
+  fault: Fault,
+  parts: Omit<Scene, "linger">,
+  { lingerMillisMax }: ChaosPlan,
+): Promise<void> {
+  const { world, traffic, random } = parts;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const linger = async (): Promise<void> => {
+      const strikes = attempt === 0 ? random.between(0, STRIKES_MAX) : 0;
+      for (let n = 0; n <= strikes; n++) {
+        if (n > 0) strike(scene);
+        await world.pass(random.between(1, Math.floor(lingerMillisMax / (strikes + 1))));
+      }
     };
-    const kinds = [
-      () => down([member], "kill"),
-      () => faults.partition(member),
-      () => faults.isolate(this.#clients[0]!),
-      () => down([member], "stop"),
-      () => faults.isolate(this.#clients[2 + this.#random(2)]!),
-      () => down(members, "kill"),
-      () => faults.disconnect(),
-    ];
-    await kinds[this.counts.faults++ % kinds.length]!();
-    await pass();
-    if (this.#random(2) === 0) {
-      const compact = async () => writer.kv.compact((await writer.put("compaction", "")).revision);
-      await finish(cairn, compact().catch(passing));
-    }
-    await faults.heal();
-    await cairn.simulate(1 + this.#random(5000));
+    const scene = { ...parts, linger };
+    const hasHadEffect = await fault(scene);
+    world.heal();
+    await traffic.recover();
+    if (hasHadEffect) return;
   }
-}
-
-/** Faults may cause these errors, and no others. */
-function passing(error: unknown): undefined {
-  if (!(error instanceof LostError || (error instanceof RpcError && error.temporary))) throw error;
-}
-
-/** Throws if a guarantee is broken. Returns a count for each kind of event. */
-export async function runChaos(minutes: number, random: (bound: number) => number): Promise<Chaos["counts"]> {
-  const cairn = await startCairn({ members: 3, time: "manual" });
-  const chaos = new Chaos(cairn, random);
-  await chaos.run(minutes).finally(() => cairn.close());
-  return chaos.counts;
+  assert.fail(`the last fault has had no effect in ${ATTEMPTS_MAX} attempts`);
 }
