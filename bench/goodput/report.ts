@@ -87,7 +87,7 @@ export function missesOf({ workload, cairn, etcd }: Row, cells: readonly Cell[])
   return misses.map((miss) => `${workload.name}, ${miss}`);
 }
 
-const [PANEL_WIDTH, PANEL_HEIGHT, SHARE_MAX] = [340, 220, 1.25];
+const [PANEL_WIDTH, PANEL_HEIGHT, SHARE_MAX] = [340, 220, 1.6];
 const DASHES: readonly string[] = ["2 3", "none", "8 4"];
 
 export function drawGoodput(rows: readonly Row[], cells: readonly Cell[]): string {
@@ -128,7 +128,7 @@ export function drawGoodput(rows: readonly Row[], cells: readonly Cell[]): strin
   );
   return picture(
     "Calls answered in time against offered load (higher is better)",
-    "Both as a share of each server's own capacity, for three deadlines. Three members with a CPU quota, mutual TLS",
+    "Both as a share of what each server answers to waiting workers, for three deadlines",
     110 + PANEL_HEIGHT * Math.ceil(rows.length / 2),
     [...legend, ...panels],
   );
