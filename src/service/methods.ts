@@ -98,13 +98,12 @@ export function methodTable(
   const settle = settling(replica, explain);
   const overload = new Overload({
     clock,
-    progress: (writes) => {
-      // Serializable reads go on without a quorum. The other calls must fail with an error that clients retry elsewhere.
-      if (replica.engine.leader === 0n) return undefined;
-      // A transaction counts as a write, but may only read.
-      if (writes && replica.proposals.size > 0) return replica.engine.appliedIndex;
-      return replica.applyContext.counts.ranges + replica.pacedWork.turns;
-    },
+    // A transaction counts as a write, but may only read.
+    progress: (writes) =>
+      writes && replica.proposals.size > 0
+        ? replica.engine.appliedIndex
+        : replica.applyContext.counts.ranges + replica.pacedWork.turns,
+    term: () => (replica.engine.leader === 0n ? 0 : replica.engine.term),
     onLimit: memory.onLimit,
   });
   add(table, handlers, {

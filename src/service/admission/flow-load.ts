@@ -31,6 +31,7 @@ export class FlowLoad {
   #uncounted: number;
   #periodBegan: number;
   #progress = -1;
+  #term = 0;
   #arrivedAt = 0;
   #arrivals = 0;
   #arrivalRate = 0;
@@ -74,10 +75,12 @@ export class FlowLoad {
     return this.open === 0 && now - this.#arrivedAt > this.#steadyMillisMax;
   }
 
-  /** `progress` changes while the member serves calls of this kind, and is undefined in a known outage. */
-  arrived(now: number, progress: number | undefined): void {
+  /** `progress` changes while the member serves calls of this kind. `term` is that of its leader, or 0 without one. */
+  arrived(now: number, progress: number, term: number): void {
     const millis = now - this.#periodBegan;
-    if (progress === undefined) {
+    // The calls that were lost with a leader stay open, but no new call waits behind them.
+    if (term === 0 || term !== this.#term) {
+      this.#term = term;
       this.#excess = 0;
       this.#forgetGrowth();
     } else if (

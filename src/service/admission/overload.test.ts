@@ -35,7 +35,7 @@ class Server {
   readonly clock = new ManualClock();
   readonly shed = new Set<string>();
   isDown = false;
-  hasLeader = true;
+  term = 1;
   /** The time from the end of a call's work to its response, as on a slow disk. */
   delayMillis = 0;
   readonly #queue = new Fifo<Call>();
@@ -48,7 +48,8 @@ class Server {
     const { clock } = this;
     const overload = new Overload({
       clock,
-      progress: () => (this.hasLeader ? this.#progress : undefined),
+      progress: () => this.#progress,
+      term: () => this.term,
       onLimit: (_limit, _address, whose) => this.shed.add(whose!.flow),
     });
     const pipeline = pipelineOf({ overload }, { clock });
@@ -84,6 +85,12 @@ class Server {
     if (isRead) this.#methods[1]!.handle(call, encodeRangeRequest(rangeRequest(name)));
     else this.#methods[0]!.handle(call, encodePutRequest(putRequest(name, "v")));
     return call;
+  }
+
+  /** The queued calls are never answered, as if they had been forwarded to the old leader. */
+  replaceLeader(): void {
+    while (this.#queue.length > 0) this.#queue.shift();
+    this.term++;
   }
 
   /** Like the real queues, it skips the calls that have ended, and rejects those that are late. */
@@ -306,11 +313,25 @@ test("the rejections of a flood end with the leader, and begin again under the n
   server.offer(6, load);
   assert.equal(server.shed.size, 1);
   server.shed.clear();
-  [server.isDown, server.hasLeader] = [true, false];
+  [server.isDown, server.term] = [true, 0];
   server.offer(3, load);
   assert.equal(server.shed.size, 0);
-  [server.isDown, server.hasLeader] = [false, true];
+  [server.isDown, server.term] = [false, 2];
   assert.ok(goodput(server, 12, load).share > 0.9);
+});
+
+test("the calls that were lost with a leader get no call rejected under the next one", () => {
+  const server = new Server();
+  const loads = [300, 5000].map((timeoutMillis) => ({ load: 0.4, timeoutMillis }));
+  // Only a member with slow calls counts them.
+  server.delayMillis = 120;
+  server.offer(2, ...loads);
+  server.isDown = true;
+  server.offer(1.2, ...loads);
+  server.replaceLeader();
+  server.isDown = false;
+  server.offer(6, ...loads);
+  assert.equal(server.shed.size, 0);
 });
 
 test("a member that keeps up counts no call", () => {

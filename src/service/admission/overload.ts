@@ -18,8 +18,10 @@ const UNSERVED: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceede
 
 export type OverloadOptions = {
   readonly clock: Pick<Clock, "now">;
-  /** A number that changes while the member serves writes, or reads. In an outage it stands still, or is undefined. */
-  readonly progress: (writes: boolean) => number | undefined;
+  /** A number that changes while the member serves writes, or reads. */
+  readonly progress: (writes: boolean) => number;
+  /** The leader's term, or 0 without a leader. Calls must then fail with an error that clients retry on another member. */
+  readonly term: () => number;
   readonly onLimit: OnLimit;
 };
 
@@ -88,7 +90,7 @@ export class Overload implements Stage {
     // A client without a deadline, or with a distant one, may wait for the request timeout, which is half of this.
     const timeoutMillis = Math.min(call.deadline - started, 2 * request.rpc.timeoutMillis);
     const isCause = !isLease && SHORT_FACTOR * load.open >= this.#openMax;
-    load.arrived(arrived, this.#options.progress(writes));
+    load.arrived(arrived, this.#options.progress(writes), this.#options.term());
     if (SHORT_FACTOR * open >= openMax && !load.admits(arrived, arrived - started, timeoutMillis, isCause)) {
       this.#countsUntil = arrived + COUNTED_MILLIS;
       for (let left = 1 + (writes && !isLease ? this.#rejectUnread(request) : 0); left > 0; left--)
