@@ -207,3 +207,15 @@ test("the chains do not depend on the wording of any finding", () => {
   ])
     assert.deepEqual(shape(observation, allFindings().map(mute)), shape(observation, allFindings()));
 });
+
+test("a modest load is a flood if many of its writes wait, but not if they were lost with a leader", () => {
+  const isBlamed = (success: boolean): boolean => {
+    const observation = withMetrics(withDown(well("etcd"), "c"), "a", {
+      etcd_server_proposals_applied_total: [0, 2500],
+      [`etcd_server_request_duration_seconds_sum{success="${success}",type="Put"}`]: [0, 2100],
+      [`etcd_server_request_duration_seconds_count{success="${success}",type="Put"}`]: [0, 300],
+    });
+    return judged(observation).problems.some(({ finding }) => finding.id === "writes.flood");
+  };
+  assert.deepEqual([isBlamed(true), isBlamed(false)], [true, false]);
+});

@@ -215,7 +215,8 @@ function flood(observation: Observation, member: MemberView): Judgement {
   const bytes = rate(member.metrics, WRITTEN);
   if (bytes === undefined) return `no ${WRITTEN} of ${nameOf(member)}`;
   const writes = rate(member.metrics, "etcd_server_proposals_applied_total") ?? 0;
-  const { count, seconds } = clientWrites(member);
+  // Writes that were lost with a leader wait for seconds, however few they are.
+  const { count, seconds } = clientWrites(member, { success: "true" });
   const isLarge = bytes > LARGE_VALUE_BYTES * Math.max(1, writes);
   const isSaturated = count * seconds > CONCURRENT_WRITES * member.metrics!.seconds;
   // Writes that are mostly lease grants, puts and revocations are left to the finding about leases, which has better

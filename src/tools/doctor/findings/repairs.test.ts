@@ -20,8 +20,8 @@ const writing = (name: string): Observation => ({
 const failing = (error: string): Observation => withMember(withDown(WELL, "b"), "b", { error });
 const puts = (count: number, seconds: number): Record<string, [number, number]> => ({
   etcd_disk_wal_write_bytes_total: [0, 6e7],
-  'etcd_server_request_duration_seconds_count{type="Put"}': [0, count],
-  'etcd_server_request_duration_seconds_sum{type="Put"}': [0, seconds],
+  'etcd_server_request_duration_seconds_count{success="true",type="Put"}': [0, count],
+  'etcd_server_request_duration_seconds_sum{success="true",type="Put"}': [0, seconds],
 });
 const POD = { kind: "static-pod" } as const;
 const K3S = { own: { start: "", stop: "", restart: "systemctl restart k3s" } };

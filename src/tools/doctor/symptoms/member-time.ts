@@ -4,7 +4,7 @@
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
 import { durabilityOf } from "../facts/journal-facts.ts";
 import type { Metric } from "../facts/metric-catalog.ts";
-import { gauge, increase, meanOf, quantile } from "../facts/metrics-view.ts";
+import { gauge, increase, type Labels, meanOf, quantile } from "../facts/metrics-view.ts";
 import { lossTo } from "../facts/network-facts.ts";
 import { networkTime } from "../facts/network-time.ts";
 import { nodeOf } from "../facts/node-facts.ts";
@@ -17,6 +17,7 @@ const JOURNAL_COMMIT = "cairn_journal_append_duration_seconds";
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
 const APPLY = "etcd_server_apply_duration_seconds";
 const REQUESTS = "etcd_server_request_duration_seconds";
+const WRITES = ["Put", "Txn", "DeleteRange"];
 /** A disk is slow by itself if even its fastest fsyncs take longer than this. */
 const FSYNC_SECONDS_MAX = 0.01;
 /**
@@ -42,9 +43,12 @@ export function cpuWaitSeconds(observation: Observation, member: MemberView): nu
 }
 
 /** The writes of the member's clients between the readings. etcd times them from version 3.7 on. */
-export function clientWrites({ metrics }: MemberView): { readonly count: number; readonly seconds: number } {
+export function clientWrites(
+  { metrics }: MemberView,
+  only: Labels = {},
+): { readonly count: number; readonly seconds: number } {
   const total = (name: `${typeof REQUESTS}_${"sum" | "count"}`): number =>
-    ["Put", "Txn", "DeleteRange"].reduce((sum, type) => sum + (increase(metrics, name, { type }) ?? 0), 0);
+    WRITES.reduce((sum, type) => sum + (increase(metrics, name, { ...only, type }) ?? 0), 0);
   const count = total(`${REQUESTS}_count`);
   return { count, seconds: count === 0 ? 0 : total(`${REQUESTS}_sum`) / count };
 }
