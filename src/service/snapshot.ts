@@ -106,10 +106,16 @@ export class Snapshots {
       this.#hasCopy = false;
       unpin();
     };
-    const state = await this.#permittedCopy(call, lastIndex).catch((error: unknown) => {
-      if (!call.done) call.fail(replica.stopped ? errors.stopped : copyError(error));
-      return undefined;
-    });
+    let state: StoppedState | undefined;
+    try {
+      state = await this.#permittedCopy(call, lastIndex);
+    } catch (error) {
+      release();
+      if (call.done) return;
+      const refusal = refusalOfCopy(replica, error, () => call.done || this.send(call));
+      if (refusal !== undefined) call.fail(refusal);
+      return;
+    }
     if (state === undefined || call.done) {
       release();
       if (!call.done) this.send(call);
@@ -150,7 +156,15 @@ export class Snapshots {
   }
 }
 
-function copyError(error: unknown): EtcdError {
+/**
+ * Like every read, a copy that meets damage waits for the repair, because the other members may be back in a moment.
+ * Returns undefined if `retry` will be called.
+ */
+function refusalOfCopy(replica: Replica, error: unknown, retry: () => void): EtcdError | undefined {
+  if (replica.stopped) return errors.stopped;
+  const refusal =
+    error instanceof CorruptionError ? replica.ownDamage.retryLater(error, retry) : errors.corrupt;
+  if (refusal !== errors.corrupt) return refusal;
   const cause = error instanceof Error ? error.message : String(error);
   return etcdError(
     Code.DataLoss,
@@ -231,10 +245,10 @@ class SnapshotStream {
   }
 
   #awaitValue(error: unknown): void {
-    // A repair moves values only in the member's own index.
+    // A repair moves values only in the member's own index, so the copy's next attempt ends with an error that clients retry.
     const refusal =
       this.#copy !== undefined && error instanceof CorruptionError
-        ? copyError(error)
+        ? refusalOfCopy(this.#replica, error, this.#next)
         : retryLater(this.#replica.ownDamage, error, this.#next, this.#call);
     this.#waiting = true;
     if (!(error instanceof ColdDataError)) {

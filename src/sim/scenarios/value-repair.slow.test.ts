@@ -2,8 +2,8 @@
 // with the same history, of which one is damaged, must give the same response. Then the cases around a repair.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { utf8ToBytes } from "../../base/bytes.ts";
-import { errors } from "../../base/errors.ts";
+import { EMPTY, utf8ToBytes } from "../../base/bytes.ts";
+import { Code, errors } from "../../base/errors.ts";
 import { REPAIRS_PER_DAY_MAX } from "../../member/damage/repair/repair-history.ts";
 import { salvageMember } from "../../member/damage/salvage/newest-state.ts";
 import { nodeDigest } from "../../node/digest.ts";
@@ -11,12 +11,16 @@ import type { LogFile } from "../../storage/log/files/log-file.ts";
 import { encodeManifest, MANIFEST_NAME, readManifestFile } from "../../storage/log/files/manifest.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import {
+  CompareResult,
+  CompareTarget,
   createWatchCreateRequest,
   decodeWatchResponse,
+  encodeTxnRequest,
   encodeWatchRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { compare, op, putRequest } from "../client.ts";
 import { DATA_DIRECTORY, type Machine } from "../machine.ts";
-import type { Cluster } from "../testing/cluster.ts";
+import { type Cluster, others } from "../testing/cluster.ts";
 import { flip, flipper, repaired } from "../testing/damaged-values.ts";
 import { evict, filled, READS, range, responseOf, valueOfKey } from "../testing/reads.ts";
 import { rebuilt } from "../testing/rebuilds.ts";
@@ -84,6 +88,48 @@ test("a value with the same damage on all members is lost, and nothing else is",
   await cluster.put(leader, "k2", "new");
   assert.equal(await cluster.get(leader, "k2"), "new");
 });
+
+/** Asks a follower without a quorum for a snapshot. It has a damaged value, and a transaction that it cannot apply. */
+async function snapshotWithoutQuorum(comparedKey: string) {
+  // Of three members, a follower and the leader are a quorum, so the follower would apply the entry at once.
+  const { cluster, leader, follower } = await filled(5);
+  const { log, engine } = follower.member.replica;
+  const before = log.raft.lastIndex();
+  const unchanged = { case: "value", value: utf8ToBytes(valueOfKey(comparedKey)) } as const;
+  const request = encodeTxnRequest({
+    compare: [compare(comparedKey, CompareTarget.VALUE, CompareResult.EQUAL, unchanged)],
+    success: [op.put(putRequest("last", ""))],
+    failure: [],
+  });
+  const txn = leader.call("/etcdserverpb.KV/Txn", request, () => {})!;
+  await cluster.until("the follower has the entry", () => log.raft.lastIndex() > before);
+  cluster.network.partition([[follower.id], others(cluster, follower).map(({ id }) => id)]);
+  await cluster.until("the loss of the quorum", () => txn.done && engine.leader === 0n);
+  assert.equal(engine.appliedIndex, before);
+  flip(follower, "k2");
+  const call = follower.call("/etcdserverpb.Maintenance/Snapshot", EMPTY, () => {})!;
+  await cluster.until("the damage", () => follower.member.repairer.damagedFiles > 0);
+  return { cluster, call };
+}
+
+for (const [when, comparedKey] of [
+  ["applies its last entry", "k2"],
+  ["sends the file", "none"],
+] as const) {
+  test(`a member without a quorum waits for a repair while it ${when} for a snapshot`, async () => {
+    const { cluster, call } = await snapshotWithoutQuorum(comparedKey);
+    cluster.network.heal();
+    await cluster.until("the snapshot", () => call.done);
+    assert.equal(call.error, undefined);
+  });
+
+  test(`a member without a quorum names the way on, if no repair comes while it ${when}`, async () => {
+    const { cluster, call } = await snapshotWithoutQuorum(comparedKey);
+    await cluster.until("the snapshot", () => call.done, 60_000);
+    assert.equal(call.error?.code, Code.DataLoss);
+    assert.match(call.error.message, /has no quorum.*is corrupt at offset.*cairn inspect/);
+  });
+}
 
 /** Moves the values of the first segment to a run, and returns that run. */
 async function runOf(cluster: Cluster, machine: Machine): Promise<LogFile> {
