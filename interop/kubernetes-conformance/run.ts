@@ -5,8 +5,10 @@ import { errorText } from "../../src/base/error-text.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { currentCommit, RESULTS_DIR } from "../../test/framework/current-commit.ts";
 import { NODES, requireNeeds } from "../../test/framework/needs.ts";
+import type { Nodes } from "../../test/framework/nodes/nodes.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
-import { type Store, withCluster } from "./cluster.ts";
+import { type Store, withOneMember, withThreeMembers } from "./cluster.ts";
+import { underFaults } from "./faults.ts";
 import { buildWorkloads } from "./images.ts";
 import { listTests, type Outcome, runTests, type Test } from "./shards.ts";
 import { excuseOf, Runs, tableOf } from "./verdicts.ts";
@@ -16,6 +18,8 @@ const USAGE = `npm run campaign -- kubernetes [options]
 Runs Kubernetes' conformance suite on one control-plane node and two workers, and repeats with etcd what does not pass
 with Cairn. It needs root, Debian 12, cgroup v1, Go, micromamba and what ".ci/tools nodes" installs.
 
+  --faults        runs the tests of API machinery and apps on three control-plane nodes. About once a minute, the leader
+                  is killed, frozen or cut off. The members begin as etcd, and move to Cairn during the first minutes
   --match REGEXP  runs only the tests whose title matches, such as sig-apps
   --list          prints the titles
   --jobs N        how many tests run at once; those marked [Serial] run alone, at the end (8)
@@ -27,19 +31,22 @@ is a known failure of the rig and fails on etcd too. Such a test is in neither c
 
 const { values } = readCommandLine(USAGE, {
   options: {
-    match: { type: "string", default: "" },
+    faults: { type: "boolean" },
+    match: { type: "string" },
     list: { type: "boolean" },
     jobs: { type: "string", default: "8" },
     results: { type: "string" },
   },
 });
+const match = values.match ?? (values.faults ? "^.sig-(api-machinery|apps)" : "");
 const jobs = Number(values.jobs);
 if (!Number.isInteger(jobs) || jobs < 1) refuse(USAGE, "--jobs must be a positive number.");
 
 function resultsDirectory(): string {
   if (values.results !== undefined) return resolve(values.results);
   const commit = currentCommit();
-  return join(RESULTS_DIR, commit, commit.endsWith("-dirty") ? `kubernetes-${Date.now()}` : "kubernetes");
+  const name = values.faults ? "kubernetes-faults" : "kubernetes";
+  return join(RESULTS_DIR, commit, commit.endsWith("-dirty") ? `${name}-${Date.now()}` : name);
 }
 
 async function runOn(store: Store, tests: readonly Test[], runs: Runs, directory: string): Promise<void> {
@@ -50,7 +57,11 @@ async function runOn(store: Store, tests: readonly Test[], runs: Runs, directory
       `${++done}/${tests.length} ${outcome.state} on ${store} in ${outcome.seconds} s: ${outcome.title}`,
     );
   };
-  await withCluster(store, (nodes) => runTests(nodes, tests, { jobs, logDir: directory }, ended));
+  const runAll = (nodes: Nodes) => runTests(nodes, tests, { jobs, logDir: directory }, ended);
+  const log = join(directory, `faults-${store}.log`);
+  if (values.faults)
+    await withThreeMembers(store, (nodes) => underFaults(nodes, store, log, () => runAll(nodes)));
+  else await withOneMember(store, runAll);
 }
 
 async function run(tests: readonly Test[]): Promise<void> {
@@ -80,8 +91,8 @@ await runProgram(async () => {
     await requireNeeds(NODES);
     // A build would starve a running cluster.
     await buildWorkloads();
-    const tests = (await listTests()).filter(({ title }) => new RegExp(values.match).test(title));
-    if (tests.length === 0) refuse(USAGE, `No test matches ${values.match}. --list prints the titles.`);
+    const tests = (await listTests()).filter(({ title }) => new RegExp(match).test(title));
+    if (tests.length === 0) refuse(USAGE, `No test matches ${match}. --list prints the titles.`);
     if (values.list) console.log(tests.map(({ title }) => title).join("\n"));
     else await run(tests);
   } catch (error) {

@@ -157,7 +157,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
       "interop/pinned/sample-apiserver/",
     ],
     needs: needs.NODES,
-    steps: [campaign("kubernetes")],
+    steps: [campaign("kubernetes"), campaign("kubernetes --faults")],
     sample: campaign("kubernetes --match 'deployment should support rollover'"),
   },
   {

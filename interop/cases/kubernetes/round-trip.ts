@@ -4,7 +4,13 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, equal, type Suite, say } from "../../../test/framework/case.ts";
-import { checkCluster, ETCDCTL, formCluster, voters } from "../../../test/framework/nodes/kubeadm.ts";
+import {
+  checkCluster,
+  ETCDCTL,
+  formCluster,
+  requireEqualHashes,
+  voters,
+} from "../../../test/framework/nodes/kubeadm.ts";
 import { nodeCase } from "../../../test/framework/nodes/node-case.ts";
 import type { Nodes } from "../../../test/framework/nodes/nodes.ts";
 import { type Operator, recoveryPage, withOperator } from "../../../test/framework/nodes/operator.ts";
@@ -43,21 +49,6 @@ async function fill(nodes: Nodes, bytes: number): Promise<void> {
   say(`etcd's database has ${Math.round(Status.dbSize / 1e6)} MB`);
 }
 
-async function requireEqualHashes(nodes: Nodes): Promise<void> {
-  const endpoints = nodes.names.map((node) => `${nodes.address(node)}:2379`);
-  // The API servers compact every five minutes, and hashes of different compactions cannot be compared.
-  const script = `revision=$(${JUDGE} get none -w fields | awk '/"Revision"/ {print $3}')
-    ${JUDGE} --endpoints=${endpoints} endpoint hashkv --rev=$revision -w json | tee hashes
-    test $(grep -o '"compact_revision":[-0-9]*' hashes | sort -u | wc -l) = 1`;
-  const rows: { HashKV: { hash: number } }[] = JSON.parse(await nodes.until("cp1", script));
-  const hashes = rows.map(({ HashKV }) => HashKV.hash);
-  equal(
-    hashes,
-    nodes.names.map(() => hashes[0]!),
-    "the hashes of the members",
-  );
-}
-
 async function move(nodes: Nodes, operator: Operator, { heading, image, version }: Way): Promise<void> {
   for (const { on, command } of recoveryPage(heading)) {
     const since = (await written(nodes)).at(-1)!.time;
@@ -70,7 +61,7 @@ async function move(nodes: Nodes, operator: Operator, { heading, image, version 
     say(
       `${on} to ${image}: ${outcome!.seconds} s; no write for ${longestGap(writes, since)}, and for ${longestGap(own, since)} through its own API server`,
     );
-    await requireEqualHashes(nodes);
+    await requireEqualHashes(nodes, JUDGE);
   }
   await checkCluster(nodes);
   for (const node of nodes.names) {
@@ -91,7 +82,7 @@ async function roundTrip(nodes: Nodes, bytes: number): Promise<void> {
     for (const way of WAYS) await move(nodes, operator, way);
     // etcd must also start from the files that Cairn has sent it.
     await operator.run(recoveryPage("Restart a member", { cp3: "cp1" }));
-    await requireEqualHashes(nodes);
+    await requireEqualHashes(nodes, JUDGE);
     const [members] = await operator.run(recoveryPage("Check the result"));
     equal(members!.output.match(/ serving /g)?.length, nodes.names.length, "the members that serve");
   });

@@ -3,6 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import { stringify } from "yaml";
+import { equal } from "../case.ts";
 import { keepLog } from "../failure-logs.ts";
 import { API_ENDPOINT, API_PORT, NODE_NAMES, type NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
@@ -133,6 +134,30 @@ export async function voters(nodes: Nodes, node: NodeName): Promise<string[]> {
     .filter((row) => row[1] === "started" && row.at(-1) === "false")
     .map((row) => row[2]!)
     .sort();
+}
+
+/**
+ * Checks that the members of all control-plane nodes have the same hash of all keys, and returns it with its revision.
+ * `etcdctl` is the command line of the judge on cp1.
+ */
+export async function requireEqualHashes(
+  nodes: Nodes,
+  etcdctl: string,
+): Promise<{ hash: number; revision: number }> {
+  const endpoints = nodes.names.map((node) => `${nodes.address(node)}:2379`);
+  // The API servers compact every five minutes, and hashes of different compactions cannot be compared.
+  const script = `revision=$(${etcdctl} get none -w fields | awk '/"Revision"/ {print $3}'); echo $revision
+    ${etcdctl} --endpoints=${endpoints} endpoint hashkv --rev=$revision -w json | tee hashes
+    test $(grep -o '"compact_revision":[-0-9]*' hashes | sort -u | wc -l) = 1`;
+  const [revision, json] = (await nodes.until("cp1", script)).split("\n");
+  const rows: { HashKV: { hash: number } }[] = JSON.parse(json!);
+  const hashes = rows.map(({ HashKV }) => HashKV.hash);
+  equal(
+    hashes,
+    nodes.names.map(() => hashes[0]!),
+    "the hashes of the members",
+  );
+  return { hash: hashes[0]!, revision: Number(revision) };
 }
 
 /**
