@@ -8,7 +8,7 @@ import { exitsOf } from "./exits.ts";
 import { isForeign, quoteOf, redacted, timeIn, unwrapped } from "./lines.ts";
 import { ownText } from "./own-text.ts";
 import { READY, SIGNATURES, STARTING } from "./signatures.ts";
-import { measuredText, responseBytes, slowCauses } from "./slow-requests.ts";
+import { measuredText, responseBytes, SLOW_REQUEST, slowCauses } from "./slow-requests.ts";
 
 /** Older lines are not read. For a member that exited long ago, the window ends with its last line. */
 export const WINDOW_MILLIS: number = 10 * 60_000;
@@ -106,7 +106,7 @@ function viewOf(
       ([, { texts, isKubernetes }]) => (isAboutEtcd || isKubernetes) && texts?.test(own),
     );
     for (const [id, { detail }] of found) add(id, line, 1, detail?.exec(text)?.slice(1).find(Boolean));
-    if (found.length === 0 && !isIgnored("", line)) unknown.push(line);
+    if (found.length === 0 && !SLOW_REQUEST.test(own) && !isIgnored("", line)) unknown.push(line);
   }
   for (const { id, at, count, detail } of slowCauses(lines.map(measuredText)))
     add(id, lines[at]!, count, detail);

@@ -309,6 +309,12 @@ test("an unknown error on a cluster that works has the severity info", () => {
   assert.deepEqual(found("log.repeated-error", withNode(healthy(), { log })), ["info"]);
 });
 
+test("the line about a slow request is no unknown error, even if it does not say why the request was slow", () => {
+  const slow = zap("request stats", { "time spent": "2s", "response type": "/etcdserverpb.KV/Range" });
+  const log = logged(5, times(20, slow));
+  assert.deepEqual(found("log.repeated-error", withNode(healthy(), { log })), []);
+});
+
 test("the local API server's log counts only while its requests fail", () => {
   const well = withKubernetes(withNode(healthy(), { apiServerLog: logged(5, [TIMEOUT]) }));
   assert.deepEqual(found("api.errors", well), []);

@@ -39,7 +39,8 @@ const ETCD_STEPS: readonly (readonly [RegExp, string])[] = [
   [/in-memory index|assemble the response|filter and sort|get authentication/, "slow-reads"],
 ];
 
-const SLOW_REQUEST = /took too long|trace\[\d|"request stats"|finished (defragmenting|scheduled compaction)/;
+export const SLOW_REQUEST =
+  /took too long|trace\[\d|"request stats"|finished (defragmenting|scheduled compaction)/;
 
 /** The text from which times and sizes are read. Only the line of a slow request keeps its fields. */
 export function measuredText({ text, own }: { readonly text: string; readonly own: string }): string {
