@@ -43,6 +43,14 @@ test("a log that was copied to a --wal-dir is not started without the flag", asy
   await assert.rejects(serves(disk), /is an older copy/);
 });
 
+test("a new --wal-dir is refused until the log has been moved there", async () => {
+  const disk = newDisk();
+  const state = await serves(disk);
+  await assert.rejects(serves(disk, "/wal"), /data is in .* start without --wal-dir/);
+  (await copyOf(disk, DIRECTORY))("/wal/cairn");
+  assert.equal(await serves(disk, "/wal"), state);
+});
+
 test("another member's log is rejected until the operator chooses it, and so is a second log", async () => {
   const disk = newDisk();
   await serves(disk, "/wal");

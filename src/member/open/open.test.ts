@@ -8,9 +8,14 @@ import { UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
+import { writeSkipped } from "../apply/skipped-entries.ts";
 import { abandonLog } from "../damage/rebuild/damaged-log.ts";
 import { VoteFile, type VoteRecord } from "../damage/rebuild/vote-file.ts";
+import { REPAIRS_PER_DAY_MAX, RepairHistory } from "../damage/repair/repair-history.ts";
 import { JOURNAL_FILE } from "../directory/layout.ts";
+import { newCluster } from "../membership/initial-cluster.ts";
+import { restoredCluster } from "../membership/restored-cluster.ts";
+import type { PeerClient, PeerMembers } from "../network/transport.ts";
 import { clock, DIRECTORY, digest, fill, newDisk, open } from "../testing/snapshots.ts";
 import type { World } from "../world.ts";
 import { NoDataError } from "./open.ts";
@@ -95,4 +100,45 @@ test("a member does not begin a cluster by itself unless it may, and never in th
   await restart(false);
   disk.place(`/data/${JOURNAL_FILE}`, new Uint8Array(1));
   await assert.rejects(restart(true), /belongs to a replica of a journal/);
+});
+
+test("a member whose log is damaged again and again does not give it up once more", async () => {
+  for (const earlier of [REPAIRS_PER_DAY_MAX.copy - 1, REPAIRS_PER_DAY_MAX.copy]) {
+    const { disk, file, abandon } = await stopped({});
+    const history = await RepairHistory.read("/data", disk, clock);
+    for (let repairs = 0; repairs < earlier; repairs++) await history.add("copy");
+    const isRefused = earlier === REPAIRS_PER_DAY_MAX.copy;
+    await (isRefused ? assert.rejects(abandon(), /damaged again and again/) : abandon());
+    assert.equal((await file.read())!.lost === undefined, isRefused);
+  }
+});
+
+test("a start neither splits a running cluster, nor revives one that a restore has replaced", async () => {
+  const urls = new Map(["a", "b", "c"].map((name) => [name, [name]]));
+  const initialCluster = newCluster(urls, "a", "token", digest.sha1);
+  const disk = newDisk();
+  const first = await open(disk, "", { initialCluster });
+  while (first.replica.engine.appliedIndex < urls.size) await clock.yield();
+  await first.close();
+  const start = async (views: Readonly<Record<string, PeerMembers>>, forceNewCluster = false) => {
+    const members = async ([url]: readonly string[]) => views[url!] ?? Promise.reject(new Error("refused"));
+    const peers = { members } as unknown as PeerClient;
+    const member = await open(disk, "", { forceNewCluster }, { peers });
+    await member.close();
+    return member.replica.membership.members().length;
+  };
+  const restored = restoredCluster({ name: "b", peerUrls: ["b"] }, clusterId(5n), digest);
+  await assert.rejects(start({ b: restored }), /replaced by a restore/);
+  await assert.rejects(start({ b: initialCluster, c: initialCluster }, true), /would split the cluster/);
+  assert.equal(await start({ b: initialCluster, c: initialCluster }), 3);
+  assert.equal(await start({ b: initialCluster }, true), 1);
+});
+
+test("a member does not start with a list of skipped entries that it cannot read", async () => {
+  const disk = newDisk();
+  await (await open(disk)).close();
+  disk.place("/data/member/cairn-skip.json", latin1ToBytes('{"format":"1"}'));
+  await assert.rejects(open(disk), /is not a valid file of cairn entry skip/);
+  await writeSkipped(disk, "/data", []);
+  await (await open(disk)).close();
 });

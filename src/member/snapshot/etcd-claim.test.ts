@@ -10,7 +10,8 @@ import { EtcdDataError } from "../../storage/etcdfile/import.ts";
 import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import type { Member } from "../member.ts";
-import { bodyOf, describe, fill, newDisk, open } from "../testing/snapshots.ts";
+import { bodyOf, DIRECTORY, describe, digest, fill, newDisk, open } from "../testing/snapshots.ts";
+import { refuseTwoHistories } from "./etcd-claim.ts";
 
 const MARKER = "/data/member/snap/.touch";
 const DATABASE = "/data/member/snap/db";
@@ -125,6 +126,10 @@ test("a database that a crash left in place is renamed, also after a defrag, unl
     disk.restart();
     if (change === "replaced") await disk.attach().rename(MARKER, "/away");
     else place(disk, etcd, 7, change === "written" ? 2 : 0);
+    // The tools make the same check, without a start.
+    const reader = { disk, digest, lockDatabase: async () => ({ unlock: async () => {} }) };
+    const check = refuseTwoHistories(DIRECTORY, { dataDirectory: "/data", walDirectory: "" }, reader);
+    await (change === "defrag" ? check : assert.rejects(check, /two different histories/));
     await (change === "defrag" ? serves(disk) : refusal(disk));
     assert.equal(await disk.exists(FROZEN), change === "defrag");
   }

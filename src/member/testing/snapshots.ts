@@ -35,6 +35,7 @@ import { openBackup } from "../snapshot/backup.ts";
 import { CopyWriter } from "../snapshot/copy-writer.ts";
 import { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import { currentSnapshot } from "../snapshot/snapshot-sender.ts";
+import type { World } from "../world.ts";
 
 export const digest = nodeDigest();
 export const seed = Number(process.env["FUZZ_SEED"] ?? 1);
@@ -52,6 +53,7 @@ export async function open(
   disk: SimDisk,
   walDirectory = "",
   more: Partial<MemberOptions> = {},
+  world: Partial<World> = {},
 ): Promise<Member> {
   disk.restart();
   return openMember(
@@ -71,6 +73,7 @@ export async function open(
       },
       lockDatabase: async () => ({ unlock: async () => {} }),
       onFatal: () => {},
+      ...world,
     },
   );
 }
@@ -98,6 +101,19 @@ export async function putKeys(member: Member, prefix: string, keys: number): Pro
     request.lease = n % 3 === 0 ? 7n : 0n;
     await propose(member, RequestField.Put, encodePutRequest(request));
   }
+}
+
+/** The files of a killed member, by their path in its data directory. `old0` is in its checkpoint, and `new0` only in its log. */
+export async function memberFiles(): Promise<Record<string, Uint8Array>> {
+  const disk = newDisk();
+  const first = await open(disk);
+  await fill(first, "old", 1);
+  await first.close();
+  const member = await open(disk);
+  await putKeys(member, "new", 2);
+  member.stop();
+  const paths = [...disk.inodes.keys()].filter((path) => path.startsWith(`${DIRECTORY}/`));
+  return Object.fromEntries(paths.map((path) => [path.slice("/data/".length), disk.bytesOf(path)]));
 }
 
 export const FORMS = ["database", "copy"] as const;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { copyBytes, EMPTY, utf8ToBytes } from "../../base/bytes.ts";
+import { concatBytes, copyBytes, EMPTY, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { type Disk, DiskError, type DiskFile } from "../../ports/disk.ts";
 import { encodeKeyValue } from "../../wire/generated/mvccpb.ts";
@@ -294,6 +294,27 @@ test("a directory is imported up to the edge of each refusal, and not one step b
   const startingAt = (index: number): Change => ({
     files: { [`wal/${walName(0, 0)}`]: undefined, [`wal/${walName(1, index)}`]: log().bytes() },
   });
+  const withLog = (bytes: Uint8Array): Change => ({ files: { [`wal/${walName(0, 0)}`]: bytes } });
+  const withAttributes = (json: string): Change => {
+    const field = (tag: number, text: string): number[] => [tag, text.length, ...utf8ToBytes(text)];
+    const request = [
+      0x08,
+      1,
+      ...field(0x12, "PUT"),
+      ...field(0x1a, "/0/members/1/attributes"),
+      ...field(0x22, json),
+    ];
+    const wal = log();
+    wal.entry({ index: 81, term: 3, type: 0, data: Uint8Array.from(request) });
+    return withLog(wal.bytes());
+  };
+  // A segment begins with a record that has the checksum so far, here that of the missing metadata.
+  const header = new WalEncoder({ nodeId: ID, clusterId: 9n });
+  const checksum = new WalEncoder({ nodeId: 0n, clusterId: 0n }, header.crc).bytes();
+  const withoutIds = concatBytes([
+    checksum.subarray(0, 8 + Math.ceil(checksum[0]! / 8) * 8),
+    log().bytes().subarray(header.bytes().length),
+  ]);
   for (const [what, change, expected] of [
     ["the log ends with the database", at(80), IMPORTED],
     ["it ends one entry earlier", at(81), /^corrupt: .*ends at entry 80, but the database has entry 81/],
@@ -308,12 +329,16 @@ test("a directory is imported up to the edge of each refusal, and not one step b
     ["it lacks one entry, and the log has none", received(76, 77), /^corrupt: .*continues at entry 78/],
     ["the first segment has the snapshot", startingAt(0), IMPORTED],
     ["it begins one entry later", startingAt(1), /^incomplete: .*file not found/],
+    ["it does not say whose it is", withLog(withoutIds), /^corrupt: .*no metadata record/],
+    ["a request of the v2 API is still to be applied", withAttributes('{"name":"a"}'), IMPORTED],
+    ["that request is malformed", withAttributes('{"name":"a"'), /^corrupt: .*entry 81: /],
     ["the newest storage version", { tables: { storageVersion: "3.7.9" } }, IMPORTED],
     ["the next major version", { tables: { storageVersion: "4.0.0" } }, /^newer-version/],
     ["the highest revision", { tables: { scheduledCompactRevision: 8e15 } }, IMPORTED],
     ["a higher one", { tables: { scheduledCompactRevision: 8e15 + 1 } }, /^unsupported: .*above 8/],
     ["etcd 3.5", old(v2Store()), IMPORTED],
     ["it has lost its member list", old(undefined), /^incomplete: .*newest .snap file/],
+    ["that list is malformed", old(v2Store().subarray(0, -1)), /^corrupt: .*\.snap is corrupt/],
     ["it has a key of the v2 API", old(v2Store("mine")), /^unsupported: .*1 key of the v2 API/],
     ["etcd 3.4", withoutTerm("3.4.0"), /^unsupported: .*last written by etcd 3.4/],
     ["etcd 3.5 in a cluster of 3.4", old(EMPTY, { clusterVersion: "3.4.0" }), IMPORTED],
