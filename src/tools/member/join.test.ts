@@ -322,3 +322,18 @@ test("a join fails if the new member is removed or exits before its promotion", 
     assert.equal(actions, "remove a1, add, start");
   }
 });
+
+test("a wiped node without an address replaces a member only if its name identifies exactly one", async (t) => {
+  useVirtualTime(t);
+  for (const [names, actions] of [
+    ["ab", REPLACED],
+    ["xb", ""],
+    ["aa", ""],
+  ] as const) {
+    const local = new LocalNode({ own: "stopped", others: ["up", "up"], data: "none" });
+    for (const [at, name] of [...names].entries()) local.cluster.edit(local.cluster.nodes[at]!.id, { name });
+    const outcome = await local.run((given) => join({ ...given, local: { ...given.local, peerUrls: [] } }));
+    assert.equal(outcome.actions, actions, outcome.refusal);
+    assert.match(outcome.refusal ?? "", actions === "" ? /does not say which member this is/ : /^$/);
+  }
+});

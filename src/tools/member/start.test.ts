@@ -3,6 +3,7 @@
 // FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sh } from "../../base/shell.ts";
 import { sleep } from "../../client/clock.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { restart, stop } from "./lifecycle.ts";
@@ -156,4 +157,12 @@ test("a start fails if the member exits, at once or after it has served, or if n
     arrange(local);
     assert.match((await local.run(start)).refusal ?? "", expected);
   }
+});
+
+test("a stop is refused while a second manifest would keep the member running", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: ["up", "up"] });
+  local.settings = { defects: [{ reason: "manifest-twice", text: "two manifests", command: sh`ls` }] };
+  assert.match((await local.run(stop)).refusal!, /^two manifests, so the kubelet would keep a running/);
+  assert.equal((await local.run(stop, { flags: { "stop-command": "stop it" } })).actions, "stop");
 });

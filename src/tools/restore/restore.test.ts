@@ -7,14 +7,19 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { SilentExit } from "../../cli/exit.ts";
 import { RESTORE_FENCE } from "../../member/directory/layout.ts";
-import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
+import { memberFiles } from "../../member/testing/snapshots.ts";
+import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-directory.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
+import { HEADER_BYTES } from "../../storage/log/files/format.ts";
 import { snapshotOf } from "../backup/testing/model.ts";
 import { listed } from "../host/cluster/peer.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { Refusal } from "../host/procedure/plan.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { LocalNode, type Options, type Situation } from "../member/testing/local-node.ts";
+import { MemoryCluster } from "../member/testing/memory-cluster.ts";
+import { withPeerUrls } from "./destination.ts";
 import { lastSteps } from "./finish.ts";
 import { rivalSteps } from "./others.ts";
 import { type Receipt, writeReceipt } from "./receipt.ts";
@@ -266,4 +271,51 @@ test("--save-later-keys replaces no file that has other content", async (t) => {
     assert.match((await restore({ facts, flags: { "save-later-keys": path } })).refusal, expected);
     assert.equal(readFileSync(path, "utf8"), content);
   }
+});
+
+test("damaged data is salvaged only if a state is left, and only with the loss that the plan has named", async (t) => {
+  const files = Object.entries(await memberFiles());
+  useVirtualTime(t);
+  const salvage = (present: typeof files, flags = {}): Case => ({
+    ...{ snapshot: "own data", ...ACCEPT, flags: { "from-member": true, ...flags } },
+    ...{ situation: { own: "up" }, facts: { condition: "damaged", isSalvageable: true } },
+    arrange: ({ dataDirectory }) => writeFiles(dataDirectory, Object.fromEntries(present)),
+  });
+  // A receipt that appears at the stop makes the check of the revision end the run, before it writes any data.
+  const untilNextCheck = (planned: typeof files, atStop: typeof files): Case => ({
+    ...salvage(planned, { "bump-revision": "1000000" }),
+    steps: 2,
+    arrange(local) {
+      writeFiles(local.dataDirectory, Object.fromEntries(planned));
+      local.cluster.onAction = () => {
+        writeFiles(local.dataDirectory, Object.fromEntries(atStop));
+        plantReceipt(local, { revision: 2_000_000 });
+      };
+    },
+  });
+  const without = (value: string, from?: number): typeof files =>
+    files.map(([path, bytes]) => {
+      const at = Buffer.from(bytes).indexOf(value);
+      return [path, at < 0 ? bytes : Buffer.from(bytes).fill(0, from ?? at, at + value.length)];
+    });
+  const withoutCheckpoint = without("old-0", HEADER_BYTES).filter(([path]) => !path.endsWith(".image"));
+  const worse = without("new-1");
+  await judge([
+    ["nothing is left", salvage([]), /cannot be salvaged.* Instead, restore on another member/],
+    ["only the last writes are left", salvage(withoutCheckpoint), /Otherwise recover the writes/],
+    ["the operator wants them", salvage(withoutCheckpoint, { "keep-later-writes": true }), BEGINS],
+    ["the damage stays the same", untilNextCheck(worse, worse), /must be above/],
+    ["it grows after the plan", untilNextCheck(files, worse), /more data is damaged than the plan/],
+  ]);
+});
+
+test("a node without an address gets etcd's default only if nothing suggests another", () => {
+  const { members } = new MemoryCluster(["up", "up"]);
+  const peerUrlsOf = (name: string, count: number): readonly string[] => {
+    const procedure = { local: { name, peerUrls: [] }, again: () => ({}) } as unknown as Procedure;
+    return withPeerUrls(procedure, members.slice(0, count)).local.peerUrls;
+  };
+  assert.deepEqual(peerUrlsOf("default", 1), ["http://localhost:2380"]);
+  assert.throws(() => peerUrlsOf("default", 2), /does not say which member this is/);
+  assert.throws(() => peerUrlsOf("a", 1), /does not say which member this is/);
 });

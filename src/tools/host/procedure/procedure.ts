@@ -136,7 +136,7 @@ function aimed(next: Next, local: LocalMember | undefined): Next {
  * Refuses to stop a member that runs on deleted files, which would be lost. A join skips this check, because a quorum
  * of other members has the data.
  */
-async function keepDeletedFiles(
+export async function keepDeletedFiles(
   { local, access, acceptsLoss, again, here, invocation }: Procedure,
   mayGiveUp: boolean,
 ): Promise<void> {
