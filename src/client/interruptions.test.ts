@@ -101,6 +101,17 @@ test("a session is lost 90 % of its TTL after the last renewal was sent, however
   assert.ok(session.signal.reason instanceof LostError);
 });
 
+test("a renewal reports an expiry that counts from its request, not from its late response", async (t) => {
+  const { cairn, client, faults } = await started(t);
+  const { id } = await client.lease.grant(3);
+  const sent = cairn.clock.now();
+  faults.isolate(client);
+  const renewals = take(client.lease.keepAlive(id), 1);
+  await cairn.simulate(400);
+  faults.heal();
+  assert.equal((await renewals)[0]?.expires, sent + 3000);
+});
+
 test("a session and a watch outlive a change of roles and the expiry of a JSON web token", async (t) => {
   const { cairn, client, faults } = await started(t, { flags: [jwtFlag(3)] });
   await enableAuthentication(client);
