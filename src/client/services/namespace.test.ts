@@ -1,5 +1,5 @@
 // Goal: no key in a message escapes the namespace. Method: a transaction and its response with a key in every position,
-// and the messages of leases, locks and elections.
+// and the messages of watches, leases, locks and elections.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
@@ -12,6 +12,7 @@ import { isRefused, Namespace, type Rewrite } from "./namespace.ts";
 const rewrites = new Namespace(utf8ToBytes("t/")).rewrites();
 const key = utf8ToBytes("k");
 const END = Uint8Array.of(0);
+const storedKv = (): KeyValue => ({ ...createKeyValue(), key: utf8ToBytes("t/k") });
 
 function rewriteOf(path: string): Rewrite {
   const found = rewrites.get(path);
@@ -60,14 +61,13 @@ test("a transaction gets the prefix in every position", () => {
 });
 
 test("the prefix is removed from every position of a transaction's response", () => {
-  const kv = (): KeyValue => ({ ...createKeyValue(), key: utf8ToBytes("t/k") });
   const responses = (): pb.ResponseOp[] => [
-    { response: { case: "responseRange", value: { ...pb.createRangeResponse(), kvs: [kv()] } } },
-    { response: { case: "responsePut", value: { ...pb.createPutResponse(), prevKv: kv() } } },
+    { response: { case: "responseRange", value: { ...pb.createRangeResponse(), kvs: [storedKv()] } } },
+    { response: { case: "responsePut", value: { ...pb.createPutResponse(), prevKv: storedKv() } } },
     {
       response: {
         case: "responseDeleteRange",
-        value: { ...pb.createDeleteRangeResponse(), prevKvs: [kv()] },
+        value: { ...pb.createDeleteRangeResponse(), prevKvs: [storedKv()] },
       },
     },
   ];
@@ -105,4 +105,71 @@ test("locks and elections are confined to the namespace", () => {
     name: new Uint8Array(key),
     key: utf8ToBytes("k/1"),
   });
+});
+
+test("a watch stays inside the namespace, and both keys of its events lose the prefix", () => {
+  const namespace = new Namespace(utf8ToBytes("t/"));
+  for (const [given, expected] of [
+    [
+      ["k", ""],
+      ["t/k", ""],
+    ],
+    [
+      ["k", "m"],
+      ["t/k", "t/m"],
+    ],
+    [
+      ["", "\0"],
+      ["t/\0", "t0"],
+    ],
+  ] as const) {
+    const request = {
+      ...pb.createWatchCreateRequest(),
+      key: utf8ToBytes(given[0]),
+      rangeEnd: utf8ToBytes(given[1]),
+    };
+    namespace.watched(request);
+    assert.deepEqual([request.key, request.rangeEnd].map(utf8FromBytes), expected);
+  }
+  const [kv, prevKv] = [storedKv(), storedKv()];
+  namespace.unwatched({ ...pb.createWatchResponse(), events: [{ type: 0, kv, prevKv }] });
+  assert.deepEqual([kv.key, prevKv.key].map(utf8FromBytes), ["k", "k"]);
+});
+
+test("the prefix is added to the requests of streams and recipes, and removed from their responses", () => {
+  const leader = { name: key, key, rev: 2, lease: 1n };
+  const stored = { header: undefined, kv: storedKv() };
+  const rangeResponse = { ...pb.createRangeResponse(), kvs: [storedKv()] };
+  const prefixes = (bytes: Uint8Array): number =>
+    Buffer.from(bytes).toString("latin1").split("t/k").length - 1;
+  for (const [path, request, keys, response] of [
+    [
+      "/etcdserverpb.KV/RangeStream",
+      pb.encodeRangeRequest(range),
+      1,
+      pb.encodeRangeStreamResponse({ rangeResponse }),
+    ],
+    ["/v3lockpb.Lock/Unlock", lock.encodeUnlockRequest({ key }), 1],
+    [
+      "/v3electionpb.Election/Campaign",
+      election.encodeCampaignRequest({ name: key, lease: 1n, value: key }),
+      1,
+    ],
+    ["/v3electionpb.Election/Proclaim", election.encodeProclaimRequest({ leader, value: key }), 2],
+    [
+      "/v3electionpb.Election/Leader",
+      election.encodeLeaderRequest({ name: key }),
+      1,
+      election.encodeLeaderResponse(stored),
+    ],
+    [
+      "/v3electionpb.Election/Observe",
+      election.encodeLeaderRequest({ name: key }),
+      1,
+      election.encodeLeaderResponse(stored),
+    ],
+  ] as const) {
+    assert.equal(prefixes(requested(path, request)), keys, path);
+    if (response !== undefined) assert.equal(prefixes(rewriteOf(path).response(response)), 0, path);
+  }
 });
