@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../base/brand.ts";
-import { isEtcdError } from "../base/errors.ts";
+import { errors, isEtcdError } from "../base/errors.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
   decodeMemberAddResponse,
@@ -19,6 +19,7 @@ import {
   encodeMoveLeaderRequest,
   type Member,
 } from "../wire/generated/etcdserverpb.ts";
+import { AuthenticatedMember } from "./testing/authenticated-member.ts";
 
 const describe = (members: readonly Member[]): string[] =>
   members
@@ -118,4 +119,30 @@ test("a single member cannot be removed or transfer its leadership", async () =>
     await serving.fails("Maintenance/MoveLeader", encodeMoveLeaderRequest({ targetId: 9n })),
     "9 etcdserver: bad leader transferee",
   );
+});
+
+test("only root changes the members, and a refused change is not even proposed", async () => {
+  const member = await AuthenticatedMember.start();
+  const { engine, membership } = member.serving.machine.member.replica;
+  const learner = () => membership.members().find(({ isLearner }) => isLearner);
+  const peerUrls = ["http://localhost:6380"];
+  for (const [method, encode, expected] of [
+    [
+      "Add",
+      () => encodeMemberAddRequest({ peerUrls: ["http://localhost:5380"], isLearner: true }),
+      ["http://localhost:5380"],
+    ],
+    ["Update", () => encodeMemberUpdateRequest({ id: learner()!.id, peerUrls }), peerUrls],
+    ["Remove", () => encodeMemberRemoveRequest({ id: learner()!.id }), undefined],
+  ] as const) {
+    const { committedIndex } = engine;
+    const { error } = await member.call(`Cluster/Member${method}`, encode(), "ada");
+    await member.serving.pass(100);
+    assert.deepEqual(
+      [method, error, engine.committedIndex],
+      [method, errors.permissionDenied, committedIndex],
+    );
+    await member.asRoot(`Cluster/Member${method}`, encode());
+    assert.deepEqual(learner()?.peerUrls, expected);
+  }
 });

@@ -4,9 +4,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseId } from "../base/brand.ts";
-import { isEtcdError } from "../base/errors.ts";
+import { EMPTY, utf8ToBytes } from "../base/bytes.ts";
+import { errors, isEtcdError } from "../base/errors.ts";
+import type { TimeToLiveWaiter } from "../member/upkeep/lease-keeper.ts";
 import { deleteRequest, op, putRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
+import { PermissionType } from "../wire/generated/authpb.ts";
 import {
   decodeLeaseGrantResponse,
   decodeLeaseKeepAliveResponse,
@@ -14,6 +17,7 @@ import {
   decodeLeaseTimeToLiveResponse,
   decodePutResponse,
   decodeTxnResponse,
+  encodeAuthRoleGrantPermissionRequest,
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
   encodeLeaseRevokeRequest,
@@ -23,6 +27,7 @@ import {
   type RequestOp,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall } from "./local-call.ts";
+import { AuthenticatedMember } from "./testing/authenticated-member.ts";
 
 async function grant(serving: Serving, id: bigint, ttl: number): Promise<bigint> {
   const granted = await serving.call(
@@ -130,4 +135,37 @@ test("a deletion of many keys detaches them, also from leases that keep others",
   assert.deepEqual(left, ["60/60", "60/60 other", "60/60"]);
   await txn([put("k1", 1n)]);
   assert.equal(await timeToLive(serving, 1n), "60/60 k1");
+});
+
+test("every key that the leader lists for a lease needs the permission to read it", async (t) => {
+  const member = await AuthenticatedMember.start();
+  for (const [key, permType] of [
+    ["read", PermissionType.READ],
+    ["write", PermissionType.WRITE],
+  ] as const) {
+    const perm = { permType, key: utf8ToBytes(key), rangeEnd: EMPTY };
+    await member.asRoot(
+      "Auth/RoleGrantPermission",
+      encodeAuthRoleGrantPermissionRequest({ name: "r", perm }),
+    );
+  }
+  const request = encodeLeaseTimeToLiveRequest({ id: 1n, keys: true });
+  // As on a follower that lags, the lease is unknown here.
+  const { mock } = t.mock.method(member.serving.machine.member.leases, "timeToLive");
+  for (const [user, names, expected] of [
+    ["ada", ["read"], undefined],
+    ["ada", ["read", "write"], errors.permissionDenied],
+    ["ada", ["other", "read"], errors.permissionDenied],
+    ["root", ["other"], undefined],
+  ] as const) {
+    mock.mockImplementation((_id: bigint, _withKeys: boolean, waiter: TimeToLiveWaiter) =>
+      waiter.found({ ttl: 1, grantedTtl: 2, keys: names.map(utf8ToBytes) }),
+    );
+    const { error, messages } = await member.call("Lease/LeaseTimeToLive", request, user);
+    assert.deepEqual(
+      [error, messages.length],
+      [expected, expected === undefined ? 1 : 0],
+      `${user}: ${names}`,
+    );
+  }
 });

@@ -10,9 +10,10 @@ import { Rights, randomPermission } from "../core/apply/testing/permission-model
 import * as draw from "../core/apply/testing/random-requests.ts";
 import type { SeededRandom } from "../sim/random.ts";
 import { forEachSeed } from "../sim/testing/seeds.ts";
-import type { Permission } from "../wire/generated/authpb.ts";
+import { type Permission, PermissionType } from "../wire/generated/authpb.ts";
 import type { MethodPath } from "../wire/generated/descriptors.ts";
 import * as pb from "../wire/generated/etcdserverpb.ts";
+import { encodeProclaimRequest, encodeResignRequest } from "../wire/generated/v3electionpb.ts";
 import { AuthenticatedMember, type Stream } from "./testing/authenticated-member.ts";
 
 /** The first field is the key, the name or the URL in most requests. */
@@ -124,6 +125,70 @@ test("every RPC refuses the callers that lack what it needs, and no others", asy
     }
   }
   assert.deepEqual(wrong, []);
+});
+
+test("no RPC refuses root", async () => {
+  const member = await AuthenticatedMember.start();
+  await member.asRoot("Lease/LeaseGrant", pb.encodeLeaseGrantRequest({ id: 1n, ttl: 3600 }));
+  const wrong: string[] = [];
+  for (const [method, [need, request = EMPTY]] of Object.entries(NEEDS)) {
+    // Observe never ends, a second voter would end the quorum, and AuthDisable would permit all later calls.
+    if (need === "stream" || /\/(Observe|MemberAdd|AuthDisable)$/.test(method)) continue;
+    if (isDenial((await member.call(method, request, "root")).error)) wrong.push(method);
+  }
+  assert.deepEqual(wrong, []);
+});
+
+test("a user reads its own roles and permissions, but changes neither them nor its password", async () => {
+  const member = await AuthenticatedMember.start();
+  const password = { name: "ada", password: "new", hashedPassword: "" };
+  for (const [method, request, expected] of [
+    ["UserGet", firstField("ada"), undefined],
+    ["RoleGet", firstField("r"), undefined],
+    ["UserGet", firstField("r"), errors.permissionDenied],
+    ["RoleGet", firstField("ada"), errors.permissionDenied],
+    [
+      "UserRevokeRole",
+      pb.encodeAuthUserRevokeRoleRequest({ name: "ada", role: "r" }),
+      errors.permissionDenied,
+    ],
+    ["UserChangePassword", pb.encodeAuthUserChangePasswordRequest(password), errors.permissionDenied],
+  ] as const)
+    assert.equal((await member.call(`Auth/${method}`, request, "ada")).error, expected, method);
+});
+
+test("locks and elections need the caller's permissions for the keys below their name", async () => {
+  const member = await AuthenticatedMember.start();
+  await member.asRoot("Lease/LeaseGrant", pb.encodeLeaseGrantRequest({ id: 1n, ttl: 3600 }));
+  const key = latin1ToBytes("a/1");
+  const leader = { name: latin1ToBytes("a"), key, rev: 2, lease: 1n };
+  const calls = Object.entries({
+    "/v3electionpb.Election/Campaign": LEASED_NAME,
+    "/v3electionpb.Election/Leader": KEY,
+    "/v3electionpb.Election/Proclaim": encodeProclaimRequest({ leader, value: key }),
+    "/v3electionpb.Election/Resign": encodeResignRequest({ leader }),
+    "/v3lockpb.Lock/Lock": LEASED_NAME,
+    "/v3lockpb.Lock/Unlock": firstField("a/1"),
+  });
+  await member.asRoot("/v3electionpb.Election/Campaign", LEASED_NAME);
+  for (const [permType, expected] of [
+    [PermissionType.READ, "Leader"],
+    [PermissionType.READWRITE, "Campaign Leader Proclaim Resign Lock Unlock"],
+    [PermissionType.WRITE, "Unlock"],
+  ] as const) {
+    const perm = { permType, ...draw.spanOf("a/", "a0") };
+    await member.asRoot(
+      "Auth/RoleGrantPermission",
+      pb.encodeAuthRoleGrantPermissionRequest({ name: "r", perm }),
+    );
+    const permitted: string[] = [];
+    for (const [method, request] of calls) {
+      const { error } = await member.call(method, request, "ada");
+      if (error === undefined) permitted.push(method.split("/")[2]!);
+      else assert.equal(error.message, errors.permissionDenied.message, method);
+    }
+    assert.equal(permitted.join(" "), expected);
+  }
 });
 
 class Session {
