@@ -192,6 +192,40 @@ test("a candidate that campaigns again changes its value, and one that disconnec
   assert.deepEqual(await namesOf(serving), ["n/1"]);
 });
 
+test("the oldest candidate leads with its first revision and its lease, however often it has changed", async () => {
+  const serving = await Serving.start();
+  for (const id of [1n, 2n]) await grant(serving, id);
+  const first = await elected(serving, campaign(serving, 2n, "one"));
+  const rival = campaign(serving, 1n, "rival");
+  await serving.pass(100);
+  await serving.call(`${ELECTION}/Proclaim`, encodeProclaimRequest({ leader: first, value: NAME }), text);
+  for (const value of ["proclaimed", "changed"]) {
+    const request = encodeLeaderRequest({ name: NAME });
+    const found = await serving.call(`${ELECTION}/Leader`, request, decodeLeaderResponse);
+    assert(!isEtcdError(found));
+    assert.deepEqual([text(found.kv!.key), found.kv!.lease], ["n/2", 2n]);
+    assert.deepEqual(await elected(serving, campaign(serving, 2n, value)), { ...first, rev: 2 });
+  }
+  assert(!rival.done);
+  await serving.call(`${ELECTION}/Resign`, encodeResignRequest({ leader: first }), text);
+  assert.equal((await elected(serving, rival)).rev, 3);
+});
+
+test("the owner of a lock keeps it after a write to its key, and a similar name is another lock", async () => {
+  const serving = await Serving.start();
+  for (const id of [1n, 2n]) await grant(serving, id);
+  await serving.put("n2/1", "");
+  await locked(serving, lock(serving, 2n));
+  const rival = lock(serving, 1n);
+  await serving.pass(100);
+  await serving.put("n/2", "changed");
+  const again = lock(serving, 2n);
+  await serving.pass(100);
+  assert.deepEqual([again.done, again.error, rival.done], [true, undefined, false]);
+  await unlock(serving, "n/2");
+  assert.equal(await locked(serving, rival), "n/1");
+});
+
 test("a resignation from an earlier campaign leaves the same candidate's later one alone", async () => {
   const serving = await Serving.start();
   await grant(serving, 1n);
