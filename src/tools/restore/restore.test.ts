@@ -16,6 +16,7 @@ import { listed } from "../host/cluster/peer.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
+import { History } from "../host/testing/history.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { LocalNode, type Options, type Situation } from "../member/testing/local-node.ts";
 import { MemoryCluster } from "../member/testing/memory-cluster.ts";
@@ -191,6 +192,27 @@ test("a restore gives up a write only with --accept-loss, and never repeats a re
     ["etcd's quota is too small", quota(10_000), /^etcd would need/],
     ["it suffices", quota(100_000), BEGINS],
   ]);
+});
+
+test("the plan names the users that come back or are lost, and warns if authentication ends", async (t) => {
+  useVirtualTime(t);
+  const back = "are restored, with their old passwords: back";
+  for (const [users, restored, expected] of [
+    [[], [], []],
+    [
+      ["kept", "lost"],
+      ["back", "kept"],
+      [back, "are lost: lost"],
+    ],
+    [["lost"], [], ["are lost: lost", "authentication is disabled"]],
+  ] as const) {
+    const bytes = bytesSource(snapshotOf(new History(), restored));
+    const { text } = await restore({ facts: { users }, snapshot: { bytes } });
+    assert.deepEqual(
+      [...(text.match(/are (restored, with|lost:).*|authentication is disabled/g) ?? [])],
+      expected,
+    );
+  }
 });
 
 test("a write that arrives between the plan and the stop ends the restore, unless its loss is accepted", async (t) => {
