@@ -2,7 +2,7 @@
 // small observations.
 
 import type { CertificateView, Observation } from "../../observation.ts";
-import { testFinding } from "../../testing/finding-cases.ts";
+import { type FindingCase, testFinding } from "../../testing/finding-cases.ts";
 import {
   healthy,
   type Which,
@@ -33,6 +33,14 @@ testFinding("tls.expired", [
   ["with 20 days", until("2027-01-09"), "info"],
   ["with 10 days", until("2026-12-30"), "warning"],
   ["since yesterday", until("2026-12-19"), "critical"],
+  ...(["a", "c"] as const).map(
+    (name): FindingCase => [
+      `when that of ${name} has expired, and the others have 20 days`,
+      withCertificate(name, { notAfter: "2026-12-19T12:00:00.000Z" }, until("2027-01-09")),
+      "critical",
+      "certificates have expired",
+    ],
+  ),
   [
     "when programs renew it every day",
     withCertificate("all", {
@@ -58,6 +66,17 @@ testFinding("tls.ca-expiring", [
     "with half a year",
     authority({ notBefore: "2017-06-20T00:00:00.000Z", notAfter: "2027-06-20T00:00:00.000Z" }),
     "warning",
+  ],
+  [
+    "when one of three has expired",
+    withNode(WELL, {
+      certificates: ["2036", "2026", "2035"].map((year) => ({
+        ...files.find(({ names }) => names.length === 0)!,
+        notBefore: "2016-06-20T00:00:00.000Z",
+        notAfter: `${year}-06-20T00:00:00.000Z`,
+      })),
+    }),
+    "critical",
   ],
 ]);
 
