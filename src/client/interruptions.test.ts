@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { enableAuthentication, jwtFlag, ROOT } from "../testkit/testing/authentication.ts";
 import { started } from "../testkit/testing/started.ts";
-import { CompactedError, LostError, type RpcError } from "./index.ts";
+import { CompactedError, LostError, type RpcError, SortTarget } from "./index.ts";
 import { shown, take } from "./testing/behaviours.ts";
 import { finish } from "./testing/chaos.ts";
 
@@ -129,4 +129,35 @@ test("a session and a watch outlive a change of roles and the expiry of a JSON w
   faults.disconnect(root);
   await finish(cairn, cairn.client(ROOT).put("a", "1"));
   assert.equal((await finish(cairn, take(watcher, 1)))[0]?.key, "a");
+});
+
+test("a waiter fails as soon as its session or its key is lost, and a held lock outlives its signal", async (t) => {
+  const { cairn, client } = await started(t);
+  const abort = new AbortController();
+  const lock = await client.lock("l", { signal: abort.signal, timeoutMillis: 10 });
+  abort.abort();
+  const [expired, deleted] = [3, 60].map((ttlSeconds) =>
+    assert.rejects(client.lock("l", { ttlSeconds }), LostError),
+  );
+  await cairn.simulate(0);
+  const [, first, second] = await client.list("l/", { sortTarget: SortTarget.CREATE });
+  await client.delete(second!.key);
+  await client.lease.revoke(first!.lease);
+  await finish(cairn, Promise.all([expired, deleted]));
+  assert.deepEqual([lock.held, (await client.lease.list()).leases], [true, [{ id: lock.lease }]]);
+});
+
+test("a holder keeps its lock through an interruption, and notices a deletion that was compacted", async (t) => {
+  const { cairn, client, faults } = await started(t);
+  const cut = cairn.client();
+  const [kept, lost] = [await cut.lock("kept"), await cut.lock("lost")];
+  await cairn.simulate(0);
+  faults.isolate(cut);
+  faults.disconnect(cut);
+  await client.delete(lost.key);
+  await client.put("a", "");
+  await faults.compact();
+  faults.heal();
+  await cairn.simulate(500);
+  assert.deepEqual([kept.held, lost.held], [true, false]);
 });
