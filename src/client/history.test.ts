@@ -1,12 +1,16 @@
 // Goal: watches, informers and mirrors detect a restore, even after the revision has caught up. Method: two clusters
-// get the same first writes and then different ones, and the client is moved from one to the other.
+// get the same first writes and then different ones, and the client is moved from one to the other. The
+// comparison itself reads from a table.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
+import { type EtcdError, errors } from "../base/errors.ts";
 import { startCairn } from "../testkit/index.ts";
 import { createResponseHeader } from "../wire/generated/etcdserverpb.ts";
+import { createKeyValue } from "../wire/generated/mvccpb.ts";
+import { deleteEvent, Entry, putEvent } from "./entry.ts";
 import { History } from "./history.ts";
-import { Client } from "./index.ts";
+import { Client, type GetOptions, RpcError } from "./index.ts";
 import { rangeOf } from "./keys.ts";
 import { shown, shownEvent, take } from "./testing/behaviours.ts";
 import { finish } from "./testing/chaos.ts";
@@ -99,4 +103,57 @@ test("a different cluster id counts as a different history", async (t) => {
   history.addHeader(header(10n));
   assert.ok(await history.verify({}, header(10n)));
   await assert.rejects(history.verify({}, header(11n)), /id changed from a to b/);
+});
+
+test("a history compares its size and its eight newest keys, and is undecided after a compaction", async () => {
+  const entry = (key: string, modRevision: number, version = 1) =>
+    new Entry({ ...createKeyValue(), key: Buffer.from(key), modRevision, version });
+  const listed = [..."abcdefghij"].map((key, n) => entry(key, 20 - n));
+  const events = [deleteEvent(Buffer.from("a"), 21), putEvent(entry("b", 22, 2)), putEvent(entry("k", 23))];
+  const stored = [...listed.slice(2), entry("b", 22, 2), entry("k", 23)];
+  const header = { ...createResponseHeader(), revision: 23 };
+  const verdict = (
+    change: { count?: number; revision?: number; kv?: object; error?: EtcdError },
+    key = "",
+  ) => {
+    const get = async (asked: Uint8Array, { revision }: GetOptions) => {
+      if (revision === undefined) return { header: { ...header, revision: change.revision } };
+      if (change.error !== undefined) throw new RpcError(change.error.code, change.error.message);
+      const found = stored.filter((each) => revision === 23 && each.key === `${Buffer.from(asked)}`);
+      const kvs = found.map((each) => ({ ...each, key: asked, ...(each.key === key && change.kv) }));
+      return { kvs, count: change.count ?? 10 };
+    };
+    const history = new History({ get } as never, rangeOf("", { prefix: true }));
+    for (const page of [listed.slice(0, 1), listed.slice(1)])
+      history.addPage(
+        page.map((each) => putEvent(each)),
+        20,
+      );
+    history.addEvents(events);
+    for (const revision of [23, 5]) history.addHeader({ ...header, revision });
+    return history.verify({}, { ...header, revision: change.revision ? 1 : 23 }).catch(({ name }) => name);
+  };
+  const fields = [
+    { lease: 1n },
+    { version: 9 },
+    { createRevision: 1 },
+    { modRevision: 1 },
+    { value: Buffer.of(1) },
+  ];
+  for (const change of [{ count: 9 }, { count: 11 }, { revision: 22 }, { error: errors.futureRevision }])
+    assert.equal(await verdict(change), "CompactedError");
+  for (const kv of fields)
+    assert.deepEqual([await verdict({ kv }, "g"), await verdict({ kv }, "h")], ["CompactedError", true]);
+  const others = [
+    { revision: 23 },
+    { error: errors.compacted },
+    { error: errors.emptyKey },
+    { error: errors.noLeader },
+  ];
+  assert.deepEqual(await Promise.all(others.map((change) => verdict(change))), [
+    true,
+    false,
+    true,
+    "RpcError",
+  ]);
 });

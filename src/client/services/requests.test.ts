@@ -204,3 +204,17 @@ test("a session is not alive after a blocked event loop, and its close waits two
   assert.deepEqual([session.alive, await server.outcome(session.done, 1999)], [false, "pending"]);
   assert.deepEqual([await server.outcome(session.close(), 1), server.calls.length], [undefined, 2]);
 });
+
+test("a single renewal is retried until its deadline, and leaves no stream open", async () => {
+  const { server, client, sent } = leasing([errors.noLeader, errors.noLeader, 9]);
+  const once = () =>
+    server.outcome(
+      client.lease.keepAliveOnce(7n, { timeoutMillis: 400 }).then(({ ttl }) => ttl),
+      400,
+    );
+  assert.deepEqual(
+    [await once(), await once(), await once()],
+    [errors.noLeader.message, 9, "context deadline exceeded"],
+  );
+  assert.deepEqual([sent.join(), server.calls[2]!.isReset], ["0,200,400,800", true]);
+});

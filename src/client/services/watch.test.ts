@@ -101,6 +101,25 @@ test("a broken stream is resumed, and an owner learns whether another member may
   }
 });
 
+test("1,024 unread responses pause the stream, until half are read or their watch is canceled", async () => {
+  const { server, client } = setUp();
+  const [slow, other] = [client.watch("k"), client.watch("k")];
+  const nextAfter = async (unread: number) => {
+    for (let n = 0; n < unread; n++) respond(server.calls[0]!, { watchId: 1n });
+    respond(server.calls[0]!, { watchId: 2n });
+    const done = other.next().then(({ done }) => done);
+    return [await server.outcome(done), done] as const;
+  };
+  await server.pass();
+  assert.equal((await nextAfter(1023))[0], false);
+  const [paused, read] = await nextAfter(1);
+  for (let n = 0; n < 512; n++) await slow.next();
+  assert.deepEqual([paused, await server.outcome(read)], ["pending", false]);
+  const [pausedAgain, canceled] = await nextAfter(512);
+  slow.cancel();
+  assert.deepEqual([pausedAgain, await server.outcome(canceled)], ["pending", false]);
+});
+
 test("progress is requested every five seconds on each new stream, and lets a watch pass a compaction", async () => {
   for (const [version, compactRevision, expected] of [
     ["3.7.0", 21, "from 3,progress@5000,progress@10000,from 21,progress@15000"],

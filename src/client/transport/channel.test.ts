@@ -7,6 +7,7 @@ import { errors } from "../../base/errors.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import type { RetryPolicy } from "../../wire/rpcs.ts";
 import type { RpcError } from "../errors.ts";
+import { transportOptions } from "../options.ts";
 import { headerAt, ScriptedServer } from "../testing/scripted-server.ts";
 import { type CallOptions, type ClientOptions, Rpc } from "./rpc.ts";
 import { resetError, statusError } from "./status.ts";
@@ -71,6 +72,16 @@ test("HTTP statuses and resets have the codes of gRPC's specification", () => {
   assert.equal(statusError("200", "x", "%C3%a4 5% %4")?.status, "rpc error: code = Unknown desc = ä 5% %4");
 });
 
+test("a request and a response may have exactly the maximum size", async () => {
+  const { server, rpc } = setUp("a", { sendBytesMax: 9, receiveBytesMax: 9 });
+  server.handle = (call, message) => call.end(new Uint8Array(message[0]!));
+  const call = (sent: number, received: number) =>
+    rpc.unary("/KV/Put", Buffer.alloc(sent, received), ({ length }) => length);
+  assert.equal(await call(9, 9), 9);
+  await assert.rejects(call(10, 9), { code: 8, maybeApplied: false });
+  await assert.rejects(call(9, 10), { code: 8, maybeApplied: true });
+});
+
 test("calls take turns, avoid a failing member for 15 s, and follow a new list of endpoints", async () => {
   const { server, rpc, call, connect, seen } = setUp("abc");
   server.handle = (served) => served.end(served.endpoint === "b:1" ? errors.noLeader : EMPTY);
@@ -84,6 +95,29 @@ test("calls take turns, avoid a failing member for 15 s, and follow a new list o
   rpc.channel.setEndpoints(["c:1", "d:1"]);
   assert.equal([...new Set(await round(0))].sort().join(""), "cd");
   assert.equal(server.dials.map(({ wire }) => wire!.destroyed).join(), "true,true,false,false");
+});
+
+test("reconnects back off from 250 ms to 10 s, and start again after a success", async () => {
+  const { server, rpc, call } = setUp("a", { connectTimeoutMillis: 100 });
+  const delays = async (millis: number): Promise<string> => {
+    server.down.add("a:1");
+    await Promise.all([
+      assert.rejects(call("once"), { code: 14, systemCode: "ECONNREFUSED" }),
+      server.pass(millis),
+    ]);
+    return server.dials
+      .slice(1)
+      .map(({ at }, i) => Math.round(at - server.dials[i]!.at))
+      .join(" ");
+  };
+  assert.equal(await delays(40_000), "250 400 640 1024 1638 2621 4194 6711 10000 10000");
+  server.down.clear();
+  await server.pass(10_000);
+  server.dials.splice(0).at(-1)!.wire!.destroy();
+  await server.pass();
+  assert.equal(await delays(1000), "250 400");
+  await rpc.close();
+  assert.equal(server.timers.nextDue, Infinity);
 });
 
 test("only a read is hedged, to three members at most, and the slower members are then avoided", async () => {
@@ -181,4 +215,34 @@ test("calls share a login and a renewal, a stream gets a new token, and an aband
   assert.equal(server.calls.at(-1)!.isReset, false);
   await server.outcome(patient!, 100);
   assert.equal(server.calls.at(-1)!.isReset, true);
+});
+
+test("a server stream has no default timeout, and is not opened again after its first message", async () => {
+  const { server, rpc } = setUp("ab", { timeoutMillis: 100 });
+  const stream = () => rpc.serverStream("/KV/S", EMPTY, () => "message");
+  server.handle = (call) => {
+    for (let n = 0; n < 200; n++) call.send(EMPTY);
+    if (server.calls.length === 1) call.end(errors.notSupportedForLearner);
+  };
+  let count = 0;
+  const read = async () => {
+    for await (const _ of stream()) if (++count > 200) break;
+  };
+  assert.deepEqual([await server.outcome(read(), 200), count], [errors.notSupportedForLearner.message, 200]);
+  await server.outcome(read());
+  assert.deepEqual([server.calls[1]!.isReset, server.calls[1]!.headers["grpc-timeout"]], [true, undefined]);
+});
+
+test("the options of a client have their documented defaults, and contradictions are refused", () => {
+  const timeouts = { timeoutMillis: 10_000, connectTimeoutMillis: 3000, keepaliveTimeMillis: 10_000 };
+  const defaults = { ...timeouts, keepaliveTimeoutMillis: 5000, plainErrors: true, extendOnProgress: true };
+  assert.deepEqual(transportOptions({ timeoutMillis: undefined } as never), {
+    ...defaults,
+    endpoints: ["127.0.0.1:2379"],
+  });
+  const given = { endpoints: ["a:1", "b:1"], timeoutMillis: 0, extendOnProgress: false };
+  assert.deepEqual(transportOptions({ endpoints: "a:1, b:1", timeoutMillis: 0 }), { ...defaults, ...given });
+  assert.throws(() => setUp(""), /no available endpoints/);
+  assert.throws(() => setUp("a", { token: "t", password: "p" }), /mutually exclusive/);
+  assert.throws(() => setUp("a", { sendBytesMax: 2, receiveBytesMax: 1 }), /recv limit/);
 });
