@@ -24,12 +24,25 @@ testFinding("ver.known-bad", [
 ]);
 
 testFinding("ver.advisory", [
+  ["with 3.5.33", runs("3.5.33"), "warning"],
+  ["with 3.5.34", runs("3.5.34"), "fine"],
   ["with 3.6.14", runs("3.6.14"), "warning"],
+  ["with 3.6.15", runs("3.6.15"), "fine"],
+  ["with 3.7.2", runs("3.7.2"), "fine"],
+  [
+    "with 3.7.1 on one member",
+    runs("3.7.1", "c"),
+    "warning",
+    { subject: "c", text: "=https://10.0.0.3:2379 " },
+  ],
   ["with Cairn", runs("3.6.14", "all", healthy("cairn")), "fine"],
-  ["with 3.7.1 and passwords", withMember(runs("3.7.1"), "all", { wantsUser: true }), "critical"],
+  ["with 3.7.1 and passwords", withMember(runs("3.7.1"), "b", { wantsUser: true }), "critical"],
 ]);
 
-testFinding("ver.support", [["with 3.4", runs("3.4.40"), "warning"]]);
+testFinding("ver.support", [
+  ["with 3.4", runs("3.4.40"), "warning"],
+  ["with 3.5", runs("3.5.0"), "fine"],
+]);
 
 testFinding("ver.downgrade-open", [
   ["when one is open", withStatus(WELL, "all", { downgradeTarget: "3.6.0" }), "warning", "downgrade cancel"],
