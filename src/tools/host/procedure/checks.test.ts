@@ -209,3 +209,27 @@ test("a member that is ahead of another cluster is not told to join it", () => {
     ["ahead", at(10), /higher .* \| a: cairn doctor$/],
   ]);
 });
+
+test("each check counts only voters, and looks at every sign that it names", () => {
+  const [stopped, lost] = [peer("c", "stopped"), peer("c", "unreachable")];
+  const learner = { ...peer("d", "serving"), isLearner: true };
+  const plan = { entries: [A], isRunning: false, corrupt: [], learnersMax: 2, version: "3.7.0" };
+  const withLearner = { ...CLUSTER, members: [...MEMBERS, learner] };
+  const unlisted = { ...b, members: [entry("b"), C] };
+  const [empty, whole] = [{ condition: "absent" }, { condition: "whole", clusterId: clusterId(2n) }] as const;
+  // biome-ignore format: a table
+  judge([
+    ["a bootstrap beside a cluster without it", checks.checkNoSplit(caller(), [unlisted], empty, { isBootstrap: true }), /second, empty/],
+    ["the operator's endpoints", checks.checkNoSplit({ ...caller(), endpoints: ["x"] }, [b], whole), /a: member join$/],
+    ["a learner completes no quorum", checks.checkOthersAreKnown(caller(), [{ ...learner, state: "waiting" }, peer("b", "stopped"), lost])],
+    ["a stopped learner", checks.checkRestart(caller(), { own: a, others: [b, c] }, withLearner, [])],
+    ["a switch of one of two", checks.checkNoOutage(caller(), { own: a, others: [b] })],
+    ["a learner does not count", checks.checkNoOutage(caller(), { own: { ...a, members: withLearner.members }, others: [b, stopped, learner] }), /no quorum/],
+    ["room for a second learner", checks.checkReplacement(caller(), { own: undefined, others: [b, c] }, withLearner, plan)],
+    ["gone by its id", checks.checkRemoval(caller("c"), { ...C, name: "x" }, lost, CLUSTER, undefined)],
+    ["it serves another cluster", checks.checkRemoval(caller(), C, { ...c, members: [C] }, CLUSTER, [])],
+    ["it has no leader", checks.checkRemoval(caller(), C, { ...c, state: "waiting" }, CLUSTER, [])],
+    ["a single member changes its scheme", checks.checkScheme(caller(), { ...A, peerUrls: ["https://a:2380"] }, [])],
+    ["the address of a stopped member", checks.checkAddressIsFree(caller(), [peer("a", "stopped")])],
+  ]);
+});
