@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../base/errors.ts";
+import { HeldMemory } from "../base/held-memory.ts";
 import type { RenewWaiter } from "../member/upkeep/lease-keeper.ts";
 import { Serving } from "../sim/testing/member.ts";
 import { decodeLeaseKeepAliveResponse, encodeLeaseKeepAliveRequest } from "../wire/generated/etcdserverpb.ts";
 import { OVERLAP_MAX } from "./keep-alive.ts";
+import type { LocalCallOptions } from "./local-call.ts";
 
 async function follower() {
   const serving = await Serving.start();
@@ -15,9 +17,10 @@ async function follower() {
   leases.renew = (_, waiter) => waiter.notPrimary();
   leases.forward = (id, waiter) => void forwarded.push({ id: Number(id), waiter });
   return {
+    serving,
     forwarded,
-    open(ids: readonly number[]) {
-      const { call, requests } = serving.open("Lease/LeaseKeepAlive");
+    open(ids: readonly number[], options?: LocalCallOptions) {
+      const { call, requests } = serving.open("Lease/LeaseKeepAlive", options);
       for (const id of ids) requests.message(encodeLeaseKeepAliveRequest({ id: BigInt(id) }));
       const ttls = () => call.messages.map((bytes) => decodeLeaseKeepAliveResponse(bytes).ttl);
       return { call, requests, ttls };
@@ -67,7 +70,11 @@ test("streams share the overlap, a flood is held back, and a canceled stream fre
   const flood = open(upTo(10_000));
   assert.equal(flood.requests.busy, true);
   for (let trip = 0; trip < 20; trip++) roundTrip();
-  const other = open(upTo(9000).map((id) => 10_000 + id));
+  let proceeded = 0;
+  const other = open(
+    upTo(9000).map((id) => 10_000 + id),
+    { onProceed: () => proceeded++ },
+  );
   assert.equal(forwarded.length, 2 + OVERLAP_MAX);
   for (let trip = 0; trip < 20; trip++) roundTrip();
   assert.equal(forwarded.filter(({ id }) => id > 10_000).length, 1 + OVERLAP_MAX / 2);
@@ -75,5 +82,31 @@ test("streams share the overlap, a flood is held back, and a canceled stream fre
   for (let trip = 0; trip < 2; trip++) roundTrip();
   assert.equal(forwarded.filter(({ id }) => id > 10_000).length, 1 + OVERLAP_MAX);
   while (forwarded.length > 0) roundTrip();
-  assert.deepEqual([other.ttls().length, other.requests.busy], [9000, false]);
+  assert.deepEqual([other.ttls().length, other.requests.busy, proceeded], [9000, false, 1]);
+});
+
+test("keepalives count as request memory only while they wait, and too many end their stream", async () => {
+  const { open, roundTrip } = await follower();
+  const memory = new HeldMemory({ requestBytesMax: 1000 });
+  const { call } = open([1, 2, 3], { memory });
+  assert.ok(memory.requests > 0);
+  roundTrip();
+  assert.deepEqual([memory.requests, call.done], [0, false]);
+  assert.equal(open(upTo(100), { memory }).call.error, errors.tooManyRequests);
+});
+
+test("a waiting keepalive keeps its lease, and its response has the revision of its arrival", async (t) => {
+  const { serving, open, roundTrip } = await follower();
+  const { mock } = t.mock.method(serving.machine.member.leases, "keepUntilRenewed", () => {});
+  const { call } = open([1, 2]);
+  await serving.put("a", "");
+  roundTrip();
+  assert.deepEqual(
+    mock.calls.map((each) => each.arguments),
+    [[2n]],
+  );
+  assert.deepEqual(
+    call.messages.map((bytes) => decodeLeaseKeepAliveResponse(bytes).header?.revision),
+    [1, 1],
+  );
 });

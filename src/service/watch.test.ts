@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1ToBytes } from "../base/bytes.ts";
+import { errors } from "../base/errors.ts";
 import { HeldMemory } from "../base/held-memory.ts";
 import { deleteRequest, putRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
+import { CorruptionError } from "../storage/log/errors.ts";
 import {
   createWatchCreateRequest,
   decodeTxnResponse,
@@ -116,12 +118,17 @@ test("invalid watches are rejected, and the stream continues", async () => {
   stream.create("b", {}, "a");
   stream.create("b", { startRevision: -1 });
   stream.create("b", { watchId: 0n });
+  stream.create("b", {}, "b");
+  for (const watchId of [1n, 0n]) stream.create("b", { watchId }, "\0");
   assert.deepEqual(stream.news(), [
     "5@1 created",
     "-1@1 created canceled (mvcc: duplicate watch ID provided on the WatchStream)",
     "-1@1 created canceled (mvcc: watcher range is empty)",
     "-1@1 created canceled (etcdserver: mvcc: required revision has been compacted)",
     "0@1 created",
+    "-1@1 created canceled (mvcc: watcher range is empty)",
+    "1@1 created",
+    "2@1 created",
   ]);
 });
 
@@ -355,4 +362,78 @@ test("an invalid message ends the stream with grpc's error and removes its watch
   assert.equal(call.error?.code, 13);
   assert.match(call.error?.message ?? "", /^grpc: failed to unmarshal the received message/);
   assert.equal(serving.machine.member.replica.hub.watcherCount, 0);
+});
+
+test("an event suppresses only the next periodic progress notification of its watcher", async () => {
+  const serving = await Serving.start({ watchProgressMillis: 1000 });
+  const stream = openStream(serving);
+  for (const key of ["a", "b"]) stream.create(key, { progressNotify: true });
+  stream.create("c", { progressNotify: true, startRevision: 3 });
+  stream.news();
+  await serving.put("a", "2");
+  await serving.pass(500);
+  for (const expected of [
+    ["0@2 a=2", "1@2"],
+    ["0@2", "1@2"],
+    ["0@2", "1@2"],
+  ]) {
+    await serving.pass(1000);
+    assert.deepEqual(stream.news(), expected);
+  }
+  const { counters } = serving.machine.member.replica;
+  assert.equal(counters.watchStreams, 1);
+  stream.call.cancel();
+  assert.equal(counters.watchStreams, 0);
+});
+
+test("a watcher waits for the repair of a damaged event, and is canceled if there is none", async (t) => {
+  for (const [refusal, expected] of [
+    [undefined, "0@2 a=2"],
+    [errors.timeout, "0@0 canceled compacted 2"],
+    [errors.corrupt, `0@0 canceled (${errors.corrupt.message})`],
+  ] as const) {
+    const serving = await Serving.start();
+    await serving.put("a", "2");
+    const { reader, ownDamage } = serving.machine.member.replica;
+    t.mock.method(reader, "copyValue", () => {
+      throw new CorruptionError("", 0, "");
+    });
+    const retries: (() => void)[] = [];
+    t.mock.method(ownDamage, "retryLater", (_: unknown, retry: () => void) => {
+      retries.push(retry);
+      return refusal;
+    });
+    const stream = openStream(serving);
+    stream.create("a", { startRevision: 2 });
+    await serving.pass(10);
+    t.mock.reset();
+    for (const retry of retries) retry();
+    await serving.pass(10);
+    assert.deepEqual([stream.news(), retries.length], [["0@2 created", expected], 1]);
+  }
+});
+
+test("on a leader, a watch from now starts exactly after the announced entries, and keeps its place", async () => {
+  for (const [writes, expected] of [
+    [1, ["0@2 created", "0@2 canceled", "1@2 created"]],
+    [0, ["0@1 created", "0@1 canceled", "1@1 created"]],
+  ] as const) {
+    const serving = await Serving.start();
+    await serving.pass(10);
+    const { engine } = serving.machine.member.replica;
+    const announced = engine.appliedIndex + 1;
+    Object.defineProperty(engine.raft!.earlyCommit, "announced", { get: () => announced, set: () => {} });
+    const memory = new HeldMemory();
+    const stream = openStream(serving, 1, { memory });
+    stream.create("a");
+    stream.cancel(0n);
+    stream.create("a");
+    assert.deepEqual(stream.news(), []);
+    if (writes > 0) await serving.put("a", "announced");
+    await serving.pass(writes > 0 ? 0 : 1000);
+    await serving.put("a", "later");
+    assert.deepEqual(stream.news(), [...expected, `1@${2 + writes} a=later`]);
+    stream.cancel(1n);
+    assert.equal(memory.requests, 0);
+  }
 });
