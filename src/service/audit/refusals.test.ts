@@ -99,6 +99,11 @@ test("a request whose outcome is unknown is no refusal, unless its client could 
     assert.equal(isLimited("MemberAdd", error, false, false), false);
     assert.equal(isLimited("Put", error, true, true), true);
   }
+  assert.equal(isLimited("Lock", { ...errors.timeout, code: 2 }, false, false), false);
+  assert.deepEqual(
+    ["Status", "Authenticate", "AuthEnable"].map((method) => isLimited(method, undefined, false, true)),
+    [true, false, false],
+  );
   assert.equal(isLimited("Put", errors.tooManyRequests, true, false), false);
   assert.equal(isLimited("Put", errors.tooManyRequests, false, false), true);
 });
