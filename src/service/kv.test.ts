@@ -1,8 +1,8 @@
-// Goal: invalid KV requests are rejected with etcd's codes and messages, in etcd's order, before they are proposed.
-// Method: single requests to a member on a simulated clock.
+// Goal: invalid KV requests are rejected with etcd's codes and messages, in etcd's order, before they are proposed,
+// and valid ones wait for what they need. Method: single requests to a member on a simulated clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isEtcdError } from "../base/errors.ts";
+import { errors, isEtcdError } from "../base/errors.ts";
 import { compare, deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -112,6 +112,20 @@ test("a transaction with too many or empty operations, or duplicate keys, is rej
       }),
       "3 etcdserver: key is not provided",
     ],
+    [txn([], [nested([], [remove("")])]), "3 etcdserver: key is not provided"],
+    [
+      txn([nested([]), op.range(rangeRequest("a", "", { sortOrder: -1 }))]),
+      "3 etcdserver: invalid sort option",
+    ],
+    [txn([op.range(rangeRequest("a", "", { sortTarget: -1 }))]), "3 etcdserver: invalid sort option"],
+    [
+      encodeTxnRequest({
+        compare: Array(129).fill(compare("a", 0, 0, { case: "version", value: 0 })),
+        success: [],
+        failure: [],
+      }),
+      tooMany,
+    ],
     [txn([put("a"), put("a")]), twice],
     [txn([put("b"), remove("a", "c")]), twice],
     [txn([put("a"), nested([put("a")])]), twice],
@@ -190,4 +204,26 @@ test("only serializable reads are served without a read index, and a waiting rea
   for (const ready of waiting) ready();
   await serving.until(Promise.all(calls.map(({ ended }) => ended)));
   assert.equal(decodeRangeResponse(calls[0]!.messages[0]!).count, 2);
+});
+
+test("reads fail without a read index, and after a restart even serializable ones need it", async (t) => {
+  const serving = await Serving.start();
+  const { replica } = serving.machine.member;
+  t.mock.getter(replica.engine, "canReadNow", () => false);
+  t.mock.method(replica, "read", (waiter: Parameters<typeof replica.read>[0]) =>
+    waiter.failed(errors.timeout),
+  );
+  for (const [serializable, starting] of [
+    [false, false],
+    [true, false],
+    [true, true],
+  ] as const) {
+    replica.conditions.set("starting", starting);
+    const range = rangeRequest("a", "", { serializable });
+    const calls = ["KV/Range", "KV/RangeStream"].map((method) =>
+      serving.begin(method, encodeRangeRequest(range)),
+    );
+    for (const { error } of [...calls, serving.begin("KV/Txn", txn([op.range(range)]))])
+      assert.equal(error, serializable && !starting ? undefined : errors.timeout);
+  }
 });
