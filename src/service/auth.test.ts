@@ -368,3 +368,46 @@ test("logins whose password check ends together are proposed in slices, and can 
   assert.ok(inTurnMax <= 8, `${inTurnMax} logins in one turn`);
   assert.equal(origins.filter((origin) => origin?.done === true).length, 40);
 });
+
+test("no password reaches the log, and a password may have 72 bytes", async (t) => {
+  const cluster = await Cluster.start();
+  const { mock } = t.mock.method(cluster.serving.machine.member.replica.proposer, "propose");
+  const password = "é".repeat(36);
+  const user = { name: "new", password, hashedPassword: "", options: undefined };
+  const logIn = (password: string) =>
+    cluster.ask("Auth/Authenticate", encodeAuthenticateRequest({ name: "new", password }), "");
+  for (const method of ["Auth/UserAdd", "Auth/UserChangePassword"]) {
+    await cluster.ok(method, encodeAuthUserAddRequest(user), "root");
+    assert.equal(await logIn(password), "ok");
+    assert.match(
+      await cluster.ask(method, encodeAuthUserAddRequest({ ...user, password: `${password}x` }), "root"),
+      /exceeds 72 bytes/,
+    );
+  }
+  assert.deepEqual(
+    mock.calls.map((call) => Buffer.from(call.arguments[1]).includes(password)),
+    Array(4).fill(false),
+  );
+  const hashed = { name: "new", password: "", hashedPassword: btoa("hash of other") };
+  await cluster.ok("Auth/UserChangePassword", encodeAuthUserChangePasswordRequest(hashed), "root");
+  assert.equal(await logIn("other"), "ok");
+  await cluster.ok("Auth/UserDelete", encodeAuthRoleAddRequest(user), "root");
+  await cluster.ok(
+    "Auth/UserAdd",
+    encodeAuthUserAddRequest({ ...user, options: { noPassword: true } }),
+    "root",
+  );
+  assert.match(await logIn(""), /no password user/);
+  await cluster.ok("Auth/AuthDisable", EMPTY, "root");
+  assert.equal(await logIn(""), "9 etcdserver: authentication is not enabled");
+});
+
+test("a password is hashed only for root, and checked even for an unknown user", async (t) => {
+  const cluster = await Cluster.start();
+  const { passwords } = cluster.serving.machine.member;
+  const [hash, matches] = [t.mock.method(passwords, "hash"), t.mock.method(passwords, "matches")];
+  const request = encodeAuthenticateRequest({ name: "new", password: "pw" });
+  for (const method of ["Auth/UserAdd", "Auth/Authenticate"]) await cluster.ask(method, request, "reader");
+  assert.deepEqual([hash.mock.callCount(), matches.mock.callCount()], [0, 1]);
+  assert.match(matches.mock.calls[0]!.arguments[1], /^\$2a\$\d\d\$.{53}$/);
+});

@@ -1,10 +1,11 @@
 // Goal: a snapshot is a valid bbolt database with its digest, a member restored from it has the same data,
-// and the health service reports changes. Method: a member on a simulated disk, and a second one started from
-// its snapshot.
+// and Status and the health service report changes. Method: a member on a simulated disk, and a second one started
+// from its snapshot.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
-import { isEtcdError } from "../base/errors.ts";
+import { errors, isEtcdError } from "../base/errors.ts";
+import { databaseBytes } from "../core/apply/quota.ts";
 import { nodeDigest } from "../node/digest.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import { deleteRequest } from "../sim/client.ts";
@@ -17,14 +18,18 @@ import { readTables } from "../storage/etcdfile/backend.ts";
 import { WalEncoder } from "../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../storage/etcdfile/wal-reader.ts";
 import {
+  decodeAlarmResponse,
   decodeHashKVResponse,
   decodeLeaseTimeToLiveResponse,
   decodeSnapshotResponse,
+  decodeStatusResponse,
+  encodeAlarmRequest,
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
   encodeHashKVRequest,
   encodeLeaseGrantRequest,
   encodeLeaseTimeToLiveRequest,
+  encodeMoveLeaderRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import {
   decodeHealthCheckResponse,
@@ -193,6 +198,8 @@ test("health is returned by Check and sent to watchers, and unknown names are re
   assert.deepEqual(statuses(watching), [1, 2]);
   assert.deepEqual(statuses(unknown), [3]);
   assert.deepEqual(statuses(ask("Check", "")), [2]);
+  health.setServing(true, "diversion");
+  assert.equal(decodeHealthListResponse(ask("List", "").messages[0]!).statuses[0]!.value!.status, 2);
   watching.cancel();
   health.setServing(true);
   assert.deepEqual(statuses(watching), [1, 2]);
@@ -250,4 +257,51 @@ test("the header of a hash has the current revision, whichever revision was hash
     decodeHashKVResponse,
   );
   assert.deepEqual(isEtcdError(found) ? found : [found.hashRevision, found.header!.revision], [2, 3]);
+});
+
+test("Status has all of etcd's fields, and shows an alarm until it is disarmed", async (t) => {
+  const serving = await Serving.start({ quotaBytes: 1 << 30 });
+  const { replica } = serving.machine.member;
+  const { localId: memberId, engine, membership } = replica;
+  const alarms = async (action: number, alarm = 1) =>
+    serving.call(
+      "Maintenance/Alarm",
+      encodeAlarmRequest({ action, memberId, alarm }),
+      (bytes) => decodeAlarmResponse(bytes).alarms,
+    );
+  await serving.put("a", "");
+  for (const action of [1, 0]) assert.deepEqual(await alarms(action), [{ memberId, alarm: 1 }]);
+  t.mock.getter(engine, "committedIndex", () => 99);
+  const status = decodeStatusResponse(serving.begin("Maintenance/Status", new Uint8Array(0)).messages[0]!);
+  t.mock.reset();
+  assert.deepEqual(status, {
+    header: { clusterId: membership.clusterId, memberId, revision: 2, raftTerm: engine.term },
+    version: replica.options.serverVersion,
+    dbSize: databaseBytes(replica),
+    leader: memberId,
+    raftIndex: 99,
+    raftTerm: engine.term,
+    raftAppliedIndex: engine.appliedIndex,
+    errors: [`memberID:${memberId} alarm:NOSPACE `],
+    dbSizeInUse: databaseBytes(replica),
+    isLearner: false,
+    storageVersion: "3.7.0",
+    dbSizeQuota: 1 << 30,
+    downgradeInfo: { enabled: false, targetVersion: "" },
+  });
+  await alarms(2);
+  assert.deepEqual(await alarms(0), []);
+  t.mock.method(
+    serving.machine.member.health.stalls,
+    "ruleOut",
+    (_: string, then: (hasPassed: boolean) => void) => then(false),
+  );
+  assert.match(await serving.fails("Maintenance/Alarm", new Uint8Array(0)), /unhealthy/);
+  replica.conditions.set("diskFull", true);
+  assert.deepEqual([await alarms(0), await alarms(0, 2)], [[{ memberId, alarm: 1 }], []]);
+  t.mock.getter(engine, "isLeader", () => false);
+  assert.equal(
+    serving.begin("Maintenance/MoveLeader", encodeMoveLeaderRequest({ targetId: memberId })).error,
+    errors.notLeader,
+  );
 });

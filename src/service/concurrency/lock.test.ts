@@ -106,6 +106,7 @@ test("a client that disconnects loses its place, and the next one waits for the 
   assert(!waiting.done);
   await unlock(serving, "n/1");
   assert.equal(await locked(serving, waiting), "n/3");
+  assert.equal(serving.machine.member.replica.hub.watcherCount, 0);
 });
 
 test("a lock without a lease gets one of 60 seconds that is not renewed", async () => {
@@ -396,4 +397,19 @@ test("a member that sends its clients away refuses a proclamation unapplied, or 
   assert.deepEqual([proposed.error, refused.error], [undefined, NO_CONNECTION]);
   conditions.set("lagging", false);
   assert.equal(text((await keysOf(serving))[0]!.value), "proposed");
+});
+
+test("a caller without a lease that disconnects during its write leaves no key", async () => {
+  const serving = await Serving.start();
+  const { lessor, proposals } = serving.machine.member.replica;
+  for (const begin of [() => lock(serving, 0n), () => campaign(serving, 0n, "")]) {
+    const [leases, call] = [lessor.size, begin()];
+    while (lessor.size === leases || proposals.size === 0) {
+      serving.clock.step();
+      await new Promise(setImmediate);
+    }
+    call.cancel();
+    await serving.pass(100);
+    assert.deepEqual(await namesOf(serving), []);
+  }
 });
