@@ -15,7 +15,10 @@ import {
   createTxnRequest,
   createWatchCreateRequest,
   decodeAuthenticateResponse,
+  decodeAuthRoleGetResponse,
+  decodeAuthRoleListResponse,
   decodeAuthStatusResponse,
+  decodeAuthUserGetResponse,
   decodeAuthUserListResponse,
   decodeLeaseGrantResponse,
   decodePutResponse,
@@ -29,6 +32,7 @@ import {
   encodeAuthUserAddRequest,
   encodeAuthUserChangePasswordRequest,
   encodeAuthUserGrantRoleRequest,
+  encodeAuthUserRevokeRoleRequest,
   encodeCompactionRequest,
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
@@ -410,4 +414,22 @@ test("a password is hashed only for root, and checked even for an unknown user",
   for (const method of ["Auth/UserAdd", "Auth/Authenticate"]) await cluster.ask(method, request, "reader");
   assert.deepEqual([hash.mock.callCount(), matches.mock.callCount()], [0, 1]);
   assert.match(matches.mock.calls[0]!.arguments[1], /^\$2a\$\d\d\$.{53}$/);
+});
+
+test("roles are shown, revoked and deleted", async () => {
+  const cluster = await Cluster.start();
+  const ask = (method: string, name: string) =>
+    cluster.ok(`Auth/${method}`, encodeAuthRoleAddRequest({ name }), "root");
+  assert.deepEqual(decodeAuthUserGetResponse(await ask("UserGet", "reader")).roles, ["r"]);
+  assert.equal(decodeAuthRoleGetResponse(await ask("RoleGet", "r")).perm.length, 2);
+  await cluster.ok(
+    "Auth/UserRevokeRole",
+    encodeAuthUserRevokeRoleRequest({ name: "reader", role: "r" }),
+    "root",
+  );
+  assert.deepEqual(decodeAuthUserGetResponse(await ask("UserGet", "reader")).roles, []);
+  await ask("RoleAdd", "s");
+  await ask("RoleDelete", "r");
+  const { roles, header } = decodeAuthRoleListResponse(await ask("RoleList", ""));
+  assert.deepEqual([roles, header?.memberId], [["s"], cluster.serving.machine.member.replica.localId]);
 });

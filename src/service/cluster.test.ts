@@ -146,3 +146,23 @@ test("only root changes the members, and a refused change is not even proposed",
     assert.deepEqual(learner()?.peerUrls, expected);
   }
 });
+
+test("only a linearizable list waits for a read index, and the same URL gets another id later", async (t) => {
+  const serving = await Serving.start();
+  const { id } = await addLearner(serving, "http://localhost:5380");
+  await serving.call("Cluster/MemberRemove", encodeMemberRemoveRequest({ id }), () => 0);
+  await serving.pass(1000);
+  assert.notEqual((await addLearner(serving, "http://localhost:5380")).id, id);
+  const { replica } = serving.machine.member;
+  t.mock.method(replica, "read", (waiter: Parameters<typeof replica.read>[0]) =>
+    waiter.failed(errors.timeout),
+  );
+  const [fresh, local] = [true, false].map((linearizable) =>
+    serving.begin("Cluster/MemberList", encodeMemberListRequest({ linearizable })),
+  );
+  assert.equal(fresh!.error, errors.timeout);
+  assert.deepEqual(
+    decodeMemberListResponse(local!.messages[0]!).members,
+    replica.membership.members().map((member) => ({ ...member })),
+  );
+});

@@ -22,6 +22,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
+import { mayKeepDeleted } from "./txn/deleted-first.ts";
 
 const hex = (text: string): Uint8Array => Buffer.from(text.replaceAll(" ", ""), "hex");
 const txn = (success: RequestOp[], failure: RequestOp[] = []): TxnRequest => ({
@@ -172,4 +173,20 @@ test("beside older members, a request without permission does not reach the log"
     assert.match(await serving.fails(method, hex("0a016b")), /user name is empty/);
   assert.match(await serving.fails("KV/Txn", encodeTxnRequest(txn([PUT]))), /user name is empty/);
   assert.equal(entries.length, 0);
+});
+
+test("a put that keeps a value or a lease is found after any delete that may have covered its key", () => {
+  const from = (key: string) => op.delete(deleteRequest(key, "\0"));
+  const keep = op.put(putRequest("k", "", { ignoreLease: true }));
+  const either = (success: RequestOp[], failure: RequestOp[]) =>
+    op.txn({ compare: [createCompare()], success, failure });
+  for (const ops of [
+    [from("k")],
+    [from("a"), from("l")],
+    [from("l"), from("a")],
+    [either([from("a")], [from("l")])],
+    [either([], [from("a")])],
+  ])
+    for (const last of [keep, either([], [keep]), PUT])
+      assert.equal(mayKeepDeleted(txn([...ops, last])), last !== PUT);
 });

@@ -8,10 +8,12 @@ import { Serving } from "../sim/testing/member.ts";
 import {
   CompareResult,
   CompareTarget,
+  decodePutResponse,
   decodeRangeResponse,
   decodeTxnResponse,
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
+  encodeLeaseGrantRequest,
   encodePutRequest,
   encodeRangeRequest,
   encodeTxnRequest,
@@ -226,4 +228,46 @@ test("reads fail without a read index, and after a restart even serializable one
     for (const { error } of [...calls, serving.begin("KV/Txn", txn([op.range(range)]))])
       assert.equal(error, serializable && !starting ? undefined : errors.timeout);
   }
+});
+
+test("every kind of write above the quota is rejected before it is proposed", async (t) => {
+  const serving = await Serving.start();
+  const { alarms, replica } = serving.machine.member;
+  t.mock.method(alarms, "admits", () => false);
+  const { mock } = t.mock.method(alarms, "whenRaised", (fail: () => void) => fail());
+  for (const [method, message] of [
+    ["KV/Put", encodePutRequest(putRequest("a", ""))],
+    ["KV/Txn", txn([put("a")])],
+    ["KV/Txn", txn([put("a"), remove("b", "c")])],
+    ["Lease/LeaseGrant", encodeLeaseGrantRequest({ id: 0n, ttl: 5 })],
+  ] as const)
+    assert.equal(await serving.call(method, message, () => 0), errors.noSpace);
+  assert.deepEqual([mock.callCount(), replica.store.currentRevision], [4, 1]);
+});
+
+test("writes in one batch have their own revisions in complete headers, and only a physical compaction waits", async (t) => {
+  const serving = await Serving.start();
+  const { compaction, replica } = serving.machine.member;
+  t.mock.method(compaction, "whenDone", () => {});
+  const calls = [
+    serving.begin("KV/Put", encodePutRequest(putRequest("a", "old"))),
+    serving.begin("KV/Put", encodePutRequest(putRequest("a", "", { prevKv: true }))),
+    serving.begin("KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("a"))),
+    serving.begin("KV/Txn", txn([put("a")])),
+    ...[false, true].map((physical, at) =>
+      serving.begin("KV/Compact", encodeCompactionRequest({ revision: 2 + at, physical })),
+    ),
+  ];
+  await serving.pass(100);
+  const header = {
+    clusterId: replica.membership.clusterId,
+    memberId: replica.localId,
+    raftTerm: replica.engine.term,
+  };
+  // All responses begin with their header.
+  const headers = calls.map(
+    ({ messages: [bytes] }) => bytes && decodePutResponse(bytes.subarray(0, 2 + bytes[1]!)).header,
+  );
+  assert.deepEqual(headers, [...[2, 3, 4, 5, 5].map((revision) => ({ ...header, revision })), undefined]);
+  assert.equal(Buffer.from(decodePutResponse(calls[1]!.messages[0]!).prevKv!.value).toString(), "old");
 });

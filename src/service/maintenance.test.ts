@@ -305,3 +305,17 @@ test("Status has all of etcd's fields, and shows an alarm until it is disarmed",
     errors.notLeader,
   );
 });
+
+test("a snapshot checks its caller again when it begins, and a finished one is no longer a long read", async (t) => {
+  const serving = await Serving.start();
+  const { callers, replica } = serving.machine.member;
+  let open = 0;
+  t.mock.method(replica.longReads, "add", () => ++open && (() => open-- > 0));
+  for (const name of ["Snapshot", "Hash", "HashKV"])
+    await serving.call(`Maintenance/${name}`, new Uint8Array(0), () => 0);
+  assert.equal(open, 0);
+  const call = serving.begin("Maintenance/Snapshot", new Uint8Array(0));
+  t.mock.method(callers, "mayAdminister", () => errors.permissionDenied);
+  await serving.until(call.ended);
+  assert.deepEqual([call.error, call.messages], [errors.permissionDenied, []]);
+});

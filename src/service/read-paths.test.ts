@@ -126,3 +126,14 @@ test("a read in steps ends and releases its revision if users change, its store 
       );
     }
 });
+
+test("RangeStream halves its chunks while they have more than twice the maximum size of a request", async () => {
+  const serving = await Serving.start({ requestBytesMax: 2000 });
+  for (let n = 0; n < 21; n++) await serving.put(`k${n}`, "v".repeat(1000));
+  const call = serving.begin("KV/RangeStream", pb.encodeRangeRequest(list({ limit: 20 })));
+  await serving.until(call.ended);
+  assert.deepEqual(
+    call.messages.map((bytes) => pb.decodeRangeStreamResponse(bytes).rangeResponse!.kvs.length),
+    [10, 5, 2, 2, 1],
+  );
+});

@@ -22,7 +22,7 @@ import {
   type WatchResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall, LocalCallOptions } from "./local-call.ts";
-import { ENDED_ID_BYTES, ENDED_IDS_MAX, PROGRESS_REQUESTS_MAX } from "./watch.ts";
+import { ENDED_ID_BYTES, ENDED_IDS_MAX, MESSAGE_OVERHEAD_BYTES, PROGRESS_REQUESTS_MAX } from "./watch.ts";
 
 type Stream = {
   readonly call: LocalCall;
@@ -384,6 +384,24 @@ test("an event suppresses only the next periodic progress notification of its wa
   assert.equal(counters.watchStreams, 1);
   stream.call.cancel();
   assert.equal(counters.watchStreams, 0);
+});
+
+test("a response is split from the maximum size on", async () => {
+  const serving = await Serving.start();
+  for (const key of ["a", "b"]) await serving.put(key, "v");
+  const stream = openStream(serving);
+  const replay = async (watchId: bigint): Promise<string[]> => {
+    stream.create("a", { fragment: true, startRevision: 2, watchId }, "\0");
+    await serving.pass(10);
+    return stream.news().slice(1);
+  };
+  await replay(1n);
+  const requestBytesMax = stream.call.messages[1]!.length - MESSAGE_OVERHEAD_BYTES;
+  const { options } = serving.machine.member.replica;
+  Object.assign(options, { requestBytesMax: requestBytesMax + 1 });
+  assert.deepEqual(await replay(2n), ["2@3 a=v b=v"]);
+  Object.assign(options, { requestBytesMax });
+  assert.deepEqual(await replay(3n), ["3@3 fragment a=v", "3@3 b=v"]);
 });
 
 test("a watcher waits for the repair of a damaged event, and is canceled if there is none", async (t) => {

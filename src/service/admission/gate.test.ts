@@ -134,3 +134,12 @@ test("the checks stop when no stream requires a leader", () => {
   tick();
   assert.equal(clock.pendingTimers, 0);
 });
+
+test("a leadership transfer does not count as a lack of a leader", () => {
+  const { member, unary, stream } = setup();
+  Object.assign(member.engine, { leader: 0n, raft: { isHandingOver: true } });
+  assert.deepEqual(
+    [unary(RANGE, EMPTY, { hasleader: "true" }), stream(WATCH, { hasleader: "true" }).done],
+    ["ran", false],
+  );
+});

@@ -7,9 +7,9 @@ import { Conditions, EFFECTS } from "../../member/health/conditions.ts";
 import { unhealthy } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import { AppliedWaits } from "../../member/requests/applied-waits.ts";
-import { rangeRequest } from "../../sim/client.ts";
+import { op, putRequest, rangeRequest } from "../../sim/client.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
-import { encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
+import { encodeRangeRequest, encodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { LocalCall, type LocalCallOptions } from "../local-call.ts";
 import type { Stage } from "../pipeline.ts";
 import { Request } from "../request.ts";
@@ -116,6 +116,28 @@ test("a restarted member holds the calls that it would authorize by outdated use
   assert.deepEqual(held(), ["waits", "runs", "runs", "waits", errors.noLeader]);
   conditions.set("starting", false);
   assert.deepEqual(held(), Array(5).fill("runs"));
+});
+
+test("a leader holds the reads of its newest state until it has applied what it has announced", () => {
+  const { conditions, engine, replica } = setup();
+  conditions.set("starting", false);
+  const stage = settling(replica, new TimeoutReasons(replica));
+  const local = (revision: number) => rangeRequest("a", "", { serializable: true, revision });
+  const txns = [op.range(local(0)), op.put(putRequest("a", ""))];
+  const held = () =>
+    [
+      ...[0, 1, 3, 4].map((revision) => verdict(stage, "KV/Range", encodeRangeRequest(local(revision)))),
+      ...[encodeRangeRequest(local(0)), range("a")].map((bytes) => verdict(stage, "KV/RangeStream", bytes)),
+      ...txns.map((one) =>
+        verdict(stage, "KV/Txn", encodeTxnRequest({ compare: [], success: [one], failure: [] })),
+      ),
+      ...["Status", "Hash", "HashKV", "Snapshot", "Alarm"].map((name) =>
+        verdict(stage, `Maintenance/${name}`),
+      ),
+    ].join(" ");
+  assert.doesNotMatch(held(), /waits/);
+  engine.raft.earlyCommit.announced++;
+  assert.equal(held(), "waits runs runs waits waits runs waits runs waits waits waits waits runs");
 });
 
 test("a call is told the cause 400 ms before its deadline, but a write is never told that there is no leader", () => {

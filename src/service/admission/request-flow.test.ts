@@ -88,3 +88,14 @@ test("only the start of a transaction is read, however long it is", () => {
   const unknownFields = Buffer.alloc(1000, Uint8Array.of(0x78, 0));
   assert.equal(flowOf("Txn", Buffer.concat([unknownFields, start])), "write ");
 });
+
+test("only ranges are reads, and only a get of the key health is a probe", () => {
+  assert.deepEqual(
+    [...FLOWS].flatMap(([path, { writes }]) => (writes ? [] : path.split("/")[2])),
+    ["Range", "RangeStream"],
+  );
+  const flows = ["health", "/registry/health", "/registry/unhealth", "/registry/health/a"].map((key) =>
+    flowOf("Range", encodeRangeRequest({ ...createRangeRequest(), key: latin1ToBytes(key) })),
+  );
+  assert.deepEqual(flows, ["read health", "read health", "read /registry", "read /registry/health"]);
+});

@@ -1,4 +1,5 @@
 // Goal: a client cannot hide a key from the policy or from a search, nor break a line, whatever bytes it sends.
+// A reader recognizes a damaged line. Method: generated keys, and tables of rules and lines.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -10,7 +11,15 @@ import { SeededRandom } from "../../sim/random.ts";
 import { createRangeRequest, encodeTxnRequest, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { requestOf } from "../testing/requests.ts";
 import { KeyUses } from "./key-uses.ts";
-import { type KeyUse, type Kind, LineBuilder, parseLine, type RequestLine, textJson } from "./line.ts";
+import {
+  beginningOf,
+  type KeyUse,
+  type Kind,
+  LineBuilder,
+  parseLine,
+  type RequestLine,
+  textJson,
+} from "./line.ts";
 import { isRecorded, type Policy, policyOf } from "./policy.ts";
 import { AUDIT_ROWS } from "./requests.ts";
 
@@ -132,4 +141,47 @@ test("the policy for Kubernetes records everything that does not come from the A
     );
     assert.equal(isRecorded(rules, { user: "", certificate: "" }, kind, []), true);
   }
+});
+
+test("keys are widened only beyond 128, 1,024 bytes each or 16 KiB in all", () => {
+  for (const [count, length, widened] of [
+    [128, 1, false],
+    [129, 1, true],
+    [16, 1024, false],
+    [17, 1024, true],
+    [1, 1025, true],
+  ] as const) {
+    const { list } = new KeyUses().addListed(Array(count).fill(new Uint8Array(length)));
+    assert.equal(list.at(-1)!.widened, widened, `${count} keys of ${length} bytes`);
+  }
+});
+
+test("a reader tells damaged lines from those of other logs, and knows from when a line applies", () => {
+  const head = { time: "1970-01-01T00:00:10Z", member: "a" };
+  const line = {
+    ...head,
+    method: "Put",
+    kind: "write",
+    keys: [],
+    result: "OK",
+    revision: 2,
+    millis: 3000,
+  } as const;
+  for (const sound of [line, { ...head, dropped: 1, since: "" }, { ...head, event: "start", id: "" }])
+    assert.deepEqual(parseLine(`stdout F ${JSON.stringify(sound)}`), sound);
+  for (const fault of [
+    { time: "x" },
+    { member: 1 },
+    { result: 1 },
+    { revision: "2" },
+    { dropped: 1 },
+    { event: "start" },
+    { keys: [{ op: "get", key: "" }, { op: "get" }] },
+  ])
+    assert.equal(parseLine(JSON.stringify({ ...line, ...fault })), "damaged");
+  assert.deepEqual(['{"time":"1970', '{"level":"info"}'].map(parseLine), ["damaged", undefined]);
+  assert.deepEqual(
+    [{}, { count: 2 }, { stillOpen: true }].map((more) => beginningOf({ ...line, ...more })),
+    [10_000, 7000, 7000],
+  );
 });

@@ -12,6 +12,7 @@ import {
   decodeLeaseLeasesResponse,
   decodeLeaseRevokeResponse,
   decodeRangeResponse,
+  encodeCompactionRequest,
   encodeLeaseGrantRequest,
   encodeLeaseLeasesRequest,
   encodeLeaseRevokeRequest,
@@ -412,4 +413,24 @@ test("a caller without a lease that disconnects during its write leaves no key",
     await serving.pass(100);
     assert.deepEqual(await namesOf(serving), []);
   }
+});
+
+test("a slow observer continues with the current leader after a compaction, and a proclamation keeps the lease", async () => {
+  const serving = await Serving.start();
+  const leader = await elected(serving, campaign(serving, await grant(serving, 1n), "first"));
+  const observing = serving.begin(`${ELECTION}/Observe`, encodeLeaderRequest({ name: NAME }), {
+    reading: false,
+  });
+  for (let round = 0; round < 5; round++)
+    await serving.call(
+      `${ELECTION}/Proclaim`,
+      encodeProclaimRequest({ leader, value: Buffer.alloc(round < 3 ? 600_000 : 0) }),
+      () => 0,
+    );
+  await serving.call("KV/Compact", encodeCompactionRequest({ revision: 7, physical: true }), () => 0);
+  observing.reading = true;
+  observing.read();
+  await serving.pass(100);
+  const { modRevision, lease } = decodeLeaderResponse(observing.messages.at(-1)!).kv!;
+  assert.deepEqual([modRevision, lease, observing.done], [7, 1n, false]);
 });
