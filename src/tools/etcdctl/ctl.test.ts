@@ -1,7 +1,10 @@
-// Goal: etcdctl's output and input formats are those of the real one (3.7.1), function by function.
-// interop/ctl-compare/run compares whole commands.
+// Goal: etcdctl's output and input formats are those of the real one (3.7.1), and so are the requests of its
+// commands. Method: single functions, and whole command lines against a fake cluster, for which this file needs its own
+// process. interop/ctl-compare/run compares whole commands on a real cluster.
 
 import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
@@ -11,12 +14,61 @@ import { FlagSet } from "../../cli/flag-set.ts";
 import { hexBytes, hexIdPadded, hexLease, parseInt64, parseUint64, scanQuoted } from "../../cli/format.ts";
 import { watchFlags } from "../../cli/specs.ts";
 import { drawTable } from "../../cli/table.ts";
+import { projectFile } from "../../node/testing/project-files.ts";
+import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { createStatusResponse } from "../../wire/generated/etcdserverpb.ts";
 import { etcdctl } from "./commands.ts";
 import { jsonMessage, jsonString } from "./json.ts";
 import { parseCompare } from "./run/txn.ts";
 import { parseWatchArguments, type WatchArguments } from "./run/watch-arguments.ts";
 import { splitArgs } from "./split-args.ts";
+import { transcript } from "./testing/transcript.ts";
+
+/** Returns the command lines of a file, each with the indented line below it. */
+function casesOf(path: string): { line: string; expected: string | undefined }[] {
+  const cases = [...fs.readFileSync(path, "utf8").matchAll(/^(\S.*)\n(?: {2}(.*))?/gm)];
+  assert.ok(cases.length > 100);
+  return cases.map(([, line, expected]) => ({ line: line!, expected }));
+}
+
+test("each command line sends the recorded requests, and has the recorded output and exit code", async () => {
+  const path = projectFile("src/tools/etcdctl/testdata/requests.txt");
+  let updated = "";
+  for (const { line, expected } of casesOf(path)) {
+    const actual = await transcript(line);
+    if (process.env["UPDATE"]) updated += `${line}\n  ${actual}\n`;
+    else assert.deepEqual({ line, result: actual }, { line, result: expected });
+  }
+  if (updated !== "") fs.writeFileSync(path, updated);
+});
+
+test("wrong arguments are refused as in the real etcdctl, before any request", async () => {
+  for (const { line, expected } of casesOf(projectFile("src/tools/etcdctl/testdata/odd-lines.txt"))) {
+    if (!expected!.startsWith("128 Error: ") || /99999|c d e/.test(line)) continue;
+    assert.equal(await transcript(line), `=> «${expected!.slice(4)}⏎» [128]`, line);
+  }
+});
+
+test("snapshot save replaces a file only with a complete download from one member", async () => {
+  const directory = temporaryDirectory({ db: "old", other: "kept" });
+  const path = join(directory, "db");
+  const contents = () =>
+    fs.readdirSync(directory).map((name) => fs.readFileSync(join(directory, name), "utf8"));
+  for (const endpoints of ["down", "broken", "empty", "leader,follower"]) {
+    assert.match(await transcript(`snapshot save '${path}' --endpoints=${endpoints}`), /» \[5\]$/);
+    assert.deepEqual(contents(), ["old", "kept"]);
+  }
+  for (const [flag, request] of [
+    ["", "Snapshot{}"],
+    ["--command-timeout 2s", "Snapshot{}@2000"],
+  ]) {
+    fs.linkSync(join(directory, "other"), `${path}.part`);
+    const printed = `Snapshot saved at ${path}⏎Server version 3.7.0⏎`;
+    assert.equal(await transcript(`snapshot save '${path}' ${flag}`), `${request} => ${printed}`);
+    assert.deepEqual(contents(), ["d".repeat(512) + "h".repeat(32), "kept"]);
+  }
+  if (process.platform !== "win32") assert.equal(fs.statSync(path).mode & 0o777, 0o600);
+});
 
 test("bytes are quoted like Go's %q", () => {
   assert.equal(goQuoteBytes(Buffer.from('a"b\\\n\t\u0000é\u2028')), '"a\\"b\\\\\\n\\t\\x00é\\u2028"');
