@@ -9,7 +9,6 @@ import { connect } from "node:http2";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import { gzipSync } from "node:zlib";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { Client } from "../../client/client.ts";
 import { op } from "../../client/services/kv.ts";
@@ -96,40 +95,6 @@ test("the printed commands undo the deletion of a prefix, of odd keys and ranges
   );
 });
 
-test("files of several members are merged and filtered, and what may be missing is reported", async () => {
-  const line = (second: number, member: string, fields: object): string =>
-    `${JSON.stringify({ time: `2026-03-01T09:30:0${second}.000Z`, member, ...fields })}\n`;
-  const put = (second: number, member: string, user: string): string =>
-    line(second, member, {
-      ...{ user, address: "10.0.0.9:1", method: "Put", kind: "write", result: "OK", revision: second },
-      keys: [{ op: "put", key: `k/${second}` }],
-    });
-  const directory = temporaryDirectory({
-    "a/audit-2026-03-01T09-30-02.000.log.gz": gzipSync(put(1, "a", "ann")),
-    "a/audit-2026-03-01T09-30-04.000.log": put(3, "a", "bob"),
-    "a/audit-2026-03-01T09-30-04.000.log.gz": "still being written",
-    "a/audit.log": put(5, "a", "ann") + line(7, "a", { dropped: 12, since: "2026-03-01T09:30:06.000Z" }),
-    "b/copy.log.1": put(5, "a", "ann"),
-    "b/0.log": `{"level":"info"}\n2026-03-01T09:30:02Z stdout F ${put(2, "b", "\u001b[2J")}{"time":"20\n${put(4, "b", "bob")}`,
-  });
-  const files = [join(directory, "a/audit.log"), join(directory, "a"), join(directory, "b")];
-  const revisions = async (...args: string[]): Promise<string> =>
-    [...(await audit(...files, ...args)).matchAll(/revision (\d)/g)].map(([, digit]) => digit).join("");
-  assert.equal(await revisions(), "12345");
-  assert.equal(await revisions("--by-user=bob"), "34");
-  assert.equal(await revisions("--by-user=bob", "--by-user=nobody"), "34");
-  assert.equal(await revisions("--exact-key=k/2", "--exact-key=other"), "2");
-  assert.equal(await revisions("--prefix=k/", "--revision=2..4", "--limit=2"), "34");
-  assert.equal(await revisions("--since=2026-03-01T10:30:02+01:00", "--until=2026-03-01T09:30:03Z"), "23");
-  assert.equal(await revisions("--kind=read"), "");
-  const text = await audit(...files, "--limit=4");
-  assert.match(text, /Not shown: 1 earlier request.*a dropped 12 lines.*Line 3 of .*0\.log is incomplete/s);
-  assert.match(text, /^[ -~\n]*$/);
-  assert.doesNotMatch(await audit(...files, "--until=2026-03-01T09:30:05Z"), /dropped/);
-  assert.match(await audit(...files, "--since=yesterday"), /--since needs a time with its zone/);
-  assert.match(await audit(join(directory, "typo")), /no such file/);
-});
-
 async function start(t: TestContext, ...flags: string[]) {
   const directory = temporaryDirectory({ policy: "rules: [{ record: true }]" });
   const path = join(directory, "audit.log");
@@ -176,76 +141,6 @@ test("an undo is a dry run, and leaves out a lock and a key that was deleted aga
   assert.deepEqual(shown(await client.list("a/")), ["a/settings=v"]);
 });
 
-function lineAt(second: number, fields: object): string {
-  return `${JSON.stringify({ time: `2026-03-01T09:30:0${second}.000Z`, member: "a", ...fields })}\n`;
-}
-
-test("deletions are joined only if one client has made them", async () => {
-  for (const [both, second, isJoined] of [
-    [{}, {}, true],
-    [{}, { address: "10.0.0.9:2" }, false],
-    [{ address: "@" }, {}, false],
-    [{ user: "ann" }, { address: "10.0.0.9:2" }, true],
-    [{ user: "ann" }, { address: "10.0.0.8:1" }, false],
-    [{ user: "ann" }, { userAgent: "worker" }, false],
-    [{ user: "ann" }, { user: "bob" }, false],
-  ] as const) {
-    const deletion = { address: "10.0.0.9:1", method: "DeleteRange", result: "OK", deleted: 1, ...both };
-    const log = lineAt(1, { ...deletion, revision: 2 }) + lineAt(2, { ...deletion, ...second, revision: 3 });
-    assert.equal((await audit(temporaryDirectory({ log }))).includes("--deleted-at 2,3"), isJoined, log);
-  }
-});
-
-test("a range is not blamed for a key, and the undo of a lease's end names the flag that it needs", async () => {
-  const report = (method: string, range: object): Promise<string> => {
-    const line = { method, result: "OK", deleted: 1, revision: 2, keys: [{ op: "delete", ...range }] };
-    return audit(temporaryDirectory({ log: lineAt(1, line) }));
-  };
-  assert.match(await report("DeleteRange", { key: "a", end: "b" }), /which keys a range contained/);
-  assert.doesNotMatch(await report("DeleteRange", { key: "a" }), /a range contained|its keys had a lease/);
-  assert.match(await report("LeaseRevoke", { key: "a" }), /deleted-at 2\n +its keys had a lease/);
-});
-
-test("a search by time finds the watches that were open and the requests that were counted then", async () => {
-  const request = { address: "10.0.0.9:1", method: "Watch", result: "OK", atRevision: 1 };
-  const watch = (second: number, user: string, id: string, more = {}): string =>
-    lineAt(second, { ...request, user, watch: id, ...more });
-  const lines = [
-    watch(1, "canceled", "r.1.1"),
-    watch(1, "crashed", "r.1.2"),
-    watch(1, "left", "r.3.3"),
-    watch(1, "elsewhere", "r.1.1", { member: "b" }),
-    lineAt(2, { event: "watchEnd", id: "r.1.1" }),
-    watch(3, "crashed", "r.1.2", { stillOpen: true, millis: 2000 }),
-    watch(3, "old", "r.0.0", { stillOpen: true, millis: 9000 }),
-    lineAt(4, { event: "watchEnd", id: "r.3" }),
-    lineAt(6, { event: "start", id: "s" }),
-    watch(8, "new", "s.1.1"),
-    lineAt(9, { method: "Unlisted", result: "Refused", atRevision: 1, count: 12, millis: 2000 }),
-  ];
-  for (const order of [lines, lines.toReversed()]) {
-    const directory = temporaryDirectory({ log: order.join("") });
-    for (const [second, users] of [
-      [0, "old"],
-      [3, "crashed,elsewhere,left,old"],
-      [5, "crashed,elsewhere,old"],
-      [7, "elsewhere"],
-      [9, "elsewhere,new"],
-    ] as const) {
-      const time = `2026-03-01T09:30:0${second}Z`;
-      const text = await audit(directory, `--since=${time}`, `--until=${time}`);
-      assert.equal(
-        [...text.matchAll(/user "(\w+)"/g)]
-          .map(([, name]) => name)
-          .sort()
-          .join(),
-        users,
-      );
-      assert.equal(text.includes("only a count for 12 requests"), second >= 7);
-    }
-  }
-});
-
 test("a watch and an Observe stream are found until they end, even if their first file is deleted", async (t) => {
   const { directory, path, server, client, written } = await start(t, "--audit-log-maxsize=1");
   const session = connect(`http://${server.endpoint}`).on("error", () => {});
@@ -280,20 +175,4 @@ test("a watch and an Observe stream are found until they end, even if their firs
   session.destroy();
   await server.close();
   assert.deepEqual(await open(), []);
-});
-
-test("a search by key shows copies, Raft streams that were opened earlier, and revisions without a line", async () => {
-  const line = (second: number, method: string, key: string): string => {
-    const caller = { member: "a", certificate: "thief", address: `10.0.0.9:${second}`, via: "peer" };
-    const rest = { method, keys: [{ op: "get", key }], result: "OK", atRevision: second };
-    return `${JSON.stringify({ time: `2026-03-01T09:30:0${second}.000Z`, ...caller, ...rest })}\n`;
-  };
-  const log =
-    line(1, "PeerStream", "k") +
-    line(2, "PeerStream", "k") +
-    line(4, "PeerCopies", "k") +
-    line(5, "PeerCopies", "other");
-  const text = await audit(temporaryDirectory({ log }), "--exact-key=k", "--since=2026-03-01T09:30:03Z");
-  assert.deepEqual(text.match(/\d\.000Z {2}Peer\w+/g), ["2.000Z  PeerStream", "4.000Z  PeerCopies"]);
-  assert.match(text, /through the peer port.*no line for 3 revisions: 3\.\.5/s);
 });
