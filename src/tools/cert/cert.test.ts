@@ -1,9 +1,12 @@
 // Goal: `cairn cert` never loses a key or a file, can be repeated, and keeps the phases of a rotation in order.
 // Method: the commands run in this process on temporary directories, and Node's X509Certificate reads the results.
-// Rotations of running clusters are in interop/cases/certificates/cert-command.ts.
+// A TLS server stands in for a running member. Rotations of real clusters are in interop/cases/certificates/cert-command.ts.
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import * as fs from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
@@ -55,21 +58,21 @@ class Host {
   }
 }
 
-/** A stopped member whose ports trust the named CAs, and the new CA `next`. */
+/** A stopped member whose ports trust the named CAs, and the new CA `next`. Its files are named for `--root @`. */
 async function memberHost(clientCa: string, peerCa: string): Promise<Host> {
   const host = new Host();
   for (const ca of new Set([clientCa, peerCa, "next"])) await host.run(`create-ca ${ca} --dir @`);
   let config = "name: m1\ndata-dir: @/data\ninitial-advertise-peer-urls: https://127.0.0.1:1\n";
   for (const [port, ca] of Object.entries({ client: clientCa, peer: peerCa })) {
     await host.run(`issue ${port} --dir @ --ca ${ca} --hosts 127.0.0.1 --owner ${process.getuid!()}`);
-    config += `${port}-transport-security: { cert-file: @/${port}.crt, key-file: @/${port}.key, trusted-ca-file: @/${ca}.crt }\n`;
+    config += `${port}-transport-security: { cert-file: /${port}.crt, key-file: /${port}.key, trusted-ca-file: /${ca}.crt }\n`;
   }
   fs.writeFileSync(host.path("m1.yaml"), config.replaceAll("@", host.dir));
   return host;
 }
 
 const rotate = (phase: string, more = " --offline"): string =>
-  `rotate-ca ${phase} --new-ca @/next.crt --config-file @/m1.yaml --apply${more}`;
+  `rotate-ca ${phase} --new-ca @/next.crt --config-file @/m1.yaml --root @ --apply${more}`;
 
 test("a new key is private, is never replaced, and is used again after an interruption", async () => {
   const host = new Host();
@@ -92,6 +95,19 @@ test("a new key is private, is never replaced, and is used again after an interr
   await host.run(`issue m1 --dir @ --owner ${owner}`);
   assert.equal(host.read("m1.key"), before["m1.key"]);
   assert.ok(host.certificate("m1.crt").publicKey.equals(publicKey));
+  assert.deepEqual(host.certificate("m1.crt").keyUsage, ["1.3.6.1.5.5.7.3.2"]);
+
+  await host.run("issue app --dir @ --common-name ann --days 7");
+  const app = host.certificate("app.crt");
+  const hours = (Date.parse(app.validTo) - Date.parse(app.validFrom)) / 3_600_000;
+  assert.deepEqual([app.subject, Math.round(hours)], ["CN=ann", 7 * 24 + 1]);
+  for (const flags of [
+    "../x",
+    ...["0.0.0.0", "::", "a:1", "10.0.0", "a..b"].map((one) => `x --hosts ${one}`),
+  ])
+    await host.run(`issue ${flags} --dir @`, 2);
+  assert.match(await host.run("issue x --dir @ --ca app", 1), /not the certificate of a CA/);
+  assert.match(await host.run("renew @/ca.crt --apply", 1), /is a CA/);
 });
 
 test("renew changes nothing without --apply, keeps the old file, its mode and its link, and can be repeated", async () => {
@@ -124,7 +140,7 @@ test("renew changes nothing without --apply, keeps the old file, its mode and it
 
 test("renew replaces none of a member's certificates unless it can sign all, with CAs that the member trusts", async () => {
   const host = await memberHost("clients", "peers");
-  const line = "renew --config-file @/m1.yaml --days 500 --apply";
+  const line = "renew --config-file @/m1.yaml --root @ --days 500 --apply";
   const before = host.contents();
   assert.match(await host.run(`${line} --ca-key @/clients.key`, 1), /key of the CA peers/);
   assert.match(await host.run(`${line} --ca @/clients.crt`, 1), /peers.crt does not contain the CA clients/);
@@ -167,6 +183,35 @@ test("the phases of a rotation run only in order, and a half-done phase is compl
   assert.ok(host.certificate("later.crt").verify(host.certificate("next.crt").publicKey));
 });
 
+test("a rotation continues only when every running member has loaded the files of the previous phase", async (t) => {
+  const host = new Host();
+  writeCertificates(host.dir, makeCa("ca"), ["peer"]);
+  await host.run("create-ca next --dir @");
+  const files = () => ({ cert: host.read("peer.crt"), key: host.read("peer.key"), ca: host.read("ca.crt") });
+  const server = createServer({ ...files(), requestCert: true }, (_, response) =>
+    response.end(JSON.stringify(members)),
+  );
+  t.after(() => server.close().closeAllConnections());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const members = [{ id: 1, name: "m1", peerURLs: [url] }];
+  const security = "{ cert-file: /peer.crt, key-file: /peer.key, trusted-ca-file: /ca.crt }";
+  const config = `name: m1\ndata-dir: ${host.path("data")}\ninitial-advertise-peer-urls: ${url}\n`;
+  fs.writeFileSync(host.path("m1.yaml"), `${config}peer-transport-security: ${security}`);
+  const online = (phase: string, code = 0) => host.run(rotate(phase, ""), code);
+
+  members.push({ id: 2, name: "m2", peerURLs: ["https://127.0.0.1:1"] });
+  await host.run(rotate("trust"));
+  assert.match(await online("reissue", 1), /m1 does not accept the new CA.*m2 does not respond.*Restart m1/s);
+  members.pop();
+  server.setSecureContext(files());
+  assert.match(await online("reissue"), /completed the phase trust.*m1 does not serve a valid certificate/s);
+  server.setSecureContext(files());
+  assert.match(await online("drop"), /completed the phase reissue.*m1 still accepts the old CA/s);
+  server.setSecureContext(files());
+  assert.match(await online("drop"), /All members have completed the phase drop/);
+});
+
 test("a rotation neither merges separate CAs nor drops an unrelated one", async () => {
   const host = await memberHost("clients", "peers");
   await host.run("create-ca other --dir @");
@@ -192,7 +237,7 @@ test("a certificate that no trusted CA has signed is never signed again", async 
   const before = host.contents();
   for (const line of [
     rotate("reissue"),
-    ...["--config-file @/m1.yaml", "--dir @"].map((what) => `renew ${what} --ca @/next.crt --apply`),
+    ...["--config-file @/m1.yaml --root @", "--dir @"].map((what) => `renew ${what} --ca @/next.crt --apply`),
   ])
     assert.match(await host.run(line, 1), /client.crt \(root\) is not signed again, because no trusted CA/);
   assert.deepEqual(host.contents(), before);
