@@ -4,12 +4,13 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import { concatBytes, latin1ToBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
@@ -22,6 +23,7 @@ import { encodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { encodeKeyValue } from "../../wire/generated/mvccpb.ts";
+import { createInternalRaftRequest, encodeInternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { verifySnapshot } from "../datafile/verify-snapshot.ts";
 import { runEtcdutl } from "./main.ts";
 
@@ -182,6 +184,8 @@ test("hashkv matches the real etcdutl at every revision, around compaction, dele
   }
   assert.deepEqual(hashes, HASHES);
   assert.equal((await etcdutl("hashkv", snapshot)).out, `${HASHES[5]}\n`);
+  const fields = '"Hash" : 731505288\n"Hash revision" : 6\n"Compact revision" : 5\n';
+  assert.equal((await etcdutl("hashkv", snapshot, "--rev=6", "-w=fields")).out, fields);
 });
 
 test("restore creates a data directory of the new cluster with the snapshot's keys", async () => {
@@ -208,6 +212,14 @@ test("restore creates a data directory of the new cluster with the snapshot's ke
   assert.equal((await etcdutl("hashkv", join(target, "member", "snap", "db"))).out, `${HASHES[5]}\n`);
   const wal = statSync(join(target, "member", "wal", walName(0, 0)));
   assert.equal(wal.size, 64_000_000);
+  assert.deepEqual(readdirSync(join(target, "member", "snap")), [
+    "0000000000000001-0000000000000001.snap",
+    "db",
+  ]);
+  const modes = ["snap", "snap/db", "wal", `wal/${walName(0, 0)}`].map(
+    (path) => statSync(join(target, "member", path)).mode & 0o777,
+  );
+  if (process.platform !== "win32") assert.deepEqual(modes, [0o700, 0o600, 0o700, 0o600]);
   const again = await etcdutl("snapshot", "restore", snapshot, "--data-dir", target);
   assert.deepEqual(
     [again.code, again.err],
@@ -322,19 +334,37 @@ test("restore rejects the same input as etcdutl, and then leaves no files", asyn
     await refusal(join(directory, "no.db")),
     error(1, `open ${join(directory, "no.db")}: no such file or directory`),
   );
+  assert.equal((await refusal(snapshot, "--mark-compacted")).code, 128);
   assert.equal(existsSync(target), false);
-  assert.equal((await refusal(plain, "--skip-hash-check")).code, 0);
+  // An empty directory, such as a mount point, is accepted.
+  mkdirSync(target);
+  assert.equal((await refusal(plain, "--skip-hash-check", "--wal-dir", `${target}-wal`)).code, 0);
+  assert.deepEqual(
+    [readdirSync(join(target, "member")), readdirSync(`${target}-wal`)],
+    [["snap"], [walName(0, 0)]],
+  );
 });
 
-/** Creates a data directory with the database and a log. */
-function dataDirectory(name: string): string {
+test("a restore that fails halfway leaves the marker that keeps a member from starting", async () => {
+  const target = join(directory, "half");
+  // The bump exceeds the limit only together with the snapshot's revision.
+  const bump = [`--bump-revision=${2 ** 52 - 8}`, "--mark-compacted"];
+  assert.match(
+    (await etcdutl("snapshot", "restore", snapshot, "--data-dir", target, ...bump)).err,
+    /too large/,
+  );
+  assert.ok(existsSync(join(target, RESTORE_UNFINISHED)));
+});
+
+/** Creates a data directory with the database and a log of one entry. */
+function dataDirectory(name: string, data: Uint8Array = new Uint8Array(0)): string {
   const root = join(directory, name);
   mkdirSync(join(root, "member", "snap"), { recursive: true });
   mkdirSync(join(root, "member", "wal"));
   writeFileSync(join(root, "member", "snap", "db"), databaseBytes());
   const wal = new WalEncoder({ nodeId: 1n, clusterId: 2n });
   wal.snapshot({ index: 0, term: 0, confState: undefined });
-  wal.entry({ term: 1, index: 1, type: 0, data: new Uint8Array(0) });
+  wal.entry({ term: 1, index: 1, type: 0, data });
   wal.hardState({ term: 1, vote: 1n, commit: 1 });
   writeFileSync(join(root, "member", "wal", walName(0, 0)), wal.bytes());
   return root;
@@ -361,6 +391,17 @@ test("migrate changes the storage version within the known range", async () => {
   assert.equal(await version(), "3.8.0");
   assert.equal((await migrate("3.4")).err, 'Error: target version "3.4" not supported. Minimal "3.5"\n');
   assert.equal((await migrate("3")).err, 'Error: wrong target version format, expected "X.Y", got "3"\n');
+});
+
+test("migrate refuses a version that is older than an entry of the log, and another major version", async () => {
+  const request = { ...createInternalRaftRequest(), downgradeVersionTest: { ver: "3.6.0" } };
+  const root = dataDirectory("newer", encodeInternalRaftRequest(request));
+  const migrate = (version: string) => etcdutl("migrate", "--data-dir", root, "--target-version", version);
+  assert.match((await migrate("3.5")).err, /WAL contains newer entries/);
+  assert.match((await migrate("4.6")).err, /changing major storage version/);
+  for (const version of ["3.7", "3.6"]) assert.equal((await migrate(version)).code, 0);
+  mkdirSync(join(root, "member", "snap", ".touch"));
+  assert.match((await migrate("3.7")).err, /has Cairn's format/);
 });
 
 test("defrag keeps every row", async () => {

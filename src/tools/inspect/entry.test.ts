@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import type { EncodedRequest } from "../../base/brand.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
+import { readSkipped } from "../../member/apply/skipped-entries.ts";
 import type { Member } from "../../member/member.ts";
 import { CannotContinueError } from "../../member/membership/advice.ts";
 import { openMember } from "../../member/open/open.ts";
@@ -73,6 +74,9 @@ test("cairn entry shows an entry that cannot be applied, and skips only that one
       `^\\d+/${index} EntryNormal 2 bytes: 2ac8\n  cannot be applied: its data is not a valid request`,
     ),
   );
+  const indexes = async (...flags: string[]) =>
+    (await cairn("show", "--data-dir", directory, ...flags)).text.match(/(?<=^\d+\/)\d+/gm)!.map(Number);
+  assert.deepEqual([await indexes("--limit=9"), await indexes("--index=1", "--limit=2")], [[index], [1, 2]]);
   const wrong = await cairn("skip", "--data-dir", directory, "--index", "1");
   assert.equal(wrong.code, 1);
   assert.match(wrong.text, /entry 1 can be applied, so it is not skipped/);
@@ -84,6 +88,7 @@ test("cairn entry shows an entry that cannot be applied, and skips only that one
   const beyond = await cairn("show", "--data-dir", directory, "--index", "999");
   assert.match(beyond.text, /the log contains entries 1 to \d+, not 999/);
   assert.equal((await cairn("skip", "--data-dir", directory, "--index", String(index))).code, 0);
+  assert.equal((await readSkipped(nodeDisk(), directory)).length, 2);
 
   const next = await openAt(directory, fatals);
   while (next.replica.engine.appliedIndex <= index) await turn();

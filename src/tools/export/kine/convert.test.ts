@@ -54,13 +54,21 @@ test("keys keep their revisions and leases, and kine's files stay as they are", 
   });
 });
 
-test("a value that differs on the second read, or a concurrent write, leaves no file", async () => {
+test("a value or count that differs on the second read, or an unfinished or concurrent write, leaves no file", async () => {
   let queries = 0;
   const unsteady = (kine: KineSource): KineSource => ({
     ...kine,
     query: (sql) => kine.query(sql.replace("CAST(value", `CAST(${queries++}`)),
   });
   await assert.rejects(convert("bad", unsteady), /differs from a second read/);
+  const miscounted = (kine: KineSource): KineSource => ({
+    ...kine,
+    query: (sql) => kine.query(sql.replace("count(*)", "count(*) + 1")),
+  });
+  await assert.rejects(convert("bad", miscounted), /differs from a second read/);
+  fs.writeFileSync(`${source}-journal`, "x");
+  await assert.rejects(convert("bad"), /unfinished transaction/);
+  fs.rmSync(`${source}-journal`);
   const written = (kine: KineSource): KineSource => {
     fs.appendFileSync(`${source}-wal`, "x");
     return kine;
