@@ -69,13 +69,15 @@ class Report {
 
 async function openClients(
   context: Context,
-  count: number,
+  load: { readonly clients: number; readonly seconds?: number },
   prefix: string,
   quoted: boolean,
 ): Promise<ServiceClient[]> {
   const clients: ServiceClient[] = [];
-  for (let i = 0; i < count; i++) clients.push(await connect(context));
-  const found = await orExit(clients[0]!.kv.get(prefix, { prefix: true, limit: 1 }));
+  for (let i = 0; i < load.clients; i++) clients.push(await connect(context));
+  // As in etcdctl, check perf waits for the cluster as long as its load would run, and check datascale without a limit.
+  const timeoutMillis = (load.seconds ?? 0) * 1000;
+  const found = await orExit(clients[0]!.kv.get(prefix, { prefix: true, limit: 1, timeoutMillis }));
   if (found.kvs.length > 0) {
     const command = quoted ? `'etcdctl del --prefix ${prefix}'` : `etcdctl del --prefix ${prefix}`;
     fail(Exit.InvalidInput, `prefix ${goQuote(prefix)} has keys. Delete with ${command} first`);
@@ -205,7 +207,7 @@ export const perf: Run = async (invocation) => {
   const load = loadOf(PERF, flags.string("load"));
   const prefix = flags.string("prefix");
   const context = await openContext(invocation);
-  const clients = await openClients(context, load.clients, prefix, true);
+  const clients = await openClients(context, load, prefix, true);
   const stop = new AbortController();
   process.once("SIGINT", () => stop.abort());
   const report = await putSteadily(clients, load, prefix, stop.signal);
@@ -256,7 +258,7 @@ export const datascale: Run = async (invocation) => {
   const load = loadOf(SCALE, flags.string("load"));
   const prefix = flags.string("prefix");
   const context = await openContext(invocation);
-  const clients = await openClients(context, load.clients, prefix, false);
+  const clients = await openClients(context, load, prefix, false);
   const endpoint = context.options.endpoints[0]!;
   const memory = async (when: string): Promise<number> => {
     const bytes = await residentBytes(context, endpoint);
