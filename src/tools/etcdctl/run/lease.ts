@@ -204,7 +204,9 @@ export const keepAlive: Run = async (invocation) => {
     return;
   }
   const all = async (): Promise<void> => {
-    for await (const response of client.lease.keepAlive(id)) await showKeepAlive(context, response);
+    // As in clientv3, a member without a leader refuses the stream, so that the renewal moves to another endpoint.
+    const renewals = client.lease.keepAlive(id, { requireLeader: true });
+    for await (const response of renewals) await showKeepAlive(context, response);
   };
   await orExit(all(), Exit.BadConnection);
   client.close();
