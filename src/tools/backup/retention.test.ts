@@ -11,7 +11,7 @@ import { deltaName, type FullSnapshot, type Pin, recordName, type Stored } from 
 import { newestPoint, recordRestore } from "./newest-point.ts";
 import { addPin, refuseIfPinned, releasePin } from "./pins.ts";
 import { findPoint, highestRevision } from "./point.ts";
-import { prune, type Retention } from "./retention.ts";
+import { prune, type Retention, windowOf } from "./retention.ts";
 import { statusOf } from "./status.ts";
 import { StoreError } from "./store/store.ts";
 import { GeneratedStore, NEWEST } from "./testing/generated-store.ts";
@@ -219,4 +219,35 @@ test("a clean-up keeps the last successful test restore, and the revisions that 
   assert.equal(highestRevision(catalog), 9000);
   assert.deepEqual(catalog.records.restores[1]!.end, { timeline: 1, revision: 5 });
   assert.equal((await newestPoint(catalog))?.revision, 5);
+});
+
+test("a pin keeps the delta that begins at its last revision, and no later one", async () => {
+  const generated = await threeSnapshots();
+  await addPin(await generated.catalog(), { timeline: 1, revision: 2, until: 2, reason: "" }, 1);
+  await generated.addDelta(1);
+  await prune(await generated.catalog(), NOTHING, WORK);
+  assert.deepEqual(generated.store.names("log"), [deltaName(1, 2), deltaName(1, 6)]);
+});
+
+test("a failed sweep is reported after the clean-up, and a clean-up during a verification is no damage", async () => {
+  const generated = await threeSnapshots();
+  const { store } = generated;
+  const stale = await store.list();
+  store.sweep = () => Promise.reject(new StoreError("failed", "denied"));
+  await assert.rejects(prune(await generated.catalog(), NOTHING, WORK), /denied/);
+  assert.deepEqual(store.names("bases"), ["bases/000003"]);
+  const lists = [stale, await store.list()];
+  store.list = async () => lists.shift()!;
+  assert.deepEqual((await verify(store.repository, WORK)).problems, []);
+});
+
+test("the window reaches back exactly as far as it must, and a week begins on Monday", () => {
+  const sunday = Date.UTC(2020, 0, 5);
+  const all = [0, 23, 24, 48].map((hour, at) => ({
+    number: at + 1,
+    time: sunday + hour * HOUR,
+    elapsedMillis: 10,
+  }));
+  assert.deepEqual(windowOf(all, { ...NOTHING, windowMillis: 10, weekly: 9 }, 0), { from: 3, kept: [2] });
+  assert.equal(windowOf(all, { ...NOTHING, windowMillis: 11 }, 0).from, 2);
 });

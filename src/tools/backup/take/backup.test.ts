@@ -402,3 +402,21 @@ test("the time between snapshots is counted once, even if the responses for thei
   const elapsed = later.at(-1)!.time - first!.time;
   assert.ok(Math.abs(counted - elapsed) < 1000, `${counted} ms were counted in ${elapsed} ms`);
 });
+
+test("snapshots and test restores follow their intervals, also across a restart of the backup", async (t) => {
+  const backup = new MemoryBackup(t);
+  const settings = { fullSnapshotMillis: 60_000, proveMillis: 100_000 };
+  const counts = [];
+  void backup.start(settings);
+  for (const seconds of [30, 20, 30, 35]) {
+    await sleep(seconds * 1000);
+    counts.push(`${backup.store.names("bases").length} ${backup.store.names("proofs").length}`);
+    if (counts.length === 1) await backup.stop().then(() => void backup.start(settings));
+  }
+  assert.deepEqual(counts, ["1 1", "1 1", "2 1", "2 2"]);
+  const { bases, proofs } = (await backup.catalog()).records;
+  assert.deepEqual(
+    [backup.health.fullSnapshotTime, backup.health.provenTime],
+    [bases[1]!.time, proofs[1]!.time],
+  );
+});
