@@ -1,9 +1,10 @@
 // Goal: the old data is moved only while no member runs, and only when the new data is complete and was read back. Method:
-// the two steps of a restore on a real directory, with a lock, a missing disk or a changed byte between them.
+// the two steps of a restore on a real directory, with a lock, a missing disk, a changed byte or a failed rename.
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { test } from "node:test";
 import { newCluster } from "../../member/membership/initial-cluster.ts";
+import { joinMarkerPath } from "../../member/membership/join-marker.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-directory.ts";
@@ -11,6 +12,7 @@ import { type ByteSource, bytesSource } from "../../storage/bbolt/reader.ts";
 import { PEER_URL, snapshotOf } from "../backup/testing/model.ts";
 import { History } from "../host/testing/history.ts";
 import { replaceData, stage } from "./data-directory.ts";
+import { readFence } from "./fence.ts";
 
 const cluster = newCluster(new Map([["a", [PEER_URL]]]), "a", "token", nodeDigest().sha1);
 const receipt = {
@@ -71,4 +73,29 @@ test("new data that differs from its source in one bit is discarded", async () =
     [["member"], ["cairn"]],
   );
   assert.ok(hasOldData());
+});
+
+test("all files of the old member are set aside, and no others, also if the replacement is interrupted", async () => {
+  const { root, place, run } = setup();
+  const marker = joinMarkerPath("data");
+  const inLog = ["1.wal", "2.wal.broken", "cairn.import/x", "cairn/MANIFEST", "notes/x", "set-aside/x"];
+  const files = [marker, "data/notes", ...inLog.map((name) => `wal/${name}`)];
+  writeFiles(root, Object.fromEntries(files.map((path) => [path, "old"])));
+  await run();
+  const { label } = readFence(place)!;
+  // A file cannot replace a directory, so the first attempt fails between the old data and the new.
+  writeFiles(root, { "wal/restoring/notes": "" });
+  await assert.rejects(replaceData(place), /refuses to start until/);
+  rmSync(`${root}/wal/restoring/notes`);
+  const kept = [`data/member.${label}`, `wal/set-aside.${label}`, `wal/${label}`];
+  assert.deepEqual(
+    await replaceData(place),
+    kept.map((path) => `${root}/${path}`),
+  );
+  const found = readdirSync(root, { recursive: true }).filter((path) => statSync(`${root}/${path}`).isFile());
+  assert.deepEqual(found.filter((path) => !/^data\/member\/|^wal\/0|LOCK$|\.tmp$/.test(`${path}`)).sort(), [
+    ...[`${marker}.${label}`, `${kept[0]}/old`, "data/notes"],
+    ...[...inLog.slice(0, 4).map((name) => `${kept[2]}/${name}`), "wal/notes/x", `${kept[1]}/x`],
+  ]);
+  assert.ok(found.includes("wal/0000000000000000-0000000000000000.wal"));
 });

@@ -17,7 +17,8 @@ test("a --time must be complete and in the past, and must not compete with a --r
   t.mock.method(Date, "now", () => Date.parse(NOW));
   assert.equal(wishOf(flagsOf()).time, 0);
   assert.equal(wishOf(flagsOf(`--time=${NOW}`)).time, Date.parse(NOW));
-  assert.equal(wishOf(flagsOf("--revision=5")).revision, 5);
+  const wish = wishOf(flagsOf("--revision=5", "--timeline=2", "--full-snapshot=3"));
+  assert.deepEqual(wish, { revision: 5, timeline: 2, full: 3, time: 0 });
   assert.throws(() => wishOf(flagsOf("--time=")), /needs a date, a time and a zone/);
   assert.throws(() => wishOf(flagsOf("--time=2026-03-01T09:30:01Z")), /is in the future/);
   assert.throws(() => wishOf(flagsOf(`--time=${NOW}`, "--revision=5")), /mutually exclusive/);

@@ -21,9 +21,9 @@ import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { LocalNode, type Options, type Situation } from "../member/testing/local-node.ts";
 import { MemoryCluster } from "../member/testing/memory-cluster.ts";
 import { withPeerUrls } from "./destination.ts";
-import { lastSteps } from "./finish.ts";
+import { lastSteps, nextAfterRestore } from "./finish.ts";
 import { rivalSteps } from "./others.ts";
-import { type Receipt, writeReceipt } from "./receipt.ts";
+import { type Receipt, readReceipt, writeReceipt } from "./receipt.ts";
 import { restoreCluster } from "./restore.ts";
 import { OWN_DATA, type Snapshot, type Source } from "./source.ts";
 
@@ -40,10 +40,12 @@ type Case = Options & {
   readonly arrange?: (local: LocalNode) => unknown;
   /** The number of steps that are carried out. */
   readonly steps?: number;
+  /** The node of an earlier run. */
+  readonly node?: LocalNode;
 };
 
-async function restore({ situation, facts = {}, snapshot, arrange, steps = 0, ...options }: Case) {
-  const local = Object.assign(new LocalNode({ ...STOPPED, ...situation }), { facts });
+async function restore({ situation, facts = {}, snapshot, arrange, steps = 0, node, ...options }: Case) {
+  const local = Object.assign(node ?? new LocalNode({ ...STOPPED, ...situation }), { facts });
   const bytes = bytesSource(snapshotOf(local.cluster.history));
   const source: Source =
     snapshot === "own data"
@@ -340,4 +342,49 @@ test("a node without an address gets etcd's default only if nothing suggests ano
   assert.deepEqual(peerUrlsOf("default", 1), ["http://localhost:2380"]);
   assert.throws(() => peerUrlsOf("default", 2), /does not say which member this is/);
   assert.throws(() => peerUrlsOf("a", 1), /does not say which member this is/);
+});
+
+const nextIn = (text: string): string[] => text.match(/(?<=^Next, on ).*/gm) ?? [];
+
+test("a restore records its result, reports it to its source, and is completed after an interruption", async (t) => {
+  useVirtualTime(t);
+  t.mock.method(Date, "now", () => 1.8e12);
+  const reported: object[] = [];
+  const given: Case = {
+    ...{ ...ACCEPT, gone: ["c"], flags: { "bump-revision": "10" } },
+    situation: { others: ["stopped", "off"], data: "ahead" },
+    snapshot: { loss: "Later writes.", onRestored: async (restored) => void reported.push(restored) },
+    arrange: (local) => Object.assign(local, { hasService: false }),
+  };
+  const { local } = await restore({ ...given, steps: 1 });
+  const { refusal, text } = await restore({ ...given, node: local, steps: 1 });
+  const { clusterId, ...receipt } = readReceipt(local.dataDirectory)!;
+  assert.deepEqual([refusal, reported], ["ends", [{ clusterId, revision: 14 }]]);
+  assert.notEqual(clusterId, "c");
+  assert.deepEqual(receipt, {
+    ...{ source: "file", time: 1.8e12, revision: 14, stopped: ["b"], gone: ["c"], isFinished: true },
+    ...{ hadAcceptLoss: true, givesUpNewerWrites: true, isSalvaged: false, isBehindBackup: true },
+  });
+  assert.match(
+    nextIn(text).join("\n"),
+    /^a: start.*\nb: member join \S+\nc or its replacement: member join \S+$/,
+  );
+});
+
+test("the members that have not joined yet are told to, as a dry run if they may have more data", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: [] });
+  for (const [changes, flag] of [
+    [{}, " --apply"],
+    [{ isSalvaged: true }, ""],
+    [{ givesUpNewerWrites: true }, ""],
+  ] as const) {
+    plantReceipt(local, { stopped: ["b", "c"], gone: ["d"], isFinished: false, ...changes });
+    const check = async (procedure: Procedure) =>
+      assert.deepEqual(await nextAfterRestore(procedure, ["b", "d"]), [
+        { on: "c", command: `member join --endpoints=http://10.0.0.1:2379${flag}` },
+      ]);
+    await local.run(check, { isDryRun: true });
+    assert.equal(readReceipt(local.dataDirectory)!.isFinished, false);
+  }
 });

@@ -1,19 +1,22 @@
 // Goal: a snapshot file is used only if its checksum and its pages are sound, also in gzip, and a backup's newest point
-// only if no loss is suspected. Method: one file, with a changed value, without its checksum, and with a damaged page; and a
-// backup in memory.
+// only if no loss is suspected. A point states what it gives up. Method: one file, with a changed value, without its
+// checksum, and with a damaged page; small backups; and command lines.
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { addPin } from "../backup/pins.ts";
+import { runLine, storeDirectory } from "../backup/testing/command-line.ts";
 import { NEWEST } from "../backup/testing/generated-store.ts";
 import { MemoryBackup } from "../backup/testing/memory-cluster.ts";
 import { snapshotOf } from "../backup/testing/model.ts";
 import { History } from "../host/testing/history.ts";
-import { pointOf } from "./backup-source.ts";
-import { withSnapshotFile } from "./source.ts";
+import { backupSource, pointOf } from "./backup-source.ts";
+import { ROOT } from "./main.ts";
+import { wishOf } from "./point-flags.ts";
+import { fileSource, withSnapshotFile } from "./source.ts";
 
 const PAGE_BYTES = 4096;
 const XZ_HEADER = Buffer.from([0xfd, 0x37, 0x7a, 0x58, 0x5a, 0]);
@@ -61,4 +64,56 @@ test("after a suspected data loss, a backup is restored only to a point that the
   await assert.rejects(async () => pointOf(catalog, NEWEST), /after a suspected data loss/);
   for (const wish of [{ timeline: full.timeline }, { full: full.number }, { revision }])
     assert.equal((await pointOf(catalog, { ...NEWEST, ...wish })).revision, revision);
+});
+
+test("a point of a backup comes with what follows it, and damage after it does not matter", async () => {
+  const { path, generated } = await storeDirectory();
+  const open = (flags: string) =>
+    runLine(ROOT, `restore --store=${path} ${flags}`, (invocation) =>
+      backupSource(invocation, wishOf(invocation.flags)).open(async (snapshot) => {
+        const { clusterId, highest, loss, onRestored } = snapshot!;
+        invocation.output.out(`cluster ${clusterId}, highest ${highest}, loss ${loss !== undefined}`);
+        if (loss === undefined) await onRestored!({ clusterId: "d", revision: 900 });
+      }),
+    );
+  assert.match(
+    await open("--time=2020-01-01T00:00:02Z"),
+    /^0 Point +revision 2,.*\n.*snapshot 1 and 1 revision.*\nLater +3 newer revisions.*\n.*:03Z revision 3 .*\n( .*\n){0,4}Warning: users.*\ncluster 12, highest 5, loss true$/,
+  );
+  assert.match(
+    await open("--timeline=1"),
+    /^0 Point +revision 5,.*\nFrom.*\ncluster 12, highest 5, loss false$/,
+  );
+  assert.equal((await generated.catalog()).records.restores[0]?.revision, 900);
+  generated.time += 5000;
+  await generated.addDelta(1);
+  assert.match(await open("--time=2020-01-01T00:00:07Z"), /a gap from \S+:06Z until \S+:12Z.*highest 900,/s);
+  rmSync(`${path}/log/000001/0000000000000004`);
+  assert.match(await open("--revision=5"), /^1 .*is missing.* Try --revision 3;/);
+  assert.match(await open("--revision=3"), /^0 Point +revision 3,.*loss true$/s);
+});
+
+test("a file is another source once it has changed, unless the restore itself replaces it", () => {
+  const dataDirectory = temporaryDirectory({ "member/db": "1", db: "1" });
+  const idOf = (name: string) => fileSource(`${dataDirectory}/${name}`, false, { dataDirectory } as never).id;
+  for (const name of ["db", "member/db"]) {
+    const before = idOf(name);
+    writeFileSync(`${dataDirectory}/${name}`, "12");
+    assert.equal(idOf(name) === before, name === "member/db");
+  }
+});
+
+test("a command line needs exactly one source, and no flag of another", async () => {
+  for (const [line, expected] of [
+    ["--apply", /specify one source/],
+    ["file --store=s", /specify one source/],
+    ["file --from-member", /specify one source/],
+    ["file --revision=2", /--revision needs --store/],
+    ["file --keep-later-writes", /needs --from-member/],
+    ["--from-member --no-replay", /needs a snapshot FILE/],
+    ["--from-member --save-later-keys=k", /needs a snapshot FILE/],
+    ["file --bump-revision=0", /always raises/],
+    ["file --mark-compacted=false", /always raises/],
+  ] as const)
+    assert.match(await runLine(ROOT, `restore ${line}`), expected);
 });
