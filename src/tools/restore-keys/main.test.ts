@@ -13,6 +13,7 @@ import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { AlarmType, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Catalog } from "../backup/catalog.ts";
 import { withTask } from "../backup/flags.ts";
+import { runLine } from "../backup/testing/command-line.ts";
 import { MemoryBackup } from "../backup/testing/memory-cluster.ts";
 import { WORK } from "../backup/testing/memory-store.ts";
 import { snapshotOf } from "../backup/testing/model.ts";
@@ -36,7 +37,7 @@ class Cluster {
   alarms: { alarm: number }[] = [];
   /** What another client writes between the command's reads and its first write. */
   meanwhile: Change[] = [];
-  /** The command's changes. */
+  /** The command's changes, with the value and the lease if the key begins with "shown". */
   readonly writes: string[] = [];
 
   constructor(history: History) {
@@ -64,7 +65,10 @@ class Cluster {
     const members = this.members.map(({ id }, n) => ({ id, name: `m${id}`, clientUrls: [`${n}`] }));
     return {
       kv: { get: call(get), txn: call((request: TxnRequest) => ({ succeeded: this.#txn(request) })) },
-      lease: { timeToLive: call(() => ({ ttl: 60 })) },
+      lease: {
+        timeToLive: call((id: bigint) => ({ ttl: id === 1n ? 0 : -1 })),
+        grant: call((ttl: number) => ({ id: BigInt(this.writes.push(`grant ${ttl}`) + 100) })),
+      },
       cluster: { memberList: call(() => ({ members })) },
       maintenance: { status: call(() => ({})), alarmList: call(() => ({ alarms: this.alarms })) },
     } as unknown as ServiceClient;
@@ -78,7 +82,11 @@ class Cluster {
     )
       return false;
     for (const { request } of success) {
-      if (request?.case === "requestPut") this.writes.push(`put ${text(request.value.key)}`);
+      if (request?.case === "requestPut") {
+        const { key, value, lease, ignoreLease } = request.value;
+        const content = `=${text(value)} lease ${ignoreLease ? "kept" : lease}`;
+        this.writes.push(`put ${text(key)}${text(key).startsWith("shown") ? content : ""}`);
+      }
       if (request?.case === "requestDeleteRange") this.writes.push(`delete ${text(request.value.key)}`);
     }
     return true;
@@ -234,4 +242,49 @@ test("a damaged value is replaced by another one only with --accept-loss, and if
       [accept, unsaved("a", { respondsAs: 1n }), "", /m2 may have a sound copy \(member 1 responds/],
     ],
   );
+});
+
+test("keys return in order of creation with their last values, and an expired lease is granted once more", (t) => {
+  const changes = [
+    { key: "shown3", value: "first" },
+    { key: "shown1", value: "a", lease: 1n },
+    { key: "shown2", value: "b", lease: 2n },
+    { key: "shown4", value: "c", lease: 2n },
+    { key: "shown1" },
+    { key: "shown3", value: "second" },
+    { key: "shown3" },
+  ];
+  const emptied = ({ history }: Cluster) => history.write({ key: "shown2" }, { key: "shown4" });
+  const damaged = (cluster: Cluster) =>
+    Object.assign(cluster, { members: [{ id: 1n, damaged: ["shown4"] }] });
+  const [one, three] = ["put shown1=a lease 1", "put shown3=second lease 0"];
+  return judge(t, changes, [
+    [
+      "--range=shown2.. --with-leased --apply",
+      emptied,
+      "grant 1002,put shown2=b lease 101,put shown4=c lease 101",
+    ],
+    ["--range=shown1..shown3 --revision=5 --with-leased --apply", unchanged, one],
+    ["--exact-key=shown\\x33 --revision=6 --apply", unchanged, "put shown3=first lease 0"],
+    ["--deleted-at=8,6 --with-leased --apply", unchanged, `${three},${one}`],
+    ["--lost-values --apply", damaged, "put shown4=c lease kept"],
+    ["--deleted-at=1", unchanged, "", /needs revisions/],
+    ["--deleted-at=6 --prefix=shown", unchanged, "", /mutually exclusive/],
+    ["--range=a..b..c", unchanged, "", /needs START..END/],
+  ]);
+});
+
+test("a command line needs one source and a selection, and no flag that would be ignored", async () => {
+  for (const [line, expected] of [
+    ["--set-aside=d file", /specify one source/],
+    ["--set-aside=d --deleted-at=2", /does not apply/],
+    ["--set-aside=d --revision=2", /does not apply/],
+    ["--lost-values file --overwrite", /mutually exclusive/],
+    ["--lost-values file --store=s", /specify one source/],
+    ["--lost-values file --revision=2", /needs --store/],
+    ["file --store=s --prefix=a", /specify the store/],
+    ["--store=s --overwrite", /select keys with/],
+    ["--store=s --prefix=a --accept-loss", /needs --lost-values/],
+  ] as const)
+    assert.match(await runLine(ROOT, `restore-keys ${line}`), expected);
 });
