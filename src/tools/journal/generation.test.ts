@@ -1,6 +1,8 @@
 // Goal: a journal is read completely or reported as damaged, and a replacement never loses writes silently. Method:
 // rows written by hand into the simulated database, with faults between the steps of a command.
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { memberId } from "../../base/brand.ts";
@@ -13,14 +15,18 @@ import type { Journal } from "../../ports/journal.ts";
 import { SimDatabase } from "../../sim/journal/database.ts";
 import { simJournal } from "../../sim/journal/journal.ts";
 import { SeededRandom } from "../../sim/random.ts";
+import { bytesSource } from "../../storage/bbolt/reader.ts";
 import { cursorOfRows } from "../../storage/bbolt/rows.ts";
 import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
+import { database, put as putRow, TABLES } from "../../storage/etcdfile/testing/database.ts";
 import { EntryType } from "../../storage/log/contract.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
 import { type Content, readHead, withContent } from "./content.ts";
+import { hasData } from "./generation.ts";
 import { type Copy, judge, recoverFromJournal } from "./recover.ts";
-import { exportFile } from "./snapshot-files.ts";
-import { chunksOf, DIGEST_BYTES, writeState } from "./state.ts";
+import { exportFile, importFile } from "./snapshot-files.ts";
+import { chunksOf, DIGEST_BYTES, readState, writeState } from "./state.ts";
+import { printStatus } from "./status.ts";
 
 const root = temporaryDirectory();
 const accepted = (savePath: string) => ({ acceptLoss: true, savePath });
@@ -189,5 +195,83 @@ test("a directory keeps its revision only if it continues the journal and all re
     const members = [{ id: memberId(2n), name: "two", peerUrls: [], clientUrls: [], isLearner: false }];
     const tables = { ...copy.state.tables, members };
     assert.match(await verdict("ab", { state: { ...copy.state, tables } }), /two has not reported/);
+  });
+});
+
+const UNCOMPACTED = { ...TABLES, scheduledCompactRevision: undefined, finishedCompactRevision: undefined };
+const savedAt = (path: string) => readState(bytesSource(readFileSync(path)), task);
+
+test("an import keeps the revision in an empty journal, and replaces data only if asked, above every known revision", async (t) => {
+  t.mock.method(Date, "now", () => 1);
+  const [journal, path, savePath] = [await journalWith(""), newPath(), newPath()];
+  const bytes = database(UNCOMPACTED, [putRow(2, "a", ""), putRow(3, "b", "")]);
+  writeFileSync(path, Buffer.concat([bytes, createHash("sha256").digest()]));
+  const load = (more = {}) => importFile(journal, { path, savePath, skipHashCheck: true, ...more }, task);
+  await assert.rejects(load({ skipHashCheck: false }), /no valid checksum/);
+  await load();
+  await assert.rejects(load(), /the journal has data/);
+  await journal.raiseAlarm({ replica: "r", index: 90, revision: 9e13, problem: "lost" }, 6);
+  await assert.rejects(exportFile(journal, { path: newPath() }, task), /it has an alarm/);
+  await load({ replace: true });
+  const old = await savedAt(savePath);
+  assert.deepEqual([old.revision, old.compacted, old.keys], [3, -1, 2]);
+  await read(journal, ({ head, state }) => {
+    const { revision, compacted, digest, tables } = state!;
+    assert.deepEqual([head.identity, head.alarms], [{ clusterId: 7n, generation: 7 }, []]);
+    assert.deepEqual([revision > 9e13, compacted, digest], [true, revision, old.digest]);
+    assert.deepEqual(
+      [tables.members, tables.alarms, tables.users.length, tables.leases.length],
+      [[], [], 1, 2],
+    );
+    assert.deepEqual([head.newest!.index, head.newest!.epoch], [TABLES.consistentIndex, TABLES.term]);
+  });
+  await assert.rejects(exportFile(journal, { path }, task), /exists/);
+});
+
+test("a recovery continues before a damaged row at a raised revision, and saves the rows after it", async () => {
+  const [journal, savePath] = [await journalWith("abc"), newPath()];
+  const withGap: Journal["read"] = (...range) =>
+    journal.read(...range).then((page) => ({ ...page!, rows: page!.rows.filter(({ seq }) => seq !== 2) }));
+  const damaged = { ...journal, read: withGap };
+  await assert.rejects(exportFile(damaged, { path: savePath }, task), /row 2 is missing.* at revision 2,/);
+  await recoverFromJournal(damaged, accepted(savePath), task);
+  assert.equal((await savedAt(savePath)).revision, 2);
+  assert.deepEqual(readFileSync(`${savePath}.jsonl`, "utf8").match(/(?<=^\{"seq":)\d/gm), ["0", "1", "3"]);
+  await read(journal, ({ state }) => assert.deepEqual([state!.keys, state!.compacted > 4], [1, true]));
+});
+
+test("keys, leases, users and roles each count as data, and each changes the digest of a state", async () => {
+  const empty = { ...UNCOMPACTED, leases: [], users: [], roles: [], authEnabled: false };
+  const { leases, users, roles } = TABLES;
+  const stateOf = (more = {}, ...rows: ReturnType<typeof putRow>[]) =>
+    readState(bytesSource(database({ ...empty, ...more }, rows)), task);
+  const content = { head: { alarms: [] }, state: await stateOf(), damage: undefined } as unknown as Content;
+  assert.equal(hasData(content), false);
+  for (const more of [{ damage: "" }, { head: { alarms: [{}] } }])
+    assert.ok(hasData({ ...content, ...more } as Content));
+  for (const state of await Promise.all([
+    stateOf({}, putRow(2, "k", "")),
+    ...[{ leases }, { users }, { roles }].map((more) => stateOf(more)),
+  ]))
+    assert.ok(hasData({ ...content, state }) && state.digest !== content.state!.digest);
+});
+
+test("an alarm fails the status, and a replica that has reported more makes a directory not the newest", async () => {
+  const journal = { ...(await journalWith("a")), standbys: async () => ({ names: "", connected: 0 }) };
+  await printStatus(journal as never, false, task);
+  for (const [replica, index] of Object.entries({ first: 1, newest: 3, last: 2 }))
+    await journal.raiseAlarm({ replica, index, revision: 2, problem: "lost" }, identity.generation);
+  await assert.rejects(printStatus(journal as never, true, task), /so far newest\n/);
+  await read(journal, async (old) => {
+    const copy = { state: old.state!, origin: identity, memberId: 1n };
+    const verdict = (index: number, revision: number, origin = identity) => {
+      const head = { ...old.head, alarms: [{ replica: "r", index, revision, problem: "" }] };
+      return judge({ ...copy, origin }, { ...old, head }, true, task);
+    };
+    assert.equal(await verdict(1, 2), undefined);
+    for (const newer of [await verdict(2, 2), await verdict(1, 3)]) assert.match(newer!, /^replica r has/);
+    assert.match((await verdict(1, 2, { ...identity, generation: 4 }))!, /later generation/);
+    await assert.rejects(verdict(1, 2, { ...identity, clusterId: 8n }), /belongs to cluster 8/);
+    assert.match((await judge(copy, undefined, false, task))!, /database is empty/);
   });
 });
