@@ -103,3 +103,9 @@ test("the command and the member can read and remove the marker file at the same
   ]);
   assert.equal(await readJoinMarker(member, "/data"), undefined);
 });
+
+test("a second join keeps the copy that the first has set aside", async () => {
+  const disk = newDisk();
+  disk.place("/data/member.healed-bad/cairn/MANIFEST", Buffer.from("older"));
+  assert.deepEqual(await prepare(disk), ["/data/member.healed-bad.2"]);
+});

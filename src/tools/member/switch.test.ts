@@ -163,3 +163,25 @@ test("a new address is announced only to the cluster of the member's data", asyn
   local.cluster.nodes[1]!.clusterId++;
   assert.equal((await local.run(setAddress, { args: ["10.0.1.1"] })).actions, "stop, update, start");
 });
+
+test("a switch refuses a program that does not fit the member, and continues on a node that has the old one", async (t) => {
+  useVirtualTime(t);
+  for (const [server, flags, expected] of [
+    ["etcd", {}, /name the new one with --image/],
+    ["etcd", { image: "etcd:3.7.2-cairn" }, /is an image of Cairn/],
+    ["etcd", { image: "etcd:latest" }, /does not show its version/],
+    ["etcd", { program: "/bin/etcd" }, /--program does not apply/],
+    ["cairn", { "record-image": true }, /only to a member that kubeadm/],
+    [
+      "cairn",
+      { image: "etcd:3.7.1-cairn" },
+      /^Next, on c: member switch cairn --image=etcd:3.7.1-cairn --apply$/m,
+    ],
+  ] as const) {
+    const local = withImage(new LocalNode(HEALTHY), "etcd:3.7.1-cairn");
+    local.cluster.nodes[2]!.server = "etcd";
+    const { refusal, text, actions } = await local.run(switchServer, { args: [server], flags });
+    assert.match(refusal ?? text, expected);
+    assert.equal(actions, "");
+  }
+});
