@@ -114,8 +114,8 @@ class PartialRestore {
         ? await this.#point(catalog, wish)
         : await this.#pointBefore(catalog, revisions, wish);
     if (revisions.length > 0) this.#deleted = await this.#findDeleted(catalog, point, revisions, current);
-    // Setting `newRevision` drops the history, so the rebuilt database has one row for each key.
-    const target = { ...point, compactRevision: point.revision, newRevision: point.revision + 1 };
+    // The compaction drops the history, so the rebuilt database has one row for each key.
+    const target = { ...point, compactRevision: point.revision };
     await rebuild(catalog, target, work, async (rebuilt) => {
       for (const line of await describePoint(catalog, point, rebuilt, wish)) print(line);
       await this.#restore(
