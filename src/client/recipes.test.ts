@@ -115,3 +115,16 @@ test("a candidate waits for all older keys, not only for the one just ahead", as
   await client.delete("e/1");
   assert.equal((await campaign).fencingToken, 4);
 });
+
+test("every later read of an stm that writes nothing uses the revision of the first", async (t) => {
+  const { client } = await started(t);
+  const seen = await client.stm(async (stm) => {
+    const entries = [];
+    for (const key of "abcd") {
+      entries.push(await stm.get(key));
+      if (key === "a") for (const later of "bcd") await client.put(later, "new");
+    }
+    return entries;
+  });
+  assert.deepEqual(seen, Array(4).fill(undefined));
+});
