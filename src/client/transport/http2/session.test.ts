@@ -224,3 +224,29 @@ test("a ping behind an upload times out only when the upload stalls", async (t) 
   await pass(1250);
   assert.match(await outcome(call), /keepalive ping timed out/);
 });
+
+test("GOAWAY too_many_pings doubles the interval of pings", async () => {
+  const { state, wires, pass, put } = setUp();
+  void put();
+  await pass(0);
+  wires[0]!.push(frame(FrameType.Goaway, 0, 0, ...ZEROS, ...Buffer.from("too_many_pings")));
+  await pass(11_750);
+  assert.deepEqual([wires.length, state.pings], [2, 0]);
+  await pass(750);
+  assert.equal(state.pings, 1);
+});
+
+test("a ping is acknowledged with its payload, and trailers may continue in another frame", async (t) => {
+  const { wires, pass, put } = setUp();
+  const call = put();
+  await pass(0);
+  const write = t.mock.method(wires[0]!, "_write");
+  wires[0]!.push(frame(FrameType.Ping, 0, 0, ...Buffer.from("12345678")));
+  wires[0]!.push(frame(FrameType.Data, 0, 1, 0, 0, 0, 0, 1, 7));
+  wires[0]!.push(frame(FrameType.Headers, 1, 1, ...Buffer.from("\0\x0bgrpc-")));
+  wires[0]!.push(frame(FrameType.Continuation, 4, 1, ...Buffer.from("status\x010")));
+  await pass(0);
+  assert.equal(await outcome(call), "7");
+  const written = Buffer.concat(write.mock.calls.map((each) => each.arguments[0]));
+  assert.deepEqual(written, frame(FrameType.Ping, 1, 0, ...Buffer.from("12345678")));
+});
