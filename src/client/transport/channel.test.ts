@@ -6,6 +6,7 @@ import { EMPTY } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import type { RetryPolicy } from "../../wire/rpcs.ts";
+import { whenAborted } from "../background.ts";
 import type { RpcError } from "../errors.ts";
 import { transportOptions } from "../options.ts";
 import { headerAt, ScriptedServer } from "../testing/scripted-server.ts";
@@ -178,6 +179,7 @@ test("an advertised URL is trusted only while it has a cluster id that a configu
     server.dials[2]!.wire!.destroy();
     await server.outcome(server.pass().then(() => rpc.channel.pick()));
     assert.deepEqual([server.dials.length, other()], [5, undefined], "after a reconnect");
+    for (let n = 0; n < 4; n++) assert.match(rpc.channel.pick()!.endpoint.text, /^[ab]:1$/);
     rpc.channel.setEndpoints(["a:1"]);
     assert.deepEqual([rpc.channel.endpoints, server.dials[4]!.wire!.destroyed], [["a:1"], true]);
   }
@@ -245,4 +247,16 @@ test("the options of a client have their documented defaults, and contradictions
   assert.throws(() => setUp(""), /no available endpoints/);
   assert.throws(() => setUp("a", { token: "t", password: "p" }), /mutually exclusive/);
   assert.throws(() => setUp("a", { sendBytesMax: 2, receiveBytesMax: 1 }), /recv limit/);
+});
+
+test("the waits that share a signal are still aborted after one of them has ended", async () => {
+  const { server, call } = setUp("a");
+  const [abort, seen] = [new AbortController(), [] as number[]];
+  const [ended, running] = [0, 1].map(() => call("once", { signal: abort.signal }));
+  [0, 1, 2].map((n) => whenAborted(abort.signal, () => seen.push(n)))[1]!();
+  await server.pass();
+  server.calls[0]!.end(EMPTY);
+  await ended;
+  abort.abort();
+  assert.deepEqual([await server.outcome(running!), seen], ["context canceled", [0, 2]]);
 });

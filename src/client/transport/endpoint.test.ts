@@ -1,7 +1,7 @@
 // Goal: endpoints are parsed as etcd's client does. Method: every form, one by one.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { authorityOf, dialAddress, parseEndpoint } from "./endpoint.ts";
+import { authorityOf, dialAddress, parseEndpoint, targetProblem } from "./endpoint.ts";
 
 /** Endpoint, dialed address, :authority, expected name in the certificate, TLS. */
 const FORMS: readonly (readonly [string, string, string, string, string])[] = [
@@ -47,4 +47,10 @@ test("an invalid endpoint has Go's error message", () => {
     const endpoint = parseEndpoint(text);
     assert.equal(`${dialAddress(endpoint)}: ${endpoint.problem}`, `dial ${reason}`);
   }
+});
+
+test("a target is refused for control characters and wrong escapes, except where Go does not look", () => {
+  for (const text of ["a:1", "a%2f:1", "a:1?%", "a:1#\n"]) assert.equal(targetProblem(text), undefined);
+  for (const text of ["a\n:1", "a:1?\x7f"]) assert.match(targetProblem(text)!, /invalid control character/);
+  for (const text of ["a%2x:1", "a:1#%2xy"]) assert.match(targetProblem(text)!, /invalid URL escape "%2x"$/);
 });
