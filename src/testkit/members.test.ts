@@ -174,3 +174,22 @@ test("with authentication, faults need no user and clients outlast their tokens"
   await Promise.all([root.put("a", "2"), cairn.simulate(1000)]);
   assert.equal(await faults.compact(), 3);
 });
+
+test("a second start changes nothing, a kill breaks connections, and a fatal error fails a stop", async (t) => {
+  const cluster = new Cluster(planHosts({}, undefined), false);
+  const clients = new Clients(cluster);
+  t.after(() => clients.close().then(() => cluster.close()));
+  await cluster.start();
+  const [host, client] = [cluster.hosts[0]!, clients.create()];
+  const { member } = host;
+  await host.start();
+  assert.ok(host.member === member);
+  host.flushes.set(60_000);
+  const outcome = client.put("a", "1").catch(String);
+  await cluster.simulate(0);
+  await Promise.all([host.kill(), cluster.simulate(11_000)]);
+  assert.match(`${await outcome}`, /was lost/);
+  await cluster.members[0]!.start();
+  t.mock.method(host.member!, "close", () => Promise.reject(new Error("EIO")));
+  await assert.rejects(host.stop(), /fatal error: EIO/);
+});

@@ -78,3 +78,37 @@ test("an ended sandbox runs no timer, writes nothing and releases its locks", as
   await real.lock("/d/lock");
   assert.deepEqual([seen, await real.exists("/d/file")], [["Error: at 1", "synced"], true]);
 });
+
+test("a jump stops at an exact timer that causes work, and time waits for tracked work", async () => {
+  const timeline = new Timeline(false);
+  const seen: string[] = [];
+  const note = (name: string) => () => seen.push(name + timeline.now());
+  const work = async (): Promise<void> => {
+    for (let n = 0; n < 10; n++) await new Promise(setImmediate);
+  };
+  timeline.after(1, note("routine"), "routine");
+  timeline.after(2, note("idle"), "exact");
+  timeline.after(3, () => timeline.track(work()).then(note("work")), "exact");
+  timeline.after(9, note("last"), "exact");
+  await timeline.jump(8);
+  assert.deepEqual([seen, timeline.now()], [["idle2", "work3", "routine3"], 3]);
+  assert.deepEqual([await timeline.run(99, () => seen.length > 3), timeline.now()], [true, 9]);
+  timeline.close();
+  assert.deepEqual([await timeline.run(99), timeline.now()], [false, 9]);
+});
+
+test("flowing time never passes a timer, and does not count the time of a hold", async (t) => {
+  let real = 1000;
+  t.mock.method(performance, "now", () => real);
+  const timeline = new Timeline(true);
+  t.after(() => timeline.close());
+  const after = (millis: number): number => {
+    real += millis;
+    return timeline.now();
+  };
+  timeline.after(50, () => {}, "routine");
+  assert.deepEqual(
+    [after(10), await timeline.hold(async () => after(500)), after(5), after(99)],
+    [10, 10, 15, 50],
+  );
+});
