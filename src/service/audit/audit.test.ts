@@ -1,12 +1,15 @@
-// Goal: a client cannot hide a key from the policy or from a search, nor break a line, whatever bytes it sends.
-// A reader recognizes a damaged line. Method: generated keys, and tables of rules and lines.
+// Goal: a client cannot hide a key or an open watch from the policy or from a search, nor break a line, whatever bytes
+// it sends. A reader recognizes a damaged line. Method: generated keys, and tables of rules and lines.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { contains, endOfPrefix, overlaps } from "../../base/key-range.ts";
 import { readYaml } from "../../config/yaml-text.ts";
+import type { SlotList, SlotView } from "../../core/mvcc/contract.ts";
 import { projectFile } from "../../node/testing/project-files.ts";
+import { compare, op, putRequest } from "../../sim/client.ts";
+import { ManualClock } from "../../sim/manual-clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { createRangeRequest, encodeTxnRequest, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { requestOf } from "../testing/requests.ts";
@@ -20,6 +23,7 @@ import {
   type RequestLine,
   textJson,
 } from "./line.ts";
+import { OpenWatches } from "./open-watches.ts";
 import { isRecorded, type Policy, policyOf } from "./policy.ts";
 import { AUDIT_ROWS } from "./requests.ts";
 
@@ -183,5 +187,58 @@ test("a reader tells damaged lines from those of other logs, and knows from when
   assert.deepEqual(
     [{}, { count: 2 }, { stillOpen: true }].map((more) => beginningOf({ ...line, ...more })),
     [10_000, 7000, 7000],
+  );
+});
+
+test("a widened range includes the last of many rows and remembers prev_kv, and nested compares are listed", () => {
+  const view = { isTombstone: () => true, keyOf: (slot: number) => Buffer.from(`k${1000 + slot}`) };
+  const rows = { slots: Int32Array.from({ length: 300 }, (_, slot) => slot), length: 300 };
+  const uses = new KeyUses().addRows(view as unknown as SlotView, rows as SlotList);
+  for (const key of ["k1000", "k1127", "k1128", "k1129", "k1299"])
+    assert.ok(
+      uses.list.some((use) => contains(use, { key })),
+      key,
+    );
+  for (const prevKv of [false, true, false]) uses.addPut(putRequest("a", "", { prevKv }));
+  assert.equal(uses.list.at(-1)!.prevKv, true);
+  const request = { compare: [], success: [], failure: [] };
+  const nested = op.txn({ ...request, compare: [compare("a", 3, 0, { case: "version", value: 0 }, "b")] });
+  const { op: used, key, end } = new KeyUses().addPlan({ request, ops: [nested] }).list[0]!;
+  assert.deepEqual([used, key, end], ["compare", "a", "b"]);
+  for (const many of [
+    new KeyUses().addListed(Array(4097).fill(Uint8Array.of(1))),
+    new KeyUses().addOwners("put", Buffer.alloc(1025, "z")),
+  ])
+    assert.ok(many.list.some((use) => contains(use, { key: `${"z".repeat(1025)}/1` })));
+});
+
+test("each long listing has every open watch once, in slices, with its user and its age", () => {
+  const clock = Object.assign(new ManualClock(), { wall: () => 0 });
+  const lines: string[] = [];
+  const write = ({ bytes, length }: LineBuilder): void => {
+    const { user, watch, millis, id } = JSON.parse(`{${Buffer.from(bytes.subarray(1, length))}}`);
+    lines.push(id ?? `${user} ${watch} ${millis}`);
+  };
+  const watches = new OpenWatches(clock, { write }, () => 1);
+  const keys: KeyUse[] = [{ op: "watch", key: "k".repeat(40_000) }];
+  const open = (id: bigint) =>
+    watches.open(clock, id, {
+      user: "u",
+      client: new Uint8Array(0),
+      method: "Watch",
+      keys,
+      details: undefined,
+    });
+  clock.advance(5);
+  for (const id of [1n, 2n, 3n]) open(id);
+  for (const count of [0, 1000]) watches.list(count);
+  open(4n);
+  clock.advance(20);
+  watches.end(clock, 1n);
+  watches.list(1000);
+  watches.close();
+  assert.deepEqual(
+    [lines, clock.pendingTimers],
+    [["u 0.1.1 0", "u 0.1.2 0", "u 0.1.3 20", "0.1.1", "u 0.1.2 20", "u 0.1.3 20", "0.1"], 0],
   );
 });

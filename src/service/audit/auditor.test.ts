@@ -3,10 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
+import { errors } from "../../base/errors.ts";
+import type { CallObserver } from "../../ports/call.ts";
 import { Serving } from "../../sim/testing/member.ts";
 import { HealthService } from "../health.ts";
 import { LocalCall, type LocalCallOptions } from "../local-call.ts";
 import { methodTable } from "../methods.ts";
+import { Request } from "../request.ts";
 import { AuthenticatedMember } from "../testing/authenticated-member.ts";
 import { requestOf } from "../testing/requests.ts";
 import { Auditor } from "./auditor.ts";
@@ -190,4 +193,41 @@ test("denials and failed logins are recorded whatever the policy says, and their
       "user=ada address=127.0.0.1 Range read get a PermissionDenied count=1 atRevision=1",
     ],
   );
+});
+
+test("a write that is applied after its call keeps its user, and errors that may reveal a value are never only counted", async () => {
+  const member = await AuthenticatedMember.start();
+  const { audit, begin, news } = audited(member.serving, [{ record: true }]);
+  const root = member.optionsOf("root");
+  begin("Put", [A], root).cancel();
+  assert.equal((await news()).at(-1), "user=root Put write put a OK revision=2");
+  const failing = field(1, `\x10\x03${field(3, "a")}`) + field(2, field(2, `${field(1, "c")}\x28\x01`));
+  for (let repeat = 0; repeat < 2; repeat++) {
+    begin("Txn", [failing], root);
+    assert.match((await news()).join(), /^user=root Txn write compare a put c InvalidArgument/);
+  }
+  audit
+    .observeExpiry(31n)
+    .applied({ op: "LeaseRevoke", response: undefined, error: errors.leaseNotFound } as never);
+  assert.deepEqual(await news(), []);
+  audit.observeExpiry(31n).applied({ op: "LeaseRevoke", response: {}, error: undefined } as never);
+  assert.match((await news()).join(), /^LeaseExpiry write .*lease=1f OK/);
+  const [{ peer }, traced] = [new LocalCall(), [] as unknown[]];
+  const rpc = { path: "/etcdserverpb.Maintenance/Defragment", kind: "unary", timeoutMillis: 1 } as const;
+  for (const agent of ["one", "two"]) {
+    const observer = { ended: (error) => void traced.push(error) } as CallObserver;
+    const caller = { name: "u" };
+    const call = Object.assign(new LocalCall({ metadata: { "user-agent": agent } }), {
+      peer,
+      observer,
+      caller,
+    });
+    audit.checkFor(rpc)(new Request(call, rpc, new Uint8Array(0), 0));
+    call.fail(errors.timeout);
+    assert.match(
+      (await news()).join(),
+      new RegExp(`userAgent=${agent} Defragment administration Unavailable`),
+    );
+  }
+  assert.deepEqual(traced, [errors.timeout, errors.timeout]);
 });

@@ -63,3 +63,24 @@ test("a flood is bounded, counted in full, and hides no key", () => {
     8000,
   );
 });
+
+test("each period has a new allowance, and events that differ in any field are no repeats", () => {
+  const { auditor, lines, read, endPeriod } = recording();
+  const caller = { certificate: "b", address: "https://h:1" };
+  for (let period = 0; period < 2; period++) {
+    lines.length = 0;
+    for (const change of [{}, { isRefused: true }, { details: { id: 1 } }, { method: "PeerHash" } as const])
+      auditor.record(caller, { method: "PeerStream", ...change });
+    for (const change of [{ certificate: "c" }, { address: "https://h:2" }])
+      auditor.record({ ...caller, ...change }, { method: "PeerStream" });
+    assert.deepEqual(
+      lines.map(({ result, details }) => details ?? result),
+      ["OK", "Unauthenticated", { id: 1 }, "OK", "OK", "OK"],
+    );
+    for (let i = 0; i < 60; i++) read("b", "h:1", `k${i}`);
+    assert.deepEqual([lines[6]!.keys![0]!.key, lines.at(-1)!.keys![0]!.widened], ["k0", true]);
+    endPeriod();
+  }
+  for (const keys of [[Uint8Array.of(1), undefined], Array(129).fill(Uint8Array.of(1))])
+    assert.ok(keysRead(keys).some((use) => overlaps(use, { key: "z" })));
+});

@@ -107,3 +107,29 @@ test("a request whose outcome is unknown is no refusal, unless its client could 
   assert.equal(isLimited("Put", errors.tooManyRequests, true, false), false);
   assert.equal(isLimited("Put", errors.tooManyRequests, false, false), true);
 });
+
+test("every window ends, and renews the 30 lines that each sender has for its refusals and for its successes", () => {
+  const { clock, refusals, texts, lines } = start();
+  const senders = [
+    DENIED,
+    { ...DENIED, error: undefined },
+    { ...DENIED, client: { ...DENIED.client, certificate: "c" } },
+  ];
+  for (let window = 0; window < 3; window++) {
+    texts.length = 0;
+    for (let n = 0; n < 32; n++) {
+      for (const attempt of senders) refusals.add({ ...attempt, details: { n } }, 0);
+      clock.advance(1000);
+    }
+    clock.advance(WINDOW_MILLIS - 32_000);
+    assert.deepEqual(
+      lines()
+        .slice(90)
+        .map(
+          ({ certificate = "", method, result, count, millis }) =>
+            `${certificate} ${method} ${result} ${count} ${millis}`,
+        ),
+      [" Unlisted Refused 2 30000", " Unlisted OK 2 30000", "c Unlisted Refused 2 30000"],
+    );
+  }
+});
