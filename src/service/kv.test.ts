@@ -1,8 +1,9 @@
-// Goal: invalid KV requests are rejected with etcd's codes and messages, in etcd's order, before they are proposed,
-// and valid ones wait for what they need. Method: single requests to a member on a simulated clock.
+// Goal: invalid KV requests are rejected with etcd's codes and messages, in etcd's order, before they are proposed, and
+// valid ones wait for what they need and are counted as load. Method: single requests to a member on a simulated clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { errors, isEtcdError } from "../base/errors.ts";
+import { CANNOT_KEEP_UP, errors, isEtcdError } from "../base/errors.ts";
+import type { UnaryMethod } from "../ports/call.ts";
 import { compare, deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -11,6 +12,7 @@ import {
   decodePutResponse,
   decodeRangeResponse,
   decodeTxnResponse,
+  encodeAuthUserGrantRoleRequest,
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
   encodeLeaseGrantRequest,
@@ -19,6 +21,13 @@ import {
   encodeTxnRequest,
   type RequestOp,
 } from "../wire/generated/etcdserverpb.ts";
+import { LOAD_PATH } from "../wire/load.ts";
+import { FairQueue } from "./admission/fair-queue.ts";
+import { FlowLoad } from "./admission/flow-load.ts";
+import { HealthService } from "./health.ts";
+import { LocalCall } from "./local-call.ts";
+import { methodTable } from "./methods.ts";
+import { AuthenticatedMember } from "./testing/authenticated-member.ts";
 
 const txn = (success: RequestOp[], failure: RequestOp[] = []): Uint8Array =>
   encodeTxnRequest({ compare: [], success, failure });
@@ -270,4 +279,111 @@ test("writes in one batch have their own revisions in complete headers, and only
   );
   assert.deepEqual(headers, [...[2, 3, 4, 5, 5].map((revision) => ({ ...header, revision })), undefined]);
   assert.equal(Buffer.from(decodePutResponse(calls[1]!.messages[0]!).prevKv!.value).toString(), "old");
+});
+
+test("a read that waits for its turn keeps its keys, and is refused if the member then sends its clients away", async (t) => {
+  const serving = await Serving.start();
+  await serving.put("key", "value");
+  const { engine, conditions } = serving.machine.member.replica;
+  const waiting: (() => void)[] = [];
+  t.mock.getter(engine, "canReadNow", () => false);
+  t.mock.method(engine, "barrier", (ready: () => void) => void waiting.push(ready));
+  const range = rangeRequest("k", "l");
+  const health = () => serving.begin("/grpc.health.v1.Health/Check", new Uint8Array(0)).messages[0]![1];
+  for (const isLagging of [false, true]) {
+    const calls = ["Range", "RangeStream", "Txn"].map((name) => {
+      const bytes = name === "Txn" ? txn([op.range(range)]) : encodeRangeRequest(range);
+      const call = serving.begin(`KV/${name}`, bytes);
+      bytes.fill(0);
+      return call;
+    });
+    const { mock } = t.mock.getter(FairQueue.prototype, "hasTime", () => false);
+    for (const ready of waiting.splice(0)) ready();
+    mock.restore();
+    assert.ok(calls.every(({ done }) => !done));
+    conditions.set("lagging", isLagging);
+    assert.equal(health(), isLagging ? 2 : 1);
+    await serving.until(Promise.all(calls.map(({ ended }) => ended)));
+    for (const { error, messages } of calls)
+      assert.equal(error ?? Buffer.concat(messages).includes("value"), isLagging ? CANNOT_KEEP_UP : true);
+  }
+});
+
+test("writes wait for a backlog or near the quota, locks only for their own backlog, and reads for neither", async (t) => {
+  const serving = await Serving.start({ quotaBytes: 1 << 20 });
+  const { proposals } = serving.machine.member.replica;
+  for (const [state, expected] of [
+    [{ backlog: 3000, lockBacklog: 0 }, [false, true, true]],
+    [{ backlog: 1500, lockBacklog: 1500 }, [true, false, true]],
+    [{ backlog: 1, bytes: 1 << 19 }, [false, true, true]],
+  ] as const) {
+    for (const [name, value] of Object.entries(state)) t.mock.getter(proposals, name as "bytes", () => value);
+    const calls = ["KV/DeleteRange", "/v3lockpb.Lock/Unlock", "KV/Range"].map((method) =>
+      serving.begin(method, encodeRangeRequest(rangeRequest("a"))),
+    );
+    await serving.pass(30);
+    t.mock.reset();
+    assert.deepEqual(
+      calls.map(({ done }) => done),
+      expected,
+    );
+    await serving.until(Promise.all(calls.map(({ ended }) => ended)));
+  }
+});
+
+test("overload is judged by the progress of a call's kind, and not at all without a leader", async (t) => {
+  const serving = await Serving.start();
+  const { member } = serving.machine;
+  const { engine, clock, applyContext } = member.replica;
+  const methods = methodTable(member, new HealthService());
+  const { mock } = t.mock.method(FlowLoad.prototype, "arrived");
+  t.mock.method(FlowLoad.prototype, "admits", () => false);
+  applyContext.counts.ranges = 1000;
+  member.replica.pacedWork.turns = 20;
+  const send = (name: string): unknown => {
+    const call = Object.assign(new LocalCall(), { started: clock.now() - 200 });
+    (methods.get(`/etcdserverpb.KV/${name}`) as UnaryMethod).handle(
+      call,
+      encodeRangeRequest(rangeRequest("a")),
+    );
+    assert.equal(call.error, errors.tooManyRequests);
+    return mock.calls.at(-1)!.arguments.slice(1);
+  };
+  assert.deepEqual(send("Put"), [1020, engine.term]);
+  serving.begin("KV/Put", encodePutRequest(putRequest("a", "")));
+  assert.deepEqual(
+    [send("Put"), send("Range")],
+    [
+      [engine.appliedIndex, engine.term],
+      [1020, engine.term],
+    ],
+  );
+  t.mock.getter(engine, "leader", () => 0n);
+  assert.deepEqual(send("Range"), [1020, 0]);
+});
+
+test("only root sees the load, and a member that may lag denies a costly transaction only after a read index", async (t) => {
+  const member = await AuthenticatedMember.start();
+  const { serving } = member;
+  const { replica } = serving.machine.member;
+  await member.asRoot("KV/Range", encodeRangeRequest(rangeRequest("a/1", "a/2")));
+  const load = (user: string) => member.call(LOAD_PATH, new Uint8Array(0), user);
+  assert.equal((await load("ada")).error, errors.permissionDenied);
+  const { prefixes, callers } = JSON.parse(Buffer.concat((await load("root")).messages).toString());
+  assert.deepEqual([prefixes[0].name, prefixes[0].lists > 0, callers[0].name], ["a", true, "root@127.0.0.1"]);
+  t.mock.getter(replica.engine, "canReadNow", () => false);
+  const { mock } = t.mock.method(replica, "read", (_: Parameters<typeof replica.read>[0]) => {});
+  for (const expected of [errors.permissionDenied, undefined]) {
+    const call = serving.begin("KV/Txn", txn([put("a"), remove("b", "c")]), member.optionsOf("ada"));
+    await serving.pass(10);
+    assert.equal(call.done, false);
+    if (expected === undefined)
+      await member.asRoot(
+        "Auth/UserGrantRole",
+        encodeAuthUserGrantRoleRequest({ user: "ada", role: "root" }),
+      );
+    mock.calls.at(-1)!.arguments[0]!.ready();
+    await serving.until(call.ended);
+    assert.equal(call.error, expected);
+  }
 });

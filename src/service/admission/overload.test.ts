@@ -1,5 +1,6 @@
-// Goal: a lasting overload is answered at the server's capacity and in time, and nothing else is ever rejected. Method: the
-// stage in front of a model server that works off a queue at a fixed rate, in steps of a manual clock.
+// Goal: a lasting overload is answered at the server's capacity and in time, and nothing else is ever rejected. Method:
+// the stage in front of a model server that works off a queue at a fixed rate, in steps of a manual clock, and single
+// calls on each side of the thresholds in docs/limits.md.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
@@ -11,6 +12,7 @@ import { forEachSeed } from "../../sim/testing/seeds.ts";
 import { encodePutRequest, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { LocalCall } from "../local-call.ts";
 import { pipelineOf } from "../testing/requests.ts";
+import { FlowLoad } from "./flow-load.ts";
 import { Overload } from "./overload.ts";
 
 const STEP_MILLIS = 20;
@@ -336,4 +338,138 @@ test("the calls that were lost with a leader get no call rejected under the next
 
 test("a member that keeps up counts no call", () => {
   assert.ok(new Server().offer(5, { load: 1 })[0]!.every(({ ticket }) => ticket === undefined));
+});
+
+/** The stage alone. Each call is counted, because it has waited for at least 100 ms to be read. */
+function counting() {
+  const clock = new ManualClock(10_000);
+  const seen = { limits: 0, unread: [] as number[] };
+  const overload = new Overload({ clock, progress: () => 0, term: () => 1, onLimit: () => seen.limits++ });
+  const pipeline = pipelineOf({ overload }, { clock });
+  const send = (name: string, key: string, ageMillis = 100, timeoutMillis = 1000, host = "a"): LocalCall => {
+    const started = clock.time - ageMillis;
+    const rejectUnread = (time: number): number => {
+      seen.unread.push(clock.time - time);
+      return 2;
+    };
+    const relay = { via: "gateway", address: `${host}:1`, commonName: undefined, userAgent: "" } as const;
+    const call = Object.assign(new LocalCall({ deadline: started + timeoutMillis, relay }), {
+      started,
+      rejectUnread,
+    });
+    const method = pipeline.method(`/etcdserverpb.KV/${name}`, { kind: "unary", handle: () => {} });
+    (method as UnaryMethod).handle(call, encodeRangeRequest(rangeRequest(key)));
+    return call;
+  };
+  return { clock, seen, send };
+}
+
+test("only a write that has waited for 0.5 s takes the unread ones with it, at most every 100 ms, and never a lease", (t) => {
+  t.mock.method(FlowLoad.prototype, "admits", () => false);
+  const { clock, seen, send } = counting();
+  for (const [pauseMillis, name, key, ageMillis, takesUnread] of [
+    [0, "Range", EVENT, 501, false],
+    [0, "Put", "/registry/leases/kube-node-lease/n", 501, false],
+    [0, "Put", EVENT, 500, false],
+    [0, "Put", EVENT, 501, true],
+    [99, "Put", EVENT, 501, false],
+    [1, "Put", EVENT, 900, true],
+  ] as const) {
+    clock.time += pauseMillis;
+    Object.assign(seen, { limits: 0, unread: [] });
+    assert.equal(send(name, key, ageMillis).error, errors.tooManyRequests);
+    assert.deepEqual(seen, takesUnread ? { limits: 3, unread: [500] } : { limits: 1, unread: [] });
+  }
+});
+
+test("a call counts as served unless it was lost, rejected or nearly too late, and is late after half of its timeout", (t) => {
+  const { mock } = t.mock.method(FlowLoad.prototype, "ended");
+  const { clock, send } = counting();
+  for (const [error, millis, isServed] of [
+    [undefined, 800, true],
+    [undefined, 801, false],
+    [errors.keyNotFound, 5, true],
+    [errors.tooManyRequests, 5, false],
+    [errors.canceled, 5, false],
+    [errors.timeout, 5, false],
+  ] as const) {
+    const call = send("Put", EVENT);
+    clock.time += millis;
+    call.ticket!.ended(error);
+    assert.deepEqual(mock.calls.at(-1)!.arguments.slice(0, 3), [clock.time, millis, isServed]);
+  }
+  const tickets = [1000, Number.POSITIVE_INFINITY].map((timeout) => send("Put", EVENT, 100, timeout).ticket!);
+  const late = () =>
+    [400, 401, 6900, 6901].map(
+      (millis) => tickets.filter(({ isLate }) => isLate(clock.time + millis)).length,
+    );
+  assert.deepEqual(late(), [0, 0, 0, 0]);
+  t.mock.method(FlowLoad.prototype, "isOverloadedFor", () => true);
+  assert.deepEqual(late(), [0, 1, 1, 2]);
+});
+
+test("a client is spared while it has less than a quarter of the open calls of the busiest one", (t) => {
+  const { send } = counting();
+  const busy = Array.from({ length: 9 }, () => send("Put", EVENT));
+  t.mock.method(FlowLoad.prototype, "admits", () => false);
+  const other = (host: string) => send("Put", EVENT, 100, 1000, host).error;
+  assert.deepEqual([other("b"), other("b"), other("b")], [undefined, undefined, errors.tooManyRequests]);
+  for (const call of busy.slice(4)) call.end();
+  assert.equal(other("c"), errors.tooManyRequests);
+});
+
+/** A flow that has 100 calls a second served, and gets `arrivals` every 200 ms. */
+function grown(periods: number, arrivals: number): { load: FlowLoad; now: number } {
+  const load = new FlowLoad(0, 0);
+  for (let now = 0; now <= 200 * periods; now += 200) {
+    for (let n = 0; n < arrivals; n++) {
+      load.arrived(now, now, 1);
+      load.opened();
+    }
+    for (let n = 0; n < 20; n++) load.ended(now, 100, true, false);
+  }
+  return { load, now: 200 * periods };
+}
+
+test("a flow is overloaded after growing by 16 calls for a third of the timeout, but for 0.6 to 2.5 s", () => {
+  const rejects = (periods: number, arrivals: number, timeoutMillis: number): boolean => {
+    const { load, now } = grown(periods, arrivals);
+    return !load.admits(now, timeoutMillis, timeoutMillis, true);
+  };
+  for (const [periods, arrivals, timeoutMillis] of [
+    [3, 40, 300],
+    [5, 40, 3000],
+    [13, 40, 14_000],
+    [6, 24, 300],
+  ] as const)
+    assert.deepEqual(
+      [periods - 1, periods].map((count) => rejects(count, arrivals, timeoutMillis)),
+      [false, true],
+      `${periods} periods`,
+    );
+  assert.equal(rejects(30, 20, 300), false);
+});
+
+test("an overloaded flow admits a call that takes 0.5 s, or half of its timeout if the flow is not the cause", () => {
+  const { load, now } = grown(10, 40);
+  assert.equal(load.isOverloadedFor(3000), false);
+  load.admits(now, 3000, 3000, true);
+  assert.deepEqual(
+    [5999, 6000].map((timeout) => load.isOverloadedFor(timeout)),
+    [true, false],
+  );
+  while (load.open > 3) load.ended(now, 100, false, false);
+  // The fastest call has taken 100 ms, which does not count as waiting.
+  for (const [mostMillis, timeoutMillis, isCause] of [
+    [500, 3000, true],
+    [400, 1000, true],
+    [1550, 3000, false],
+  ] as const)
+    assert.deepEqual(
+      [mostMillis, mostMillis + 1].map((age) => load.admits(now, age, timeoutMillis, isCause)),
+      [true, false],
+    );
+  assert.equal(load.isOver(now + 9000), false);
+  while (load.open > 0) load.ended(now, 100, false, false);
+  assert.deepEqual([load.isOver(now + 2000), load.isOver(now + 2001)], [false, true]);
 });
