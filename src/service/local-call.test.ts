@@ -6,8 +6,11 @@ import { errors } from "../base/errors.ts";
 import { HeldMemory } from "../base/held-memory.ts";
 import { ResponseBudget } from "../core/apply/response-budget.ts";
 import type { StreamDigest } from "../ports/digest.ts";
+import * as pb from "../wire/generated/etcdserverpb.ts";
 import { ChunkRing } from "./chunk-ring.ts";
+import { Headers } from "./headers.ts";
 import { sendReply } from "./held-reply.ts";
+import { LeaseKeys } from "./lease-keys.ts";
 import { LocalCall } from "./local-call.ts";
 
 test("a response above 256 KiB and the memory of its call are counted until it is read or its client leaves", () => {
@@ -50,4 +53,28 @@ test("a buffer of the ring is reused only after both the digest and the socket h
     assert.equal(offset(), expected);
   }
   assert.deepEqual([ring.take(4)!.buffer.byteLength, ring.take(5)!.length], [8, 5]);
+});
+
+test("the keys of a lease are sent in bounded chunks, after a header that follows the term", () => {
+  const source = {
+    membership: { clusterId: 1n << 63n, localId: 2n },
+    engine: { term: 0 },
+    store: { currentRevision: 1 },
+  };
+  const headers = new Headers(source);
+  const keys = Array.from({ length: 5 }, (_, n) => new Uint8Array(n === 2 ? 1 : 40_000).fill(n));
+  for (const term of [1, 300]) {
+    source.engine.term = term;
+    const head = new Uint8Array(headers.size(200));
+    headers.write(200, head, 0);
+    let chunks = 0;
+    const call = new LocalCall({ onChunk: () => chunks++ });
+    call.sendFrom(new LeaseKeys(head, keys));
+    const response = pb.decodeLeaseTimeToLiveResponse(call.messages[0]!);
+    assert.deepEqual(response.header, { clusterId: 1n << 63n, memberId: 2n, revision: 200, raftTerm: term });
+    assert.deepEqual(
+      [response.keys.map((key, at) => Buffer.compare(key, keys[at]!)), chunks],
+      [[0, 0, 0, 0, 0], 3],
+    );
+  }
 });

@@ -2,13 +2,21 @@
 // pinned however it ends. Method: a simulated member whose reader throws, compared with the apply code's response.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { leaseId, type Revision } from "../base/brand.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { errors } from "../base/errors.ts";
+import type { Applied } from "../core/apply/applier.ts";
+import { laterRange } from "../core/apply/later-range.ts";
 import { readTxn } from "../core/apply/txn.ts";
+import type { FileNumber } from "../core/mvcc/contract.ts";
+import { newSlotList } from "../core/mvcc/slot-list.ts";
 import { compare, op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
 import * as pb from "../wire/generated/etcdserverpb.ts";
+import { LocalCall } from "./local-call.ts";
+import { LaterRowsWaiter } from "./txn/later-rows.ts";
+import { isLongTxn } from "./txn/txn-reply.ts";
 
 const ABSENT = compare("k10", pb.CompareTarget.VERSION, pb.CompareResult.EQUAL, {
   case: "version",
@@ -136,4 +144,180 @@ test("RangeStream halves its chunks while they have more than twice the maximum 
     call.messages.map((bytes) => pb.decodeRangeStreamResponse(bytes).rangeResponse!.kvs.length),
     [10, 5, 2, 2, 1],
   );
+});
+
+const expectedOf = (serving: Serving, range: pb.RangeRequest) =>
+  rangeIn(
+    readTxn(serving.machine.member.replica.applyContext, { ...txnOf(range), success: [] }) as pb.TxnResponse,
+  );
+const isSame = (a: pb.RangeResponse, b: pb.RangeResponse): boolean =>
+  Buffer.compare(pb.encodeRangeResponse({ ...a, header: b.header }), pb.encodeRangeResponse(b)) === 0;
+
+test("a read of an old revision pins that revision, and is complete although it is compacted meanwhile", async (t) => {
+  const serving = await filled();
+  const { store, longReads } = serving.machine.member.replica;
+  serving.clientMemory.limits = { ...serving.clientMemory.limits, listBytesMax: 0 };
+  const [pin, send] = [t.mock.method(store, "pin").mock, t.mock.method(longReads, "send").mock];
+  for (const [method, fields] of [
+    ["KV/Range", {}],
+    ["KV/Range", { sortOrder: 2 }],
+    ["KV/RangeStream", { countOnly: true }],
+    ["KV/Txn", {}],
+  ] as const) {
+    const revision = store.currentRevision;
+    const range = list({ ...fields, revision });
+    const latest = await serving.put("k11", `after ${revision}`);
+    const expected = expectedOf(serving, range);
+    for (const mock of [pin, send]) mock.resetCalls();
+    const txn = { ...txnOf(range), success: [] };
+    const bytes = method === "KV/Txn" ? pb.encodeTxnRequest(txn) : pb.encodeRangeRequest(range);
+    const call = serving.begin(method, bytes, { reading: false });
+    bytes.fill(0);
+    const pinned = pin.calls.map(({ arguments: [at] }) => at);
+    assert.deepEqual(pinned, method === "KV/Txn" ? [revision, latest] : [revision], method);
+    await serving.put("k11", "");
+    await serving.call(
+      "KV/Compact",
+      pb.encodeCompactionRequest({ revision: latest, physical: true }),
+      () => 0,
+    );
+    call.read();
+    const response = responseOf(method, call.messages);
+    assert.ok(isSame(response, expected), method);
+    assert.deepEqual(
+      [response.header!.revision, store.readers, send.calls.map(({ arguments: given }) => given[3])],
+      [latest, 0, range.countOnly ? [] : [revision]],
+    );
+  }
+});
+
+test("a long transaction succeeds only if all its compares hold, and is long only beyond 1,000 keys or 4 MiB", async () => {
+  const serving = await filled();
+  const { applyContext } = serving.machine.member.replica;
+  const exists = { ...ABSENT, result: pb.CompareResult.GREATER };
+  const success = [op.range(list({ revision: 2, limit: 1 })), op.range(rangeRequest("absent"))];
+  for (const compares of [
+    [],
+    [exists, exists],
+    [ABSENT, exists],
+    [exists, ABSENT],
+    [exists, ABSENT, exists],
+  ]) {
+    const request = {
+      compare: compares,
+      success,
+      failure: compares.length > 2 ? [] : [op.range(rangeRequest("k11"))],
+    };
+    const response = (await serving.call(
+      "KV/Txn",
+      pb.encodeTxnRequest(request),
+      pb.decodeTxnResponse,
+    )) as pb.TxnResponse;
+    const expected = { ...(readTxn(applyContext, request) as pb.TxnResponse), header: response.header };
+    assert.equal(response.succeeded, !compares.includes(ABSENT));
+    assert.deepEqual(pb.encodeTxnResponse(response), pb.encodeTxnResponse(expected));
+  }
+  const isLong = (count: number, range: pb.RangeRequest) =>
+    isLongTxn(applyContext, { compare: [], success: [], failure: Array(count).fill(op.range(range)) });
+  for (const [most, range] of [
+    [12, rangeRequest("k", "kz")],
+    [15, rangeRequest("kz")],
+    [1, rangeRequest("k10", "", { revision: 2 })],
+    [0, list({ revision: 2 })],
+  ] as const)
+    assert.deepEqual([isLong(most, range), isLong(most + 1, range)], [false, true]);
+  const wide = { ...ABSENT, rangeEnd: Buffer.from("kz") };
+  assert.deepEqual(
+    [12, 13].map((count) =>
+      isLongTxn(applyContext, { compare: Array(count).fill(wide), success: [], failure: [] }),
+    ),
+    [false, true],
+  );
+});
+
+test("lists of very many keys, or of very many deleted ones, are the same with and without cached blocks", async () => {
+  const serving = await Serving.start();
+  const { store, replaced } = serving.machine.member.replica;
+  const { clientMemory } = serving;
+  await serving.put("k10", "");
+  const name = (n: number): string => `k${200_000 + n}`;
+  const write = store.write();
+  for (let n = 0; n < 16_400; n++) write.put(Buffer.from(name(n)), leaseId(0n), 1 as FileNumber, 0, 0);
+  write.end();
+  const read = async (range: pb.RangeRequest) =>
+    (await serving.call(
+      "KV/Range",
+      pb.encodeRangeRequest(range),
+      pb.decodeRangeResponse,
+    )) as pb.RangeResponse;
+  const { kvs, more, count } = await read(list({ limit: 16_390 }));
+  assert.deepEqual([kvs.length, more, count], [16_390, true, 16_401]);
+  assert.ok(kvs.every(({ key }, at) => at === 0 || String.fromCharCode(...key) === name(at - 1)));
+  const removal = store.write();
+  removal.delete(Buffer.from(name(0)), Buffer.from(name(16_000)), newSlotList());
+  removal.end();
+  for (const listBytesMax of [1 << 20, -1]) {
+    clientMemory.limits = { ...clientMemory.limits, listBytesMax };
+    for (const limit of [0, 0, 400, 333]) {
+      const { kvs, more, count } = await read(list({ limit }));
+      assert.deepEqual([kvs.length, more, count], [limit || 401, limit > 0, 401]);
+      assert.ok(kvs.every(({ key }, at) => at === 0 || String.fromCharCode(...key) === name(15_999 + at)));
+    }
+  }
+  assert.ok(clientMemory.rowCache!.bytes > 0);
+  replaced.emit();
+  assert.equal(clientMemory.rowCache!.bytes, 0);
+});
+
+test("the deferred rows of a write are read in a later turn, and its pins and memory are released however it ends", async (t) => {
+  const serving = await filled();
+  const { replica } = serving.machine.member;
+  const { store, reader, clock, applyContext } = replica;
+  class Cold extends ColdDataError {
+    add = () => true;
+    whenRead(retry: () => void): boolean {
+      clock.endOfTurn(retry);
+      return true;
+    }
+  }
+  const request = rangeRequest("k", "kz", { limit: 70, sortOrder: 2 });
+  const expected = expectedOf(serving, request);
+  for (const [event, outcome] of [
+    ["none", ["applied"]],
+    ["cold", ["applied"]],
+    ["error", ["applied"]],
+    ["large", [errors.noSpace.code]],
+    ["replaced", [errors.timeout.code]],
+    ["canceled", []],
+  ] as const) {
+    const [call, seen, filledIn, held] = [new LocalCall(), [] as unknown[], [] as boolean[], [] as number[]];
+    t.mock.method(applyContext.budget, "hold", (bytes: number) => void held.push(bytes));
+    t.mock.method(applyContext.budget, "release", (bytes: number) => void held.push(-bytes));
+    const range = laterRange(
+      request,
+      (rows) => filledIn.push(isSame({ ...rows, header: undefined }, expected)),
+      4 as Revision,
+      undefined,
+    );
+    range.pins.push(store.pin(range.at));
+    const later = { ranges: [range], bytes: event === "large" ? (256 << 20) - 70 * 2048 - 1000 : 0 };
+    const result = { response: { later }, error: event === "error" ? errors.timeout : undefined };
+    const next = {
+      applied: () => seen.push("applied"),
+      failed: ({ code }: { code: number }) => seen.push(code),
+    };
+    new LaterRowsWaiter(replica, call, next).applied(result as unknown as Applied);
+    assert.deepEqual(filledIn, []);
+    if (event === "cold")
+      t.mock.method(reader, "readValue").mock.mockImplementationOnce(() => {
+        throw new Cold();
+      }, 20);
+    if (event === "replaced") t.mock.getter(store, "retired", () => true);
+    if (event === "canceled") call.cancel();
+    await serving.pass(10);
+    t.mock.reset();
+    const isRead = event === "none" || event === "cold";
+    assert.deepEqual([seen, filledIn, store.readers], [outcome, isRead ? [true] : [], 0], event);
+    assert.deepEqual(held, isRead ? [70 * 903, -70 * 903] : []);
+  }
 });

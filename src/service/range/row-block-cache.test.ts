@@ -155,3 +155,20 @@ test("a single list is not cached, nor are repeated pages of a list that is long
     for (let name = 0; name < count; name += 500) listed.list(name, name + 500);
   assert.equal(listed.rowBlocks.bytes, 0);
 });
+
+test("blocks stay while they are used, and all their bytes are freed after each idle period", () => {
+  const listed = new Listed();
+  const check = (): boolean => listed.clock.step();
+  for (let name = 0; name < 200; name++) listed.put(name, 10);
+  for (let period = 0; period < 2; period++) {
+    for (let round = 0; round < 2; round++) assert.equal(listed.list(0, 200), 0);
+    listed.put(100, 20);
+    listed.list(0, 200);
+    const cached = listed.list(0, 200);
+    for (let round = 0; round < 3; round++) assert.deepEqual([check(), listed.list(0, 200)], [true, cached]);
+    assert.deepEqual(
+      [cached > 0, check(), check(), check(), listed.rowBlocks.bytes],
+      [true, true, true, false, 0],
+    );
+  }
+});
