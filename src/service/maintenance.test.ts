@@ -1,11 +1,12 @@
-// Goal: a snapshot is a valid bbolt database with its digest, a member restored from it has the same data,
-// and Status and the health service report changes. Method: a member on a simulated disk, and a second one started
-// from its snapshot.
+// Goal: a snapshot is a valid bbolt database with its digest, a member restored from it has the same data, Status and
+// the health service report changes, and other calls respond when their work has ended. Method: a member on a simulated
+// disk, and a second one started from its snapshot.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
-import { errors, isEtcdError } from "../base/errors.ts";
+import { Code, errors, isEtcdError } from "../base/errors.ts";
 import { databaseBytes } from "../core/apply/quota.ts";
+import { EtcdFault } from "../member/requests/fault.ts";
 import { nodeDigest } from "../node/digest.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import { deleteRequest } from "../sim/client.ts";
@@ -17,6 +18,7 @@ import { BoltFile, bytesSource } from "../storage/bbolt/reader.ts";
 import { readTables } from "../storage/etcdfile/backend.ts";
 import { WalEncoder } from "../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../storage/etcdfile/wal-reader.ts";
+import { CorruptionError } from "../storage/log/errors.ts";
 import {
   decodeAlarmResponse,
   decodeHashKVResponse,
@@ -38,6 +40,7 @@ import {
 } from "../wire/generated/health.ts";
 import { HealthService } from "./health.ts";
 import { LocalCall } from "./local-call.ts";
+import { Snapshots } from "./snapshot.ts";
 import { requestOf } from "./testing/requests.ts";
 
 async function filled(digest?: Digest): Promise<Serving> {
@@ -318,4 +321,122 @@ test("a snapshot checks its caller again when it begins, and a finished one is n
   t.mock.method(callers, "mayAdminister", () => errors.permissionDenied);
   await serving.until(call.ended);
   assert.deepEqual([call.error, call.messages], [errors.permissionDenied, []]);
+});
+
+/** Returns a view of `base` in which `changes` take precedence. */
+function overlaid<T extends object>(base: T, changes: object): T {
+  return new Proxy(base, { get: (_, name) => Reflect.get(name in changes ? changes : base, name) });
+}
+
+test("without a quorum, one permitted caller at a time gets the unapplied entries, and every end frees the copy", async (t) => {
+  const serving = await Serving.start();
+  await serving.put("a", "stranded");
+  const { member } = serving.machine;
+  const { replica, callers } = member;
+  // The put counts as not applied, so a copy has its value twice.
+  const engine = {
+    raft: {},
+    canReadNow: false,
+    isLeader: false,
+    leader: 0n,
+    appliedIndex: replica.engine.appliedIndex - 1,
+  };
+  const barrier = (_: unknown, failed: (error: unknown) => void) => failed(errors.timeout);
+  const stranded = overlaid(replica, {
+    engine: overlaid(replica.engine, Object.assign(engine, { barrier })),
+  });
+  const snapshots = new Snapshots(overlaid(member, { replica: stranded }));
+  const begin = (metadata = {}): LocalCall => {
+    const call = new LocalCall({ metadata });
+    snapshots.send(call);
+    return call;
+  };
+  const outcome = async (call: LocalCall): Promise<unknown> => {
+    await serving.until(call.ended);
+    await serving.pass(10);
+    t.mock.reset();
+    return (
+      call.error?.code ??
+      `${Buffer.concat(call.messages).toString("latin1").split("stranded").length - 1} values`
+    );
+  };
+  const throwing = (error: Error) =>
+    t.mock.method(replica.log.raft, "entries").mock.mockImplementationOnce(() => {
+      throw error;
+    });
+  let pins = 0;
+  const pin = replica.log.pin.bind(replica.log);
+  replica.log.pin = () => {
+    const unpin = pin();
+    pins++;
+    return () => {
+      pins--;
+      unpin();
+    };
+  };
+  const events: [(call: LocalCall) => unknown, unknown][] = [
+    [() => assert.equal(begin().error, errors.tooManyRequests), "2 values"],
+    [
+      () => t.mock.method(callers, "mayAdministerReplayed", async () => errors.permissionDenied),
+      Code.PermissionDenied,
+    ],
+    [() => throwing(new Error("unreadable")), Code.DataLoss],
+    [
+      () => {
+        throwing(new CorruptionError("", 0, ""));
+        t.mock.method(
+          replica.ownDamage,
+          "retryLater",
+          (_: unknown, retry: () => void) => void replica.clock.endOfTurn(retry),
+        );
+      },
+      "2 values",
+    ],
+    [(call) => call.cancel(), "0 values"],
+    [() => Object.assign(engine, { canReadNow: true }), "1 values"],
+  ];
+  assert.equal(await outcome(begin({ hasleader: "true" })), "1 values");
+  for (const [event, expected] of events) {
+    const call = begin();
+    event(call);
+    assert.deepEqual([await outcome(call), pins], [expected, 0]);
+  }
+  replica.conditions.set("starting", true);
+  engine.leader = 1n;
+  assert.equal(begin().error, errors.timeout);
+});
+
+test("MoveLeader responds when its target leads, or fails at the caller's deadline", async (t) => {
+  const serving = await Serving.start();
+  const { engine, membership, clock } = serving.machine.member.replica;
+  const { local } = membership;
+  t.mock.method(membership, "member", () => local);
+  const { mock } = t.mock.method(engine, "transferLeader", () => {});
+  const [late, moved] = [200, 5000].map((millis) =>
+    serving.begin("Maintenance/MoveLeader", encodeMoveLeaderRequest({ targetId: 9n }), {
+      deadline: clock.now() + millis,
+    }),
+  );
+  await serving.pass(400);
+  assert.deepEqual([late!.error, late!.messages, moved!.done], [errors.timeoutLeaderTransfer, [], false]);
+  t.mock.getter(engine, "leader", () => 9n);
+  await serving.until(moved!.ended);
+  assert.deepEqual([moved!.error, moved!.messages.length, mock.calls[1]!.arguments], [undefined, 1, [9n]]);
+});
+
+test("Defragment responds when the space is reclaimed, or with the reason why it was not", async (t) => {
+  const serving = await Serving.start();
+  for (const error of [errors.noSpace, undefined]) {
+    let end = (): void => {};
+    const reclaimed = new Promise<void>((resolve, reject) => {
+      end = () => (error === undefined ? resolve() : reject(new EtcdFault(error)));
+    });
+    t.mock.method(serving.machine.member.housekeeping, "reclaimNow", () => reclaimed);
+    const call = serving.begin("Maintenance/Defragment", new Uint8Array(0));
+    await serving.pass(50);
+    assert.equal(call.done, false);
+    end();
+    await serving.until(call.ended);
+    assert.deepEqual([call.error, call.messages.length], [error, error === undefined ? 1 : 0]);
+  }
 });
