@@ -8,6 +8,7 @@ import * as fs from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
 import { linuxOnly, rootOnly, testWith } from "../../node/testing/other-systems.ts";
@@ -210,6 +211,46 @@ test("a rotation continues only when every running member has loaded the files o
   assert.match(await online("drop"), /completed the phase reissue.*m1 still accepts the old CA/s);
   server.setSecureContext(files());
   assert.match(await online("drop"), /All members have completed the phase drop/);
+});
+
+test("a renewal leads on to a member with an older certificate, and a rotation waits for an impaired voter", async (t) => {
+  const host = new Host();
+  const ca = makeCa("ca");
+  writeCertificates(host.dir, ca, []);
+  const old = issue(ca, "peer", { fromDays: -1, toDays: 10 });
+  writePair(host.dir, "peer", old);
+  await host.run("create-ca next --dir @");
+  const members: { id: number; name: string; peerURLs: string[] }[] = [];
+  const start = async (id: number, conditions: string) => {
+    const server = createServer({ cert: old.cert, key: old.key }, (_, response) =>
+      response.setHeader(PEER_HEADERS.conditions.name, conditions).end(JSON.stringify(members)),
+    );
+    t.after(() => server.close().closeAllConnections());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    members.push({
+      id,
+      name: `m${id}`,
+      peerURLs: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`],
+    });
+    return server;
+  };
+  await start(1, "diskStalled");
+  const second = await start(2, "diskStalled");
+  const security = "{ cert-file: /peer.crt, key-file: /peer.key, trusted-ca-file: /ca.crt }";
+  const config = `name: m1\ndata-dir: ${host.path("data")}\ninitial-advertise-peer-urls: ${members[0]!.peerURLs}\n`;
+  fs.writeFileSync(host.path("m1.yaml"), `${config}peer-transport-security: ${security}`);
+
+  const before = host.contents();
+  assert.match(await host.run(rotate("trust", ""), 1), /do not count for the quorum: m2\./);
+  assert.deepEqual(host.contents(), before);
+  const next = async () =>
+    (await host.run("renew --config-file @/m1.yaml --root @ --days 30 --apply")).match(/^Next.*/gm);
+  const onSecond = ["Next, on m2: cairn cert renew --days 30 --apply"];
+  assert.deepEqual(await next(), onSecond);
+  second.setSecureContext({ cert: host.read("peer.crt"), key: old.key });
+  assert.equal(await next(), null);
+  members[1]!.peerURLs = ["https://127.0.0.1:1"];
+  assert.deepEqual(await next(), onSecond);
 });
 
 test("a rotation neither merges separate CAs nor drops an unrelated one", async () => {
