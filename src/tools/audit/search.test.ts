@@ -7,6 +7,7 @@ import { gzipSync } from "node:zlib";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { ROOT } from "./main.ts";
+import { restoreCommand, undoAllText } from "./undo.ts";
 
 async function audit(...args: string[]): Promise<string> {
   let text = "";
@@ -250,4 +251,42 @@ test("a request is shown with its author, its keys, its outcome and its undo", a
   const directory = temporaryDirectory({ log: gaps.join("") });
   assert.match(await audit(directory), /dropped 7 lines between \S+:01.000Z and \S+:05.000Z/);
   assert.match(await audit(directory, "--since=2026-03-01T09:30:05Z"), /dropped 5 lines/);
+});
+
+test("an undo reaches the member's cluster, and joins only deletions that a client has asked for", (t) => {
+  const flags = { string: (name: string) => (name === "store" ? "/my backup" : "") } as never;
+  const own = { "listen-client-urls": "https://0.0.0.0:1", "cert-file": "/none/c", "key-file": "/none/k" };
+  const member = { flags: own, hostPath: String } as never;
+  const { env } = process;
+  t.after(() => Object.assign(process, { env }));
+  process.env = { ETCDCTL_CERT: "c" };
+  assert.deepEqual(restoreCommand(flags, member).connection, []);
+  process.env = { ETCDCTL_API: "3" };
+  const restore = restoreCommand(flags, member);
+  const commands = (...lines: object[]) => {
+    const all = lines.map((line, at) => ({
+      user: "ann",
+      method: "Txn",
+      deleted: 1,
+      revision: at + 2,
+      ...line,
+    }));
+    return undoAllText(all as never, restore)
+      .join("\n")
+      .match(/cairn (restore-keys|backup run) .*/g);
+  };
+  const [store, cluster] = [
+    "--store '/my backup'",
+    "--endpoints https://127.0.0.1:1 --cert /none/c --key /none/k",
+  ];
+  const [undo, update] = [
+    `cairn restore-keys ${store} --deleted-at 2,6 ${cluster}`,
+    `cairn backup run ${store} ${cluster} --once`,
+  ];
+  const skipped = [{ method: "LeaseRevoke" }, { deleted: undefined }, { revision: undefined }];
+  assert.deepEqual(commands({}, ...skipped, { method: "DeleteRange" }), [undo, `${undo} --apply`, update]);
+  for (const other of [{ certificate: "app" }, { via: "gateway" }])
+    assert.deepEqual(commands({}, other), [update]);
+  assert.deepEqual(commands({}), [update]);
+  assert.equal(commands({ deleted: undefined }), null);
 });
