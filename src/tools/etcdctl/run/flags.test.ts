@@ -175,6 +175,18 @@ test("make-mirror copies the current keys, or each revision from exactly --rev a
   shell.beforeWatch = () => shell.serving.put("l", "after the copy");
   await shell.run("make-mirror mirror:2379 --prefix l");
   assert.deepEqual(shell.mirrored, ["l=4", "l=after the copy"]);
+  // By default, a transaction has no more operations than a member accepts by default.
+  for (const last of [100, 29])
+    await shell.run(
+      `txn\n\n${Array.from({ length: last }, (_, at) => `put m/${last}/${at} v\n`).join("")}\n\n`,
+    );
+  await shell.run("del m/ --prefix");
+  shell.mirrored.length = 0;
+  await shell.run("make-mirror mirror:2379 --prefix m/ --rev 2");
+  assert.deepEqual(
+    shell.mirrored.map((writes) => writes.split(", ").length),
+    [100, 29, 128, 1],
+  );
 });
 
 test("a role gets and loses exactly the permission that is named, and a user exactly the role", async (t) => {
