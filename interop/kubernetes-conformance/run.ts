@@ -20,6 +20,8 @@ with Cairn. It needs root, Debian 12, cgroup v1, Go, micromamba and what ".ci/to
 
   --faults        runs the tests of API machinery and apps on three control-plane nodes. About once a minute, the leader
                   is killed, frozen or cut off. The members begin as etcd, and move to Cairn during the first minutes
+  --control       runs all tests with etcd too, and lists those that fail there. A fault hits a test by chance, so one
+                  repetition with etcd rarely fails in the same way
   --match REGEXP  runs only the tests whose title matches, such as sig-apps
   --list          prints the titles
   --jobs N        how many tests run at once; those marked [Serial] run alone, at the end (8)
@@ -32,6 +34,7 @@ is a known failure of the rig and fails on etcd too. Such a test is in neither c
 const { values } = readCommandLine(USAGE, {
   options: {
     faults: { type: "boolean" },
+    control: { type: "boolean" },
     match: { type: "string" },
     list: { type: "boolean" },
     jobs: { type: "string", default: "8" },
@@ -69,7 +72,9 @@ async function run(tests: readonly Test[]): Promise<void> {
   const runs = new Runs(directory);
   console.log(`Running ${tests.length} tests. The results are kept in ${directory}.`);
   for (const store of ["cairn", "etcd"] as const) {
-    const open = tests.filter(({ title }) => runs.nextStore(title) === store);
+    const open = tests.filter(({ title }) =>
+      values.control ? runs.of(title, store) === undefined : runs.nextStore(title) === store,
+    );
     if (open.length > 0) await runOn(store, open, runs, directory);
   }
   const verdicts = new Map(tests.map(({ title }) => [title, runs.verdict(title)]));
@@ -79,6 +84,13 @@ async function run(tests: readonly Test[]): Promise<void> {
     console.log(
       `\n${verdict}: ${title}\n  ${excuseOf(title, verdict) ?? message.split("\n")[0]}\n  see ${log}`,
     );
+  }
+  for (const [title, verdict] of verdicts) {
+    const control = runs.of(title, "etcd");
+    if (verdict === "passed" && control?.state === "failed")
+      console.log(
+        `\nfailed only on etcd: ${title}\n  ${control.message.split("\n")[0]}\n  see ${control.log}`,
+      );
   }
   const failed = others.filter(([title, verdict]) => excuseOf(title, verdict) === undefined).length;
   console.log(`\n${tableOf(verdicts)}\n\nKnown failures of the rig: ${others.length - failed}`);
