@@ -6,6 +6,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { PutObjectRequest } from "@aws-sdk/client-s3";
 import { bytesSource } from "../../../storage/bbolt/reader.ts";
+import { Attempts } from "./s3-attempts.ts";
 import type { Bucket } from "./s3-bucket.ts";
 import { Download } from "./s3-download.ts";
 import { isTransient, storeErrorOf } from "./s3-errors.ts";
@@ -94,4 +95,60 @@ test("an object is never replaced, whatever the server does with If-None-Match, 
     await assert.rejects(create(), { kind: "exists" });
     assert.equal(calls.join(), expected);
   }
+});
+
+test("an upload joins exactly its parts, unless another writer has created the object meanwhile", async () => {
+  for (const isRaced of [false, true]) {
+    const calls: unknown[] = [];
+    const writer = new S3Writer(
+      bucketOf({
+        putObject: async () => ({}),
+        getObject: async () =>
+          isRaced && calls.length > 0
+            ? { Body: Readable.from([]), Metadata: { writer: "another" } }
+            : Promise.reject(failure("NoSuchKey", 404)),
+        createMultipartUpload: async () => ({ UploadId: "own" }),
+        listMultipartUploads: async () => ({}),
+        uploadPart: async ({ Body }: { Body: Uint8Array }) => ({ ETag: `${calls.push(`${Body}`)}` }),
+        completeMultipartUpload: async (input: { MultipartUpload: object }) =>
+          calls.push(input.MultipartUpload),
+        abortMultipartUpload: async ({ UploadId }: { UploadId: string }) => calls.push(`abort ${UploadId}`),
+      }),
+    );
+    const body = { size: PART_BYTES + 3, read: (...range: number[]) => Buffer.from(range.join("+")) };
+    await writer.create(LOCATION, body).catch(({ kind }) => calls.push(kind));
+    const Parts = [1, 2].map((PartNumber) => ({ ETag: `${PartNumber}`, PartNumber }));
+    const end = isRaced ? ["abort own", "exists"] : [{ Parts }];
+    assert.deepEqual(calls, [`0+${PART_BYTES}`, `${PART_BYTES}+3`, ...end]);
+  }
+});
+
+test("a request ends at a lasting error, and when it is cancelled or its store is closed", async () => {
+  const attempts = new Attempts();
+  const signals: AbortSignal[] = [];
+  const run = (outcome: () => Promise<unknown>, signal?: AbortSignal) =>
+    attempts.run({ action: "read", signal }, (given) => {
+      signals.push(given);
+      return outcome();
+    });
+  const stop = new AbortController();
+  assert.equal(await run(async () => 1, stop.signal), 1);
+  stop.abort();
+  await assert.rejects(
+    run(() => Promise.reject(failure("NoSuchKey", 404))),
+    { kind: "missing" },
+  );
+  await assert.rejects(
+    run(async () => 1, stop.signal),
+    /was cancelled/,
+  );
+  attempts.close();
+  await assert.rejects(
+    run(async () => 1),
+    /was cancelled/,
+  );
+  assert.deepEqual(
+    signals.map(({ aborted }) => aborted),
+    [false, false],
+  );
 });

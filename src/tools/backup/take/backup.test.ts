@@ -12,6 +12,8 @@ import { MemoryBackup, MemoryCluster, wallTime } from "../testing/memory-cluster
 import { MemoryStore, WORK } from "../testing/memory-store.ts";
 import { PEER_URL, randomChanges, ttlOf } from "../testing/model.ts";
 import { verify } from "../verify.ts";
+import { Source } from "./source.ts";
+import { Takeover } from "./takeover.ts";
 
 const FIRST_SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const NOTHING = { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 };
@@ -419,4 +421,29 @@ test("snapshots and test restores follow their intervals, also across a restart 
     [backup.health.fullSnapshotTime, backup.health.provenTime],
     [bases[1]!.time, proofs[1]!.time],
   );
+});
+
+test("a refused takeover is judged again after five minutes, a restore or a change of the cluster", async (t) => {
+  const backup = await running(t);
+  await backup.stop();
+  const { cluster, store } = backup;
+  const takeover = new Takeover(new Source({ endpoints: [] }, [cluster.client()]), () => {});
+  const isRefused = async (id = "d") =>
+    (await takeover.loss(await backup.catalog(), id, WORK.signal)) !== undefined;
+  const restore = () => recordRestore(store.repository, { clusterId: "d", revision: 9 });
+  for (const [change, id] of [
+    [() => sleep(2000), "d"],
+    [restore, "d"],
+    [() => {}, "e"],
+  ] as const) {
+    cluster.peerUrl = "http://copy:2380";
+    assert.ok(await isRefused());
+    cluster.peerUrl = PEER_URL;
+    await sleep(299_000);
+    assert.ok(await isRefused());
+    await change();
+    assert.equal(await isRefused(id), false);
+  }
+  for (const name of store.names("bases")) store.objects.delete(name);
+  assert.ok(await isRefused(), "a store that cannot be compared is not given away");
 });
