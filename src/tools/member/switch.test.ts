@@ -1,10 +1,18 @@
 // Goal: a switch of the program and a change of the address keep the quorum and the data, and run their steps in a safe
-// order. Method: the commands against a cluster in memory.
+// order. Method: the commands against a cluster in memory, with scripted programs.
 // FUZZ_SEED selects other situations.
 import assert from "node:assert/strict";
-import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
+import childProcess from "node:child_process";
+import fs, { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import type { TestContext } from "node:test";
 import { test } from "node:test";
+import { parse } from "yaml";
+import { sh } from "../../base/shell.ts";
+import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
+import { editFile, settingsFiles } from "./configuration.ts";
+import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
 import { setAddress } from "./set-address.ts";
 import { switchServer } from "./switch.ts";
 import { LocalNode, type Situation } from "./testing/local-node.ts";
@@ -184,4 +192,124 @@ test("a switch refuses a program that does not fit the member, and continues on 
     assert.match(refusal ?? text, expected);
     assert.equal(actions, "");
   }
+});
+
+/** Replaces a function of one of Node's modules until the test ends. */
+function replace(t: TestContext, module: object, name: string, replacement: unknown): void {
+  const real = Reflect.get(module, name);
+  const set = (value: unknown): void => {
+    Reflect.set(module, name, value);
+    syncBuiltinESMExports();
+  };
+  set(replacement);
+  t.after(() => set(real));
+}
+
+/** `output` stands in for every program. */
+function scriptPrograms(t: TestContext, output: (words: string[]) => string): void {
+  type Done = (error: null, output: string) => void;
+  replace(t, childProcess, "execFile", (_: string, words: string[], __: object, done: Done) => {
+    queueMicrotask(() => done(null, output(words)));
+    return { stdout: { readableEnded: true } };
+  });
+}
+
+test("an edited file keeps its owner, and a file is created or copied only if its text changes", (t) => {
+  const root = temporaryDirectory({ old: "1" });
+  if (process.geteuid?.() === 0) fs.chownSync(`${root}/old`, 1001, 1002);
+  const { uid, gid } = statSync(`${root}/old`);
+  const owners: number[][] = [];
+  replace(t, fs, "fchownSync", (_: number, ...owner: number[]) => owners.push(owner));
+  for (const [name, text] of [
+    ["old", "1"],
+    ["old", "2"],
+    ["absent", ""],
+    ["folder/new", "3"],
+  ])
+    editFile(
+      `${root}/${name}`,
+      () => text!,
+      () => {},
+    );
+  assert.deepEqual(owners, [[uid, gid]]);
+  assert.match(readdirSync(root).sort().join(), /^\.old[^,]*,folder,old$/);
+  assert.equal(readFileSync(`${root}/folder/new`, "utf8"), "3");
+  if (process.platform !== "win32") assert.equal(statSync(`${root}/folder/new`).mode & 0o777, 0o644);
+  const file = { path: "file" };
+  for (const [settings, expected] of [
+    [{ pod: { manifest: `${root}/old`, aside: "aside" }, file }, [`${root}/old`]],
+    [{ pod: { manifest: `${root}/absent`, aside: "aside" } }, ["aside"]],
+    [{ kind: "unit", source: "unit", file }, ["unit", "file"]],
+    [{ kind: "process", source: "process" }, []],
+  ])
+    assert.deepEqual(settingsFiles(settings as never), expected);
+});
+
+test("kubeadm-config gets the new image, and keeps its other settings and any concurrent change", async (t) => {
+  const target = { server: "cairn", image: "new/etcd:3.7.1-cairn" } as const;
+  let text = 'clusterName: "on"\netcd:\n  local:\n    dataDir: /data\n    imageTag: 3.6.1\n';
+  const versions: string[] = [];
+  scriptPrograms(t, (words) => {
+    if (words.includes("patch")) {
+      const { metadata, data } = JSON.parse(words.at(-1)!.replace("--patch=", ""));
+      versions.push(metadata.resourceVersion);
+      text = data.ClusterConfiguration;
+    }
+    return JSON.stringify({ metadata: { resourceVersion: "7" }, data: { ClusterConfiguration: text } });
+  });
+  const left = async () =>
+    (
+      await openKubeadmStep(
+        target,
+        (command) => ({ on: "a", command }),
+        () => {},
+      )
+    ).map(({ command }) => command);
+  assert.deepEqual(await left(), [sh`member switch cairn --image=${target.image} --record-image --apply`]);
+  await recordImageStep(target).run(() => {});
+  assert.deepEqual(parse(text, { version: "1.1" }), {
+    clusterName: "on",
+    etcd: { local: { dataDir: "/data", imageRepository: "new", imageTag: "3.7.1-cairn" } },
+  });
+  assert.deepEqual(await left(), []);
+  text = "etcd:\n  external:\n    endpoints: []\n";
+  await recordImageStep(target).run(() => {});
+  assert.deepEqual([versions, await left()], [["7"], []]);
+  text = "etcd: [";
+  assert.match((await left()).join(), /edit configmap kubeadm-config/);
+  assert.throws(() => recordImageStep({ ...target, image: "cairn:latest" }), /cannot name the image/);
+});
+
+test("a unit gets only a program of the right server, after the member has stopped", async (t) => {
+  useVirtualTime(t);
+  scriptPrograms(t, (words) => `etcd Version: 3.7.1\n${words.includes("/cairn/etcd") ? "Cairn" : ""}`);
+  for (const [server, program, expected] of [
+    ["etcd", "", /^\/cairn\/etcd is Cairn/],
+    ["cairn", "/other/etcd", /^\/other\/etcd is etcd/],
+    ["etcd", "etcd", /must be the absolute path/],
+    ["etcd", "/other/sh", /must be the absolute path/],
+    ["etcd", "/other/etcd", /Stop .*Let a\.service run \/other\/etcd\..*Start /s],
+  ] as const) {
+    const local = new LocalNode(HEALTHY);
+    local.settings = { unit: "a.service", launcher: { program: "/cairn/etcd", line: "/cairn/etcd" } };
+    const { refusal, text } = await local.run(switchServer, {
+      args: [server],
+      flags: { program },
+      isDryRun: true,
+    });
+    assert.match(refusal ?? text, expected);
+  }
+});
+
+test("a member is not moved to an address at which it cannot listen, and its other ports move with it", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: [] });
+  local.settings = { flags: { "listen-peer-urls": peerUrlOf("10.0.0.1") } };
+  assert.match((await local.run(setAddress, { args: ["203.0.113.77"] })).refusal!, /does not have 203/);
+  assert.match((await local.run(setAddress, { args: ["host"] })).refusal!, /cannot listen at a host name/);
+  local.settings = { file: { path: `${local.dataDirectory}/member/data`, form: "environment" } };
+  assert.match((await local.run(setAddress, { args: ["10.0.1.1"] })).refusal!, /10.0.0.1 does not appear/);
+  local.settings = { flags: { "listen-metrics-urls": "http://10.0.0.1:9" } };
+  await local.run(setAddress, { args: ["10.0.1.1"] });
+  assert.match(readFileSync(local.settingsFile, "utf8"), / other=http:\/\/10.0.1.1:9 /);
 });

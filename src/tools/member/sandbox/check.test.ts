@@ -77,3 +77,46 @@ test("a failure names the signal, and quotes V8", () => {
     "it was killed by SIGTRAP: Check failed: 12.",
   );
 });
+
+test("a trial waits for readiness as the unit does, and drops what is bound to the real addresses and paths", () => {
+  const settings: Setting[] = [
+    ["Type", "simple"],
+    ["Type", "notify"],
+    ["IPAddressDeny", "any"],
+    ["ReadWritePaths", "/a -/b /c"],
+  ];
+  const text = trialUnit({ program: "/etcd", settings, variables: [] }, "trial", 7);
+  assert.match(
+    text,
+    /\[Service\]\nReadWritePaths=-\/a -\/b -\/c\nType=notify\nExecStart=\/etcd --config-file=\/run\/trial\/config.json\n/,
+  );
+  assert.match(text, /^StateDirectory=trial$.*^RuntimeMaxSec=7$/ms);
+});
+
+test("a relaxation exposes only the installation, and never changes the user", () => {
+  const settings: Setting[] = [
+    ["ProtectHome", "yes"],
+    ["TasksMax", "127"],
+    ["User", "etcd"],
+    ["PrivateTmp", "no"],
+  ];
+  for (const [program, folder] of [
+    ["/home/me/bin/etcd", "/home/me/bin"],
+    ["/home/me/cairn/bin/etcd", "/home/me/cairn"],
+  ]) {
+    const [usual, , off] = relaxationsOf(settings, [program!], []).map((group) => group.join(" "));
+    assert.equal(usual, `ProtectHome,tmpfs,BindReadOnlyPaths,${folder} TasksMax,128`);
+    assert.equal(off, "TasksMax,infinity ProtectHome,no");
+  }
+});
+
+test("a failure tells an exit from a lack of memory and from a member that still runs", () => {
+  for (const [state, expected] of [
+    [{ Result: "oom-kill", ExecMainCode: "2" }, /out of memory/],
+    [{ ExecMainCode: "1", ExecMainStatus: "203" }, /could not execute/],
+    [{ ExecMainCode: "1", ExecMainStatus: "2" }, /exited with code 2/],
+    [{ ExecMainCode: "3", ExecMainStatus: "6" }, /SIGABRT/],
+    [{ ExecMainCode: "0" }, /^slow$/],
+  ] as const)
+    assert.match(failureText(state, "", "slow"), expected);
+});
