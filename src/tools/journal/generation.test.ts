@@ -6,11 +6,14 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { memberId } from "../../base/brand.ts";
+import { writeJournalFile } from "../../member/journal/directory.ts";
 import { firstRow, nextRow } from "../../member/journal/row.ts";
 import { uploadSnapshot } from "../../member/journal/snapshot-transfer.ts";
+import { memberFiles } from "../../member/testing/snapshots.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { nodeDigest } from "../../node/digest.ts";
-import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
+import { nodeDisk } from "../../node/disk.ts";
+import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-directory.ts";
 import type { Journal } from "../../ports/journal.ts";
 import { SimDatabase } from "../../sim/journal/database.ts";
 import { simJournal } from "../../sim/journal/journal.ts";
@@ -21,9 +24,11 @@ import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { database, put as putRow, TABLES } from "../../storage/etcdfile/testing/database.ts";
 import { EntryType } from "../../storage/log/contract.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
+import { runLine } from "../backup/testing/command-line.ts";
 import { type Content, readHead, withContent } from "./content.ts";
 import { hasData } from "./generation.ts";
-import { type Copy, judge, recoverFromJournal } from "./recover.ts";
+import { ROOT } from "./main.ts";
+import { type Copy, judge, recoverFromDirectory, recoverFromJournal } from "./recover.ts";
 import { exportFile, importFile } from "./snapshot-files.ts";
 import { chunksOf, DIGEST_BYTES, readState, writeState } from "./state.ts";
 import { printStatus } from "./status.ts";
@@ -274,4 +279,35 @@ test("an alarm fails the status, and a replica that has reported more makes a di
     await assert.rejects(verdict(1, 2, { ...identity, clusterId: 8n }), /belongs to cluster 8/);
     assert.match((await judge(copy, undefined, false, task))!, /database is empty/);
   });
+});
+
+test("a directory is used only if it is a sound replica's, and replaces other writes only with --accept-loss", async () => {
+  const [journal, dataDirectory, savePath] = [await journalWith("x"), temporaryDirectory(), newPath()];
+  const recover = (acceptLoss: boolean) =>
+    recoverFromDirectory(journal, { dataDirectory, walDirectory: "", acceptLoss, savePath }, task);
+  writeFiles(dataDirectory, await memberFiles());
+  await assert.rejects(recover(true), /not the directory of a replica/);
+  await writeJournalFile(nodeDisk(), dataDirectory, { ...identity, isDamaged: true });
+  await assert.rejects(recover(true), /as damaged/);
+  await writeJournalFile(nodeDisk(), dataDirectory, { ...identity, isDamaged: false });
+  await assert.rejects(recover(false), /contain different writes/);
+  await recover(true);
+  assert.equal((await savedAt(savePath)).keys, 1);
+  await read(journal, ({ state }) => assert.deepEqual([state!.keys, state!.compacted > 4], [3, true]));
+});
+
+test("a flag wins over its variable, and an unsafe command line is refused before the database is used", async (t) => {
+  process.env["ETCD_JOURNAL_SCHEMA"] = "from_variable";
+  t.after(() => delete process.env["ETCD_JOURNAL_SCHEMA"]);
+  const url = "--journal-url=postgres://me@127.0.0.1:1/db";
+  for (const [line, expected] of [
+    ["schema", /^0 .*from_variable/s],
+    ["schema --journal-schema=from_flag", /^0 .*from_flag/s],
+    ["status --journal-url=", /is required/],
+    [`recover ${url} --journal-durability=none`, /must be one of/],
+    [`recover ${url} --data-dir= --accept-loss`, /must not be an empty string/],
+    [`recover ${url} --save-to=${root}`, /exists/],
+    [`recover ${url} --data-dir=${root}`, /not the directory of a replica/],
+  ] as const)
+    assert.match(await runLine(ROOT, `journal ${line}`), expected);
 });
