@@ -2,7 +2,7 @@
 // discards the writes since an earlier restore, and never reports success over other data. Method: the command against a
 // cluster in memory, with an input on each side of each refusal. Most runs are ended before their first step.
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { SilentExit } from "../../cli/exit.ts";
@@ -386,5 +386,16 @@ test("the members that have not joined yet are told to, as a dry run if they may
       ]);
     await local.run(check, { isDryRun: true });
     assert.equal(readReceipt(local.dataDirectory)!.isFinished, false);
+  }
+});
+
+test("the WAL is read only for a damaged directory of etcd", async (t) => {
+  useVirtualTime(t);
+  const damaged = { format: "etcd", isSalvageable: true, logDirectory: temporaryDirectory() } as const;
+  for (const change of [undefined, { format: "cairn" }, { isSalvageable: false }] as const) {
+    const path = join(temporaryDirectory(), "keys.jsonl");
+    const { text } = await restore({ facts: { ...damaged, ...change }, flags: { "save-later-keys": path } });
+    assert.deepEqual([/^WAL /m.test(text), existsSync(path)], [!change, !change]);
+    if (!change && process.platform !== "win32") assert.equal(statSync(path).mode & 0o777, 0o600);
   }
 });
