@@ -101,8 +101,8 @@ test("a relaxation exposes only the installation, and never changes the user", (
     ["PrivateTmp", "no"],
   ];
   for (const [program, folder] of [
-    ["/home/me/bin/etcd", "/home/me/bin"],
-    ["/home/me/cairn/bin/etcd", "/home/me/cairn"],
+    ["/run/user/bin/etcd", "/run/user/bin"],
+    ["/run/user/1000/bin/etcd", "/run/user/1000"],
   ]) {
     const [usual, , off] = relaxationsOf(settings, [program!], []).map((group) => group.join(" "));
     assert.equal(usual, `ProtectHome,tmpfs,BindReadOnlyPaths,${folder} TasksMax,128`);
