@@ -31,6 +31,19 @@ test("mistakes that would write the wrong data throw a TypeError", async () => {
   assert.throws(() => compare.version("a", ">=" as never, 1), /not ">="/);
 });
 
+test("a delete rejects the options with which a read selects fewer keys", async () => {
+  for (const options of [{ limit: 1 }, { maxModRevision: 1 }, { countOnly: true }, { revision: 1 }]) {
+    await assert.rejects(client.delete("a", options as never), /has no option/);
+    await assert.rejects(client.kv.delete("a", options as never), /has no option/);
+    assert.throws(() => op.delete("a", options as never), /has no option/);
+  }
+});
+
+test("a nested namespace lies inside its parent", async () => {
+  await client.namespace("outer/").namespace("inner/").put("key", "value");
+  assert.equal(await client.get("outer/inner/key").text(), "value");
+});
+
 test("every call rejects an unknown option, and changes nothing", async () => {
   const wrong = { ttl: 5 } as never;
   const own = client.namespace("options/");

@@ -458,7 +458,8 @@ test("an overloaded flow admits a call that takes 0.5 s, or half of its timeout 
     [5999, 6000].map((timeout) => load.isOverloadedFor(timeout)),
     [true, false],
   );
-  while (load.open > 3) load.ended(now, 100, false, false);
+  for (let left = load.open - 3; left > 0; left--) load.ended(now, 100, false, false);
+  assert.equal(load.open, 3);
   // The fastest call has taken 100 ms, which does not count as waiting.
   for (const [mostMillis, timeoutMillis, isCause] of [
     [500, 3000, true],
@@ -470,6 +471,6 @@ test("an overloaded flow admits a call that takes 0.5 s, or half of its timeout 
       [true, false],
     );
   assert.equal(load.isOver(now + 9000), false);
-  while (load.open > 0) load.ended(now, 100, false, false);
+  for (let left = 3; left > 0; left--) load.ended(now, 100, false, false);
   assert.deepEqual([load.isOver(now + 2000), load.isOver(now + 2001)], [false, true]);
 });

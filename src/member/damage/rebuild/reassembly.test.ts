@@ -7,6 +7,7 @@ import { clusterId, memberId } from "../../../base/brand.ts";
 import { silentLogger } from "../../../ports/logger.ts";
 import { type Entry, EntryType } from "../../../storage/log/contract.ts";
 import { LOG_LIMITS } from "../../../storage/log/disk-budget.ts";
+import { logDirectory } from "../../../storage/log/files/paths.ts";
 import { openLog } from "../../../storage/log/log.ts";
 import type { LogPieces } from "../../../storage/log/remains/pieces.ts";
 import { ReopenError } from "../../membership/advice.ts";
@@ -16,7 +17,8 @@ import type { World } from "../../world.ts";
 import { LogInventory } from "./log-inventory.ts";
 import { type Draft, ReassemblyError, writeLog } from "./reassembled-log.ts";
 import { Reassembler } from "./reassembler.ts";
-import type { VoteRecord } from "./vote-file.ts";
+import { setAsidePath } from "./set-aside.ts";
+import type { LostLog, VoteRecord } from "./vote-file.ts";
 
 const LIMITS = { ...LOG_LIMITS, segmentBytesFirst: 16 << 10, reserveBytes: 4 << 10 };
 const TERMS = [1, 1, 2, 2, 2, 2, 4, 7, 7];
@@ -36,13 +38,17 @@ function entriesWith(changes: readonly number[]): Entry[] {
 }
 
 /** Writes a log, and opens it after a power loss. */
-async function reassembled(commit: number, fetch: Draft["fetch"]) {
-  const disk = newDisk();
-  const files = { directory: DIRECTORY, disk, digest, clock, limits: LIMITS };
+async function reassembled(
+  commit: number,
+  fetch: Draft["fetch"],
+  { disk = newDisk(), directory = DIRECTORY, terms = RANGES.length } = {},
+) {
+  const files = { directory, disk, digest, clock, limits: LIMITS };
   const identity = { memberId: memberId(1n), clusterId: clusterId(1n) };
-  const plan = { end: { term: 7, index: 9 }, ranges: RANGES };
+  const { term, last } = RANGES[terms - 1]!;
+  const plan = { end: { term, index: last }, ranges: RANGES.slice(0, terms) };
   await writeLog({ files, commit } as unknown as LogPieces, plan, {
-    directory: DIRECTORY,
+    directory,
     identity,
     fetch,
     proceed() {},
@@ -109,6 +115,24 @@ test("a member describes each term of its log, and sends only entries of the ter
     plain(entries.slice(2, 4)),
   );
   await log.close();
+});
+
+test("a member that has set a log aside reports the end of the longer of its two logs", async () => {
+  const fetch: Draft["fetch"] = async ({ first, last }) => entriesWith([]).slice(first - 1, last);
+  for (const [own, aside] of [
+    [2, 4],
+    [4, 2],
+  ] as const) {
+    const disk = newDisk();
+    const log = await reassembled(0, fetch, { terms: own });
+    const replica = fakeReplica({ log } as FakeParts);
+    const directory = logDirectory(setAsidePath(replica.options, 1), "");
+    await (await reassembled(0, fetch, { disk, directory, terms: aside })).close();
+    const world = { disk, digest, clock, logLimits: LIMITS } as unknown as World;
+    const inventory = new LogInventory(replica, world, { slot: 1 } as LostLog);
+    assert.deepEqual((await inventory.holdings(RANGES[0]!)).reach, { term: 7, index: 9 });
+    await log.close();
+  }
 });
 
 for (const [what, lostEnd, term, vote] of [

@@ -115,6 +115,12 @@ test("the only copy on a read-only volume is saved, and serves again after fsck"
     /member stop.*\n.*cairn export .* \/var\/backups\/\S+\.db\n.*fsck -y \/dev\/sdb.*\n.*member start/,
   );
   assert.doesNotMatch(repairOf("disk.read-only", seen), /export/);
+  // That the member itself still serves reads does not make its data safe.
+  const serving = onVolume({ readOnly: true, device: "/dev/sdb" });
+  assert.match(
+    repairOf("disk.read-only", { ...serving, members: serving.members.slice(0, 1) }),
+    /cairn export .*\n.*fsck -y/,
+  );
 });
 
 test("on a new disk, the saved data is preferred to an older backup, and to an earlier state in a newer file", () => {
