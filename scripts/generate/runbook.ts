@@ -140,7 +140,8 @@ const findings = allFindings();
 findings.forEach(record);
 const tests = readdirSync(fileURLToPath(FINDINGS), { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(`.test${extname(import.meta.url)}`) && !name.startsWith("healthy"))
-  .sort();
+  // The cases at the limits make odd examples, and the first of equally severe ones is kept.
+  .sort((a, b) => Number(a.startsWith("limits")) - Number(b.startsWith("limits")) || (a < b ? -1 : 1));
 for (const name of tests) await import(new URL(name, FINDINGS).href);
 
 // The tests run after this module has been loaded, and the process exits after them.

@@ -22,7 +22,8 @@ const UNITS = ["bytes", "KiB", "MiB", "GiB", "TiB"] as const;
 export function bytesText(bytes: number): string {
   const at = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, Math.abs(bytes))) / 10));
   const value = bytes / 1024 ** at;
-  return `${value < 10 && at > 0 ? value.toFixed(1) : Math.round(value)} ${UNITS[at]}`;
+  if (at === 0) return countOf(Math.round(value), "byte");
+  return `${value < 10 ? value.toFixed(1) : Math.round(value)} ${UNITS[at]}`;
 }
 
 export function percentText(share: number): string {

@@ -155,7 +155,12 @@ export function repairSteps(observation: Observation, process: ProcessView, faul
   const { kind, blames } = fault;
   const start = startProcessStep(observation, process);
   if (kind === "frozen")
-    return [{ text: "let it continue.", command: sh`pkill -CONT -f '^(\\S*/)?${literalPattern(name)}\\b'` }];
+    return [
+      {
+        text: "let it continue, with pkill.",
+        command: sh`pkill -CONT -f '^(\\S*/)?${literalPattern(name)}\\b'`,
+      },
+    ];
   if (kind === "credentials") return kubeletRenewalSteps(observation, process);
   if (blames === "membership") {
     const text = `give this machine the address and host name after "Found" again, or correct node-ip in ${settings}.`;

@@ -278,7 +278,7 @@ function loweredRevision(observation: Observation): Judgement {
       `a snapshot was restored without a higher revision: it is ${revision}`,
       evidence(
         "sign of a restore",
-        `the revision is ${restored.status!.revision}, but this cluster's log has had only ${restored.status!.raftIndex} entries, and each write needs one`,
+        `the revision is ${restored.status!.revision}, but this cluster's log has reached only entry ${restored.status!.raftIndex}, and each write needs one`,
       ),
       "clients that never saw the cluster before the restore are not affected",
     );
