@@ -1,4 +1,5 @@
 // Goal: however a method sends its response, the call's observer is notified first, so that the audit log has the read.
+// Old unread calls are rejected, and slow ones reported.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Flag, FrameType } from "../../node/http2/protocol.ts";
@@ -44,4 +45,20 @@ test("unread calls are rejected only if they are old, and of the same method", (
   assert.equal(call.rejectUnread!(call.started! + 1), 1);
   session.exchange(frame(FrameType.Data, Flag.EndStream, 3, message(BYTES)));
   assert.deepEqual([session.calls.length, call.done], [1, false], "a message that was under way is ignored");
+});
+
+test("a unary call is reported as slow even if it begins and ends in one turn of the event loop", () => {
+  const reported: number[] = [];
+  const onSlowUnary = (_: unknown, millis: number): void => void reported.push(millis);
+  for (const millis of [300, 301]) {
+    const session = new PeerSession({ slowUnaryMillis: 300, onSlowUnary }).greet();
+    session.send(
+      frame(FrameType.Headers, Flag.EndHeaders, 1, request("/t.T/Hold")),
+      frame(FrameType.Data, Flag.EndStream, 1, message(BYTES)),
+    );
+    session.clock.time += millis;
+    session.calls[0]!.send(BYTES);
+    session.calls[0]!.end();
+  }
+  assert.deepEqual(reported, [301]);
 });

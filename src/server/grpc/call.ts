@@ -545,7 +545,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const { method, stats } = this.route;
     if (stats.seconds !== undefined) stats.seconds.observe((host.now() - this.started) / 1000);
     if (method.kind !== "unary") return;
-    const millis = host.turnNow() - this.started;
+    // The time of the turn would make every call that is answered without a pause take no time.
+    const millis = host.now() - this.started;
     if (millis > host.slowUnaryMillis) host.slowUnary(this, millis, this.#responseBytes);
   }
 
