@@ -44,9 +44,13 @@ export const LEFT_OUT: Readonly<Record<string, string>> = {
 export const EMPTY = /^common\/Test(Downgrade|MoveLeader|Snapshot)With\w+Auth$/;
 
 /**
- * This test of the server allows 30 s for a thousand runs of etcdctl, and Node does not start that fast (decision 232).
+ * These tests of the server allow 30 s for a thousand runs of etcdctl, and 40 s for 400 with a password hash in every
+ * fourth. Node does not start that fast on two cores (decision 232).
  */
-export const WITH_REAL_ETCDCTL: readonly string[] = ["e2e/TestEtcdHealthyWithTinySnapshotCatchupEntries"];
+export const WITH_REAL_ETCDCTL: readonly string[] = [
+  "e2e/TestEtcdHealthyWithTinySnapshotCatchupEntries",
+  "e2e/TestCtlV3AuthCertCNWithWithConcurrentOperation",
+];
 
 /** This test creates a unix socket in its temporary directory, and the path of a socket is limited to 107 bytes. */
 export const WITH_SHORT_TMPDIR: readonly string[] = ["e2e/TestEtcdAdvertiseClientUnix"];
