@@ -36,7 +36,7 @@ type GoType =
 
 /** Flags whose key in the file is nested, or that the file cannot set. */
 // biome-ignore format: a list
-const NOT_IN_FILE: ReadonlySet<FlagName> = new Set([
+export const NOT_IN_FILE: ReadonlySet<string> = new Set<FlagName>([
   "config-file", "version", "discovery-fallback", "raft-read-timeout", "raft-write-timeout", "auto-tls",
   "socket-reuse-port", "socket-reuse-address", "cert-file", "key-file", "client-cert-file",
   "client-key-file", "client-cert-auth", "client-crl-file", "client-cert-allowed-hostname",

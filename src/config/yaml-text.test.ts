@@ -35,3 +35,17 @@ test("numbers, booleans and null are read by Go's rules", () => {
 test("the tools read files by the same rules, with merged and repeated keys", () => {
   assert.deepEqual(parseYaml("<<: {a: yes}\nb: 1\nb: 0644\nc: e1"), { a: true, b: 0o644, c: "e1" });
 });
+
+test("the syntax is that of Go's library", () => {
+  const forms = {
+    "a:\n  b: [x,\n  y z,\n'w'\n]\n  c: 1": { a: { b: ["x", "y z", "w"], c: 1 } },
+    "a: \"x,\ny\"\nb: 'x\n\ny'": { a: "x, y", b: "x\ny" },
+    "- a: {b: 1,\n\tc: 2}\n  d: 3": [{ a: { b: 1, c: 2 }, d: 3 }],
+    "a: 1\rb: 2\r": { a: 1, b: 2 },
+    "a: 1\n---\nb: [": { a: 1 },
+    "a: 1\nb: 1\n<<: [{a: 2, b: 2}, {a: 3, c: 3}]\nb: 4": { a: 2, b: 4, c: 3 },
+  };
+  for (const [text, content] of Object.entries(forms)) assert.deepEqual(parseYaml(text), content, text);
+  assert.throws(() => parseYaml("a: 1\nb: 'x\n---\n'"), /yaml: line 2/);
+  assert.throws(() => parseYaml("<<: 1"), /map merge requires/);
+});

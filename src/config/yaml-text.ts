@@ -1,64 +1,53 @@
 // Parses YAML as sigs.k8s.io/yaml does for etcd and Kubernetes. Does not interpret the keys.
-import { createRequire } from "node:module";
 import type * as Yaml from "yaml";
 import { errorText } from "../base/error-text.ts";
 import { type ScalarValue, scalarValue } from "./yaml-scalar.ts";
+import { firstDocument } from "./yaml-syntax.ts";
 
 /** Limits aliases of aliases, which could expand without bound. */
 const ALIASES_MAX = 100;
-
-/** With this schema, the library leaves every scalar a string. `resolveScalars` then applies Go's rules. */
-const OPTIONS = {
-  version: "1.1",
-  schema: "failsafe",
-  customTags: (tags: Yaml.Tags): Yaml.Tags => [...tags, "binary"],
-  merge: true,
-  uniqueKeys: false,
-  strict: false,
-  logLevel: "silent",
-} as const;
 
 export type YamlText = { readonly content: unknown } | { readonly problem: string };
 
 /** Integers are returned as bigints. A problem has the words of Go's error. */
 export function readYaml(text: string): YamlText {
-  const unreadable = characterProblem(text);
-  if (unreadable !== undefined) return wrong(`yaml: ${unreadable}`);
-  const yaml = loadYaml();
-  const document = yaml.parseDocument(text, OPTIONS);
-  const first = document.errors.find((error) => error.code !== "MULTIPLE_DOCS");
-  if (first !== undefined) return wrong(`yaml: ${syntaxProblem(first, text)}`);
-  const unsupported = resolveScalars(yaml, document, BigInt) ?? nodeProblem(yaml, document);
-  if (unsupported !== undefined) return wrong(unsupported);
+  const read = contentOf(text, BigInt);
+  return "problem" in read ? { problem: `error converting YAML to JSON: ${read.problem}` } : read;
+}
+
+/** For tools that inspect the files of Go programs. Integers are returned as numbers. Throws where Go's library fails. */
+export function parseYaml(text: string): unknown {
+  const read = contentOf(text, Number);
+  if ("problem" in read) throw new Error(read.problem);
+  return read.content;
+}
+
+function contentOf(given: string, integer: (value: bigint) => bigint | number): YamlText {
+  const unreadable = characterProblem(given);
+  if (unreadable !== undefined) return { problem: `yaml: ${unreadable}` };
+  const { yaml, document, text } = firstDocument(given);
+  const [first] = document.errors;
+  if (first !== undefined) return { problem: `yaml: ${syntaxProblem(first, text)}` };
+  const problem = resolveScalars(yaml, document, integer) ?? nodeProblem(yaml, document);
+  if (problem !== undefined) return { problem };
   try {
     return { content: document.toJS({ mapAsMap: false, maxAliasCount: ALIASES_MAX }) };
   } catch (error) {
     const words = errorText(error);
     const anchor = /^Unresolved alias .*: (.*)/.exec(words)?.[1];
-    return wrong(`yaml: ${anchor === undefined ? words : `unknown anchor '${anchor}' referenced`}`);
+    return { problem: `yaml: ${anchor === undefined ? words : `unknown anchor '${anchor}' referenced`}` };
   }
 }
 
-/**
- * For tools that inspect the files of Go programs. Integers are returned as numbers. Throws at a syntax error; after its
- * first line, the message quotes the file.
- */
-export function parseYaml(text: string): unknown {
-  const yaml = loadYaml();
-  const document = yaml.parseDocument(text, OPTIONS);
-  if (document.errors.length > 0) throw document.errors[0];
-  resolveScalars(yaml, document, Number);
-  return document.toJS({ maxAliasCount: ALIASES_MAX });
-}
-
-/** Loads the YAML library on demand, because loading it takes longer than starting a member. */
-function loadYaml(): typeof Yaml {
-  return createRequire(import.meta.url)("yaml");
-}
-
-function wrong(what: string): YamlText {
-  return { problem: `error converting YAML to JSON: ${what}` };
-}
+/** In Go, the keys of `<<` replace those that stand before it. Of several maps in a list, the first wins. */
+const merge: NonNullable<Yaml.Scalar["addToJSMap"]> = (context, map, node) => {
+  const merged: unknown = (node as Yaml.YAMLMap | null)?.toJSON(null, context);
+  for (const source of [merged].flat().reverse()) {
+    if (typeof source !== "object" || source === null || Array.isArray(source))
+      throw new Error("map merge requires map or sequence of maps as the value");
+    Object.defineProperties(map, Object.getOwnPropertyDescriptors(source));
+  }
+};
 
 function characterProblem(text: string): string | undefined {
   // Node replaces bytes that are not valid UTF-8 with this character.
@@ -68,19 +57,19 @@ function characterProblem(text: string): string | undefined {
 }
 
 /** Go's YAML library numbers lines from 1 in scanner errors (and omits "line 1"), but from 0 in parser errors. */
-function syntaxProblem({ code, message, linePos }: Yaml.YAMLParseError, text: string): string {
-  const at = linePos?.[0].line ?? 1;
+function syntaxProblem({ code, message, pos }: Yaml.YAMLParseError, text: string): string {
+  const at = text.slice(0, pos[0]).split("\n").length;
   const scanner = (line: number, words: string): string => `${line > 1 ? `line ${line}: ` : ""}${words}`;
   if (code === "TAB_AS_INDENT") return scanner(at, "found a tab character that violates indentation");
   if (code === "BLOCK_AS_IMPLICIT_KEY") {
     // The value spans several lines. Go reports the line that contains the colon.
-    const inner = text.split("\n")[at - 1]!.slice((linePos?.[0].col ?? 1) - 1);
+    const inner = text.slice(pos[0]).split("\n")[0]!;
     return scanner(/:(\s|$)/.test(inner) ? at : at + 1, "mapping values are not allowed in this context");
   }
   if (/^Missing closing ['"]quote/.test(message)) return scanner(at, "found unexpected end of stream");
   const end = /end with a ([\]}])/.exec(message)?.[1];
   if (end !== undefined) return `line ${Math.max(1, at - 1)}: did not find expected ',' or '${end}'`;
-  return `line ${at}: ${message.split("\n")[0]!.replace(/ at line \d+, column \d+:?$/, "")}`;
+  return `line ${at}: ${message.split("\n")[0]}`;
 }
 
 /** Gives each scalar its value. Returns Go's error for the first that contradicts its tag; those remain strings. */
@@ -91,7 +80,8 @@ function resolveScalars(
 ): string | undefined {
   let problem: string | undefined;
   yaml.visit(document, {
-    Scalar(_, node) {
+    Scalar(role, node) {
+      if (role === "key" && node.value === "<<" && node.type === "PLAIN") node.addToJSMap = merge;
       const wanted = /^tag:yaml\.org,2002:(bool|int|float|null)$/.exec(node.tag ?? "")?.[1];
       const isResolved = node.tag === undefined ? node.type === "PLAIN" : wanted !== undefined;
       if (!isResolved || typeof node.value !== "string") return;

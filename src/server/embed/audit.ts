@@ -6,6 +6,7 @@ import { readYaml } from "../../config/yaml-text.ts";
 import type { Member } from "../../member/member.ts";
 import type { World } from "../../member/world.ts";
 import { AuditFile } from "../../node/audit/file.ts";
+import { decodeText } from "../../node/decode-text.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { Metrics } from "../../ports/metrics.ts";
 import { Auditor } from "../../service/audit/auditor.ts";
@@ -44,9 +45,11 @@ export async function openAuditLog(
 }
 
 async function readPolicy(path: string): Promise<Policy | string> {
-  const yaml = await readFile(path, "utf8").then(readYaml, (error: unknown) => ({
-    problem: errorText(error),
-  }));
+  const yaml = await readFile(path)
+    .then(decodeText)
+    .then(readYaml, (error: unknown) => ({
+      problem: errorText(error),
+    }));
   return "problem" in yaml ? yaml.problem : policyOf(yaml.content);
 }
 

@@ -4,6 +4,7 @@ import { parseBool } from "../../base/go/values.ts";
 import { proxyFor } from "../../client/transport/proxy.ts";
 import { asksForFips } from "../../config/environment.ts";
 import { parseConfig } from "../../config/parse.ts";
+import { decodeText } from "../../node/decode-text.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Flags, MemberFlags, MemberSettings } from "../host/settings/member-settings.ts";
@@ -25,7 +26,7 @@ export function checkSettingsForCairn({
   const outcome = parseConfig({
     args: ["etcd", ...args],
     environment: variables,
-    readFile: (path) => readRegularFile(hostPath(path)).bytes.toString(),
+    readFile: (path) => decodeText(readRegularFile(hostPath(path)).bytes),
     defaultHost: () => ({ problem: "it is not needed for this check" }),
   });
   const files = [...new Set([file?.path ?? source, source])].join(" or ");

@@ -3,6 +3,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
+import { decodeText } from "../../node/decode-text.ts";
 import { createDirectories } from "../../node/guarded/files.ts";
 import { inPinnedDirectory, resolveLinks } from "../../node/host/file-trust.ts";
 import { readRegularFile } from "../../node/read-text.ts";
@@ -16,7 +17,7 @@ export function editFile(given: string, edit: (text: string) => string, report: 
   // The directory may belong to the member's user, who could put a link in the place of any name.
   const replace = (path: string, shown: string): void => {
     const old = fs.existsSync(path) ? readRegularFile(path, fs.constants.O_NOFOLLOW) : undefined;
-    const before = old?.bytes.toString() ?? "";
+    const before = old === undefined ? "" : decodeText(old.bytes);
     const text = edit(before);
     if (text === before) return;
     const hidden = join(dirname(path), `.${basename(path)}`);

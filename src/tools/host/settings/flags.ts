@@ -1,6 +1,7 @@
 // Reads a member's flags from a command line, variables or a configuration file. It checks nothing: the member may be
 // of any version, and invalid settings must be visible too.
 import { basename } from "node:path";
+import { NOT_IN_FILE } from "../../../config/config-file.ts";
 import type { Flags, MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 /** The command line and environment with which a member is started. */
@@ -69,16 +70,28 @@ export function flagsOfVariables(variables: Flags): Record<string, string> {
   );
 }
 
-/** Converts a configuration file to flags. Its fields have the flag names, except for the nested TLS settings. */
-export function flagsOfConfiguration(settings: Readonly<Record<string, unknown>>): Flags {
-  const groups: Flags = { "client-transport-security": "", "peer-transport-security": "peer-" };
-  const pairs = Object.entries(settings).flatMap(([name, value]) => {
-    const prefix = groups[name];
-    if (prefix === undefined) return [[name, value]];
-    return Object.entries(value ?? {}).map(([key, one]) => [prefix + key, one]);
-  });
+/**
+ * Converts a configuration file to flags. Its keys are the flags' names, except for the nested TLS settings. As in etcd,
+ * the case of a key does not matter, and of two spellings the one that sorts last wins.
+ */
+export function flagsOfConfiguration(settings: unknown): Flags {
+  const groups = new Map([
+    ["client-transport-security", ""],
+    ["peer-transport-security", "peer-"],
+  ]);
   // etcd's sample file has keys without values, such as `wal-dir:`.
-  return Object.fromEntries(
-    pairs.filter(([, value]) => value !== null).map(([name, value]) => [name, String(value)]),
-  );
+  const entriesOf = (map: unknown, name: string): [string, unknown][] => {
+    if (typeof map !== "object" || Array.isArray(map))
+      throw new Error(`${name} is not a map of keys and values`);
+    return Object.entries(map ?? {})
+      .filter(([, value]) => value !== null)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([key, value]) => [key.toLowerCase(), value]);
+  };
+  const pairs = entriesOf(settings, "the file").flatMap(([name, value]): [string, unknown][] => {
+    const prefix = groups.get(name);
+    if (prefix === undefined) return NOT_IN_FILE.has(name) ? [] : [[name, value]];
+    return entriesOf(value, name).map(([key, one]) => [prefix + key, one]);
+  });
+  return Object.fromEntries(pairs.map(([name, value]) => [name, String(value)]));
 }

@@ -2,6 +2,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { parseYaml } from "../../../config/yaml-text.ts";
+import { decodeText } from "../../../node/decode-text.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { readRegularFile, readText } from "../../../node/read-text.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
@@ -18,7 +19,7 @@ export class MachineFiles {
   text(path: string): string | undefined {
     // A link to /dev/null is systemd's way to switch a file off.
     if (isSamePath(this.root + path, "/dev/null")) return "";
-    return this.attempt(path, () => readRegularFile(this.root + path).bytes.toString());
+    return this.attempt(path, () => decodeText(readRegularFile(this.root + path).bytes));
   }
 
   /** The id of a local user, who is given by name or number. Empty if there is none. */
