@@ -2,9 +2,11 @@
 // must keep its revision, and no revision may be used twice. After some kills the unsynced tail of the log is torn, as
 // by a power loss.
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
+import { FLUSH_MARK_NAME } from "../../../src/storage/log/files/paths.ts";
+import { MARK_BYTES } from "../../../src/storage/log/write/flush-mark.ts";
 import { type Case, check, type Settings, type Suite, withServer } from "../../../test/framework/case.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import type { Target } from "../../../test/framework/load/connection.ts";
@@ -80,6 +82,9 @@ function tearTail(
       }
       writeFileSync(path, content);
     }
+    // A flush that a power loss tears has not ended, so it has not written its mark either.
+    const marks = join(dirname(path), FLUSH_MARK_NAME);
+    writeFileSync(marks, readFileSync(marks).fill(0, MARK_BYTES));
     return `${kind} at ${start} of ${path}`;
   }
   return "";

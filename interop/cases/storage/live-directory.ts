@@ -66,8 +66,7 @@ async function copied(servers: readonly Server[]): Promise<void> {
   const first = servers[0]!;
   await writeRange(first, 20, 25);
   await judgeAll(servers, { durable: 25, attempted: 25 });
-  // A single member goes by its lagging mark, which a stop brings up to date.
-  await (servers.length === 1 ? first.stop() : killAll(servers));
+  await killAll(servers);
   for (const { path, bytes } of segments) writeFileSync(path, bytes);
   const { stdout } = await runCommand([ownProgram("cairn"), "inspect", first.options.dataDir]);
   match(

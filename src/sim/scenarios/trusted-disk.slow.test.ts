@@ -45,14 +45,22 @@ test("a member with a shortened segment and a stale flush mark does not elect a 
   assert.equal(await cluster.get(await cluster.leader(), "new"), "the newest value");
 });
 
-test("a single member reports that its newest flush is gone", async () => {
-  const { cluster, leader } = await prepared(1);
-  leader.kill();
-  const { path, from } = copiesOf(leader, VALUE)[0]!;
-  leader.disk.place(path, leader.disk.bytesOf(path).fill(0, from));
-  await cluster.start();
-  assert.ok(cluster.lines.some((line) => line.includes("acknowledged writes may be lost")));
-});
+const LAST_WRITE_DAMAGE: Readonly<Record<string, (bytes: Uint8Array, from: number) => Uint8Array>> = {
+  garbled: (bytes, from) => bytes.fill(0x5a, from + 2, from + 6),
+  zeroed: (bytes, from) => bytes.fill(0, from),
+  "cut off": (bytes, from) => bytes.slice(0, from),
+};
+
+for (const [kind, damage] of Object.entries(LAST_WRITE_DAMAGE))
+  test(`a single member names the salvage if its last acknowledged write is ${kind}`, async () => {
+    const { cluster, leader } = await prepared(1);
+    leader.kill();
+    const { path, from } = copiesOf(leader, VALUE)[0]!;
+    leader.disk.place(path, damage(leader.disk.bytesOf(path), from));
+    // A refusal keeps the proof, so a supervisor's restart is refused too.
+    for (let start = 0; start < 2; start++)
+      await assert.rejects(cluster.finish("a start", leader.start()), /fsynced.*cairn restore --from-member/);
+  });
 
 for (const members of [1, 3])
   for (const pattern of [/FLUSHED/, /segment$/, /image$|manifest$/i])

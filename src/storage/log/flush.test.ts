@@ -148,7 +148,7 @@ test("a failed fsync is fatal even if the disk was only full, because a second o
   }
 });
 
-test("a member of a cluster notices that its very last flush is lost", async () => {
+test("a member notices that its very last flush is lost", async () => {
   for (const isInline of [false, true]) {
     const { disk, gate, log, append } = await start(1);
     log.writer.append([entryFor(1, 1, 100)], { term: term(1), vote: 11n, commit: index(0) });
@@ -160,7 +160,8 @@ test("a member of a cluster notices that its very last flush is lost", async () 
     disk.killProcess();
     disk.inodes.get(file.disk.path)!.damage({ kind: "zeroed block", from: position, to: PAGE_BYTES });
     const options = { directory, disk: disk.attach(), clock: gate.clock, expected: identity, limits };
-    await assert.rejects(openTestLog({ ...options, tolerates: "all entries" }), { kind: "corrupt" });
+    for (const tolerates of ["all entries", "applied entries", undefined] as const)
+      await assert.rejects(openTestLog({ ...options, tolerates }), { kind: "corrupt" });
   }
 });
 

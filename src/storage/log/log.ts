@@ -302,13 +302,23 @@ export class Log {
         "last-index": this.#table.lastIndex,
         "next-step": "check the last writes before this start, and this node's disk",
       });
+    // The flush mark covers nothing that is missing, but a power loss may have left an older mark.
+    if (wasShort)
+      this.#options.logger.warn(
+        "the newest segment is shorter than it was; acknowledged writes may be lost",
+        {
+          path: file.disk.path,
+          offset: file.dataEnd,
+          "next-step": "check the last writes before the crash, and whether the disk ignores flushes",
+        },
+      );
     const mark = await space.retrying(() =>
       FlushMark.open(this.#unfenced, this.#recovered.flushMark, file.number),
     );
     // Even an overwrite needs space on a copy-on-write file system. Give up the reserve now if there is none, because
     // the member's other writes during a start cannot. Without a reserve, the first flush waits for space.
     if (await space.isLow()) await space.retrying(() => mark.overwrite()).catch(() => undefined);
-    await mark.recovered(file, wasShort);
+    await mark.recovered(file);
     const appender = this.#makeAppender(file, spares, space, identity, mark);
     const checkpointer = this.#makeCheckpointer(appender, must(appender.identity, "the log has an identity"));
     const lockAgain = (): Promise<void> => this.#lockAgain();

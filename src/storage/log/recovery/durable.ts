@@ -15,7 +15,7 @@ export async function syncRecovered(
   { manifest, files, active, cut, untrimmed }: Recovered,
   { disk, directory, digest }: { readonly disk: Disk; readonly directory: string; readonly digest: Digest },
 ): Promise<void> {
-  const flushMark = await unlessMissing(readFlushMark(disk, directory, digest, "newest"));
+  const flushMark = await unlessMissing(readFlushMark(disk, directory, digest));
   const listed = new Set(manifest?.segments.filter(({ bytes }) => bytes > 0).map(({ file }) => file));
   for (const file of active === undefined ? files : [...files, active]) {
     if (file.kind !== "segment" || listed.has(file.number) || file.number < (flushMark?.file ?? 0)) continue;

@@ -127,13 +127,7 @@ class Recovery {
       this.#nextFile = manifest.nextFile;
     }
     if (tolerates !== undefined) this.#gaps = new Gaps(this.#table, manifest, tolerates);
-    if (names.includes(FLUSH_MARK_NAME))
-      this.#flushMark = await readFlushMark(
-        disk,
-        directory,
-        digest,
-        tolerates === "all entries" ? "newest" : "lagging",
-      );
+    if (names.includes(FLUSH_MARK_NAME)) this.#flushMark = await readFlushMark(disk, directory, digest);
     this.#segments = this.#sort(names, manifest);
     for (const { file, bytes } of manifest?.runs ?? []) await this.#openRun(file, bytes);
     if (manifest !== undefined && manifest.image !== 0) {

@@ -3,8 +3,8 @@
 // reads. The rules follow from what a crash and a failing disk can do;
 // see docs/design/storage.md and decision 013.
 //
-//   1. The bad record is before the position of the flush mark, so it was acknowledged: damage. The mark is
-//      exact for a log that was idle or closed, and lags a second or two for a busy one.
+//   1. The bad record is before the position of the flush mark, so it was fsynced: damage. The mark is exact,
+//      unless the power failed before the mark itself was fsynced.
 //   2. A later good record belongs to a flush that started after the bad record, so the bad one was durable:
 //      damage.
 //   3. The next record is a good seal, but its trailer is torn: only the seal is lost.

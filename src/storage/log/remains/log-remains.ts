@@ -88,7 +88,7 @@ export class LogRemains implements ValueReader {
       if (current !== undefined) this.manifests.unshift(current);
       this.manifests.push(...((await unlessDamaged(manifestCopies({ disk, directory, digest }))) ?? []));
       this.#laggingMark ??= await unlessDamaged(readFlushMark(disk, directory, digest, "lagging"));
-      mark ??= await unlessDamaged(readFlushMark(disk, directory, digest, "newest"));
+      mark ??= await unlessDamaged(readFlushMark(disk, directory, digest));
     }
     if (this.manifests.length > 0) this.#noteManifest(this.manifests[0]!, directories[0]!, found);
     for (const { number, kind, path } of [...found.values()].sort((a, b) => a.number - b.number)) {

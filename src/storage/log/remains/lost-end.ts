@@ -106,7 +106,7 @@ async function checkpointEnd(files: LogFiles): Promise<LogEnd | undefined> {
 /** Reads the newest segment that has a valid record. */
 async function readNewestSegment(files: LogFiles): Promise<Reading> {
   const { directory, disk, digest } = files;
-  const mark = await unlessDamaged(readFlushMark(disk, directory, digest, "newest"));
+  const mark = await unlessDamaged(readFlushMark(disk, directory, digest));
   for (const number of await newestFirst(files, "segment")) {
     const file = await unlessDamaged(disk.open(filePath(directory, number, "segment"), "read"));
     if (file === undefined) continue;

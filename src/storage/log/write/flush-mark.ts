@@ -2,9 +2,9 @@
 // distinguish corruption from a torn write. It is overwritten in place and fsynced in the background, so a power loss
 // may leave a slightly older mark, which is still correct. It must never name a position that is not durable.
 //
-// The file has two marks. The first lags by a second or two, so that a single member, which nothing could repair,
-// classifies its newest flush by its content (see tail.ts). The second is written before each flush is acknowledged,
-// because a member of a cluster must not vote if it has lost an acknowledged entry.
+// The file has two marks. The newest is written before each flush is acknowledged, so that no start drops an
+// acknowledged record. The other lags by a second or two. It takes the place of a damaged newest mark, and shows a
+// salvage which writes were the last.
 
 import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
@@ -13,7 +13,7 @@ import type { Digest } from "../../../ports/digest.ts";
 import type { Disk, DiskFile, Mark } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import { isDiskErrorCode } from "../errors.ts";
-import { FORMAT_VERSION, getU32, getU64, HEADER_BYTES, putU32, putU64 } from "../files/format.ts";
+import { FORMAT_VERSION, getU32, getU64, putU32, putU64 } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
 import { FLUSH_MARK_NAME } from "../files/paths.ts";
 import { removeIfPresent } from "../files/replace-file.ts";
@@ -35,7 +35,7 @@ export async function readFlushMark(
   disk: Disk,
   directory: string,
   digest: Digest,
-  which: "lagging" | "newest",
+  which: "lagging" | "newest" = "newest",
 ): Promise<FlushPosition | undefined> {
   const file = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "read");
   try {
@@ -144,22 +144,9 @@ export class FlushMark {
     await old.close();
   }
 
-  /**
-   * Moves the mark to the durable end of the recovered log, whose records may now be acknowledged without a flush.
-   * Reports a loss in the newest flushes, with which a single member starts.
-   */
-  async recovered(segment: LogFile, wasShort: boolean): Promise<void> {
-    const { disk, directory, digest, logger } = this.#options;
-    const end = { file: segment.number, offset: Math.max(HEADER_BYTES, segment.dataEnd) };
-    const newest = await readFlushMark(disk, directory, digest, "newest");
-    if (wasShort || (newest !== undefined && isAfter(newest, end))) {
-      logger.warn("the newest segment is shorter than it was; acknowledged writes may be lost", {
-        path: segment.disk.path,
-        offset: end.offset,
-        "next-step": "check the last writes before the crash, and whether the disk ignores flushes",
-      });
-      await this.#write(end, MARK_BYTES);
-    }
+  /** Moves the mark to the durable end of the recovered log, whose records may now be acknowledged without a flush. */
+  async recovered(segment: LogFile): Promise<void> {
+    const end = { file: segment.number, offset: segment.dataEnd };
     if (segment.dataEnd === 0 || !isAfter(end, this.#latest)) return;
     this.flushed(end.file, end.offset);
     await this.#write(end, MARK_BYTES);
