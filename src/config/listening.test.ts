@@ -57,14 +57,14 @@ test("URLs with the same address share one socket, for TLS and plain text", () =
   ]);
 });
 
-test("TLS versions and cipher suites are converted to Node's names", () => {
+test("TLS versions and cipher suites are converted to Node's names, in Go's order of preference", () => {
   const config = configOf(
-    "--tls-max-version=TLS1.3 --cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
+    "--tls-max-version=TLS1.3 --cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
   );
   const options = tlsOptions(config, config.clientTls);
   assert.equal(options.minVersion, "TLSv1.2");
   assert.equal(options.maxVersion, "TLSv1.3");
-  assert.equal(options.ciphers, "ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305");
+  assert.equal(options.ciphers, "ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305:AES128-SHA");
 });
 
 test("http URLs need no certificate, and --auto-tls generates one for https URLs", async () => {

@@ -30,5 +30,5 @@ export function httpsAgent(tls: TlsOptions, options: AgentOptions, proxy: string
 /** Unlike etcd, the Go clients of Kubernetes and AWS skip certificates in a bundle that they cannot parse. */
 function selectCas(bundle: string | Buffer): string {
   const readable = pemBlocks(bundle).filter(({ text }) => readableCertificates(text).length > 0);
-  return readable.map(({ text }) => text).join("\n");
+  return readable.map(({ plain }) => plain).join("");
 }

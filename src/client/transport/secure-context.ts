@@ -10,7 +10,7 @@ import { readRegularFile } from "../../node/read-text.ts";
 import { keyPairProblem } from "../../node/tls/key-pair.ts";
 import { sentCertificates, verifyPeer } from "../../node/tls/peer-certificate.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
-import { requireWholePem } from "../../node/x509/pem.ts";
+import { plainPem, requireWholePem } from "../../node/x509/pem.ts";
 import { systemCas } from "../../node/x509/system-cas.ts";
 import { SERVER_USAGE, Verifier } from "../../node/x509/verifier.ts";
 
@@ -60,14 +60,20 @@ export function secureContextOf(tls: TlsOptions = {}): () => ClientTls {
   return () => {
     const from = currentTls(tls);
     if (created?.from === from) return created;
-    const { ca, cert, key, insecureSkipVerify } = from;
+    const { ca, insecureSkipVerify } = from;
     created = {
       from,
-      context: createSecureContext({ minVersion: "TLSv1.2", ca: [], cert, key }),
+      context: contextWith(from),
       refusal: insecureSkipVerify === true ? () => undefined : certificateCheck(ca),
     };
     return created;
   };
+}
+
+function contextWith({ cert, key }: TlsOptions): SecureContext {
+  // A text without a block goes to OpenSSL as it is, which refuses it.
+  const plain = (pem: TlsOptions["cert"]): TlsOptions["cert"] => (pem && plainPem(pem)) || pem;
+  return createSecureContext({ minVersion: "TLSv1.2", ca: [], cert: plain(cert), key: plain(key) });
 }
 
 /** The number of a process or descriptor may later belong to another, so such a path is read only once. */
@@ -101,7 +107,7 @@ function withCurrentPair(tls: TlsOptions): TlsOptions {
   if (isSame(cert, tls.cert) && isSame(key, tls.key)) return tls;
   const problem = keyPairProblem(cert, key);
   if (problem !== undefined) throw new Error(problem.replace(/^tls: /, ""));
-  createSecureContext({ ca: [], cert, key });
+  contextWith({ cert, key });
   tls.checkRenewed?.(cert);
   return { ...tls, cert, key };
 }

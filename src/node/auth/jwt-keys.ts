@@ -5,6 +5,7 @@ import { errorText } from "../../base/error-text.ts";
 import { parseDuration } from "../../base/go/duration.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { WatchedFile } from "../tls/watched-file.ts";
+import { plainPem } from "../x509/pem.ts";
 
 const TTL_MILLIS_DEFAULT = 300_000;
 const OPTIONS: ReadonlySet<string> = new Set(["sign-method", "pub-key", "priv-key", "ttl"]);
@@ -19,6 +20,13 @@ const KEY_TYPES: Readonly<Record<string, readonly [type: string, name: string]>>
   Ed: ["ed25519", "Ed25519"],
 };
 const METHOD = /^((HS|RS|PS|ES)(256|384|512)|EdDSA)$/;
+/** RFC 7518, sections 3.3 to 3.5, which the library enforces. */
+const RSA_BITS_MIN = 2048;
+const METHODS_BY_CURVE: Readonly<Record<string, string>> = {
+  prime256v1: "ES256",
+  secp384r1: "ES384",
+  secp521r1: "ES512",
+};
 
 export type JwtKeys = {
   /** Undefined if tokens can only be verified. */
@@ -83,6 +91,7 @@ export class JwtKeyFiles {
     const sign = readKey(secret, createPrivateKey, type, `${name} private`);
     const verify = readKey(shared, createPublicKey, type, `${name} public`);
     if (sign === undefined && verify === undefined) throw new Error("auth: missing key data");
+    for (const key of [sign, verify]) if (key !== undefined) requireUsable(key, this.method);
     if (sign === undefined) return { sign, verify: verify! };
     const derived = createPublicKey(sign);
     if (verify !== undefined && !isSameKey(verify, derived))
@@ -107,19 +116,35 @@ function openFile(path: string): WatchedFile | undefined {
 
 function readKey(
   pem: Buffer | undefined,
-  parse: (pem: Buffer) => KeyObject,
+  parse: (pem: string) => KeyObject,
   type: string,
   name: string,
 ): KeyObject | undefined {
   if (pem === undefined || pem.length === 0) return undefined;
   let key: KeyObject;
   try {
-    key = parse(pem);
+    key = parse(plainPem(pem));
   } catch (error) {
     throw new Error(NO_PEM, { cause: error });
   }
   if (key.asymmetricKeyType !== type) throw new Error(`key is not a valid ${name} key`);
   return key;
+}
+
+/** etcd starts with such keys. Here every login would fail with them. */
+function requireUsable({ asymmetricKeyDetails = {} }: KeyObject, method: string): void {
+  const { modulusLength = RSA_BITS_MIN, namedCurve } = asymmetricKeyDetails;
+  if (modulusLength < RSA_BITS_MIN)
+    throw new Error(
+      `auth: the RSA key for JWTs has ${modulusLength} bits, but ${method} needs at least ${RSA_BITS_MIN}; ` +
+        `create one with "openssl genrsa ${RSA_BITS_MIN}", and give it to every member`,
+    );
+  const fitting = METHODS_BY_CURVE[namedCurve ?? ""];
+  if (namedCurve !== undefined && fitting !== method)
+    throw new Error(
+      `auth: the key for JWTs is on the curve ${namedCurve}, which ${method} cannot use; ` +
+        (fitting === undefined ? "create a key on P-256, P-384 or P-521" : `set sign-method=${fitting}`),
+    );
 }
 
 function isSameKey(a: KeyObject, b: KeyObject): boolean {

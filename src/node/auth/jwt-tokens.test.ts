@@ -122,3 +122,14 @@ test("calls that arrive together with one token share its verification", async (
   const callers = await Promise.all(Array.from({ length: 20 }, () => verify(tokens, token)));
   assert.deepEqual([new Set(callers).size, callers[0]!.name], [1, "reader"]);
 });
+
+test("a key with which every login would fail is refused at the start", async () => {
+  const short = generateKeyPairSync("rsa", { modulusLength: 1024 });
+  for (const [option, key, method, message] of [
+    ["priv-key", short.privateKey, "RS256", /has 1024 bits.*openssl genrsa 2048/],
+    ["pub-key", short.publicKey, "PS512", /has 1024 bits/],
+    ["priv-key", METHODS["ES384"]!.privateKey, "ES256", /set sign-method=ES384/],
+    ["pub-key", ec("secp256k1").publicKey, "ES256", /create a key on P-256/],
+  ] as const)
+    await assert.rejects(open(`${option}=${write("unusable", key)}`, `sign-method=${method}`), message);
+});

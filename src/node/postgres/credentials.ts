@@ -4,6 +4,7 @@ import { readFile, stat } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext, type SecureVersion } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
 import { JournalError } from "../../ports/journal.ts";
+import { pemBlocks } from "../x509/pem.ts";
 import type { Host, Target } from "./url.ts";
 
 /** The socket directories of distribution packages and of PostgreSQL's own build. */
@@ -82,14 +83,12 @@ async function readTlsOptions(target: Target, pair: KeyPair | undefined): Promis
   const verifies = sslmode.startsWith("verify");
   const ca = sslrootcert === "system" ? undefined : await read("sslrootcert", "root.crt", verifies);
   const cert = pair?.cert ?? (await read("sslcert", "postgresql.crt", false));
+  const crls = await read("sslcrl", "root.crl", false);
   const files = {
     ca,
     cert,
     key: pair?.key ?? (cert && (await read("sslkey", "postgresql.key", true))),
-    // Node reads only the first CRL in a PEM string.
-    crl: (await read("sslcrl", "root.crl", false))?.split(
-      /(?<=-----END X509 CRL-----)(?=(?:(?!-----END).)*?-----BEGIN)/s,
-    ),
+    crl: crls === undefined ? undefined : revocationLists(crls),
     passphrase: sslpassword,
     minVersion: (parameters["ssl_min_protocol_version"] || "TLSv1.2") as SecureVersion,
     maxVersion: (parameters["ssl_max_protocol_version"] || "TLSv1.3") as SecureVersion,
@@ -105,6 +104,13 @@ async function readTlsOptions(target: Target, pair: KeyPair | undefined): Promis
   } catch (error) {
     throw new JournalError("denied", `check sslcert, sslkey, sslpassword and sslcrl: ${errorText(error)}`);
   }
+}
+
+/** Node reads only the first CRL in a string. It refuses a text without any, which must not count as "none revoked". */
+function revocationLists(text: string): string[] {
+  const lists = pemBlocks(text).filter(({ type }) => type === "X509 CRL");
+  const begun = text.match(/^-----BEGIN X509 CRL/gm) ?? [];
+  return lists.length < Math.max(1, begun.length) ? ["unreadable"] : lists.map(({ plain }) => plain);
 }
 
 async function readIfPresent(path: string): Promise<string | undefined> {

@@ -174,7 +174,7 @@ test("a certificate that was renewed while its key file was missing is loaded wh
   context.refresh();
   renameSync(`${own.keyFile}.away`, own.keyFile);
   context.refresh();
-  assert.deepEqual(context.secureContextOptions.cert, readFileSync(own.certFile));
+  assert.deepEqual(context.secureContextOptions.cert, readFileSync(own.certFile, "utf8"));
 });
 
 test("a bundle of CAs that is half written is not loaded", async () => {

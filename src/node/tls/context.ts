@@ -8,6 +8,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { type Certificate, leafInPem } from "../x509/certificate.ts";
 import { hostProblem } from "../x509/names.ts";
+import { plainPem } from "../x509/pem.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../x509/verifier.ts";
 import { isEncryptedKey, keyPairProblem } from "./key-pair.ts";
 import { screenClient, verifyPeer } from "./peer-certificate.ts";
@@ -113,8 +114,8 @@ export class TlsContext {
       throw new Error(`${problem} (certificate ${certFile}, key ${keyFile}${encrypted})`);
     }
     const built: SecureContextOptions = {
-      cert,
-      key,
+      cert: plainPem(cert),
+      key: plainPem(key),
       // Keep this empty: x509/verifier.ts verifies certificates, and OpenSSL would verify them a second time if it had
       // CAs.
       ca: [],

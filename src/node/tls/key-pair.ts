@@ -29,7 +29,7 @@ export function keyPairProblem(cert: Buffer, key: Buffer): string | undefined {
     }
     return `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: [${skipped.join(" ")}]`;
   }
-  return mismatch(leaf.bytes, secret.text);
+  return mismatch(leaf.bytes, secret.plain);
 }
 
 /** True if the key needs a passphrase, for which etcd has no flag. */

@@ -2,7 +2,7 @@
 // file apply, and nothing that could be a CRL is ever skipped.
 import { malformed } from "../../base/format-error.ts";
 import { type Opaque, partsOf, split, Tag } from "./asn1.ts";
-import { pemBlocks } from "./pem.ts";
+import { splitPem } from "./pem.ts";
 
 const MALFORMED = "x509: malformed crl";
 
@@ -14,15 +14,10 @@ export function revokedSerials(content: Buffer): ReadonlySet<bigint> {
 }
 
 function pemLists(content: Buffer): Opaque[] {
-  const text = content.toString("latin1");
-  const blocks = pemBlocks(text);
-  // Check the text between PEM blocks; otherwise a truncated block or a DER-encoded CRL would be silently skipped.
-  const between = blocks.reduce(
-    (rest, block) => rest.replace(block.text, " ".repeat(block.text.length)),
-    text,
-  );
-  const stray = between.search(/^-|-----|[^\s -\xff]/m);
-  if (stray >= 0) malformed(stray, MALFORMED);
+  const { blocks, others } = splitPem(content);
+  // A truncated block or a DER-encoded CRL between the blocks must not be skipped. A commented line may be.
+  if (others.some((line) => !line.startsWith("#") && /^-|-----|[^\s -\xff]/.test(line)))
+    malformed(0, MALFORMED);
   return blocks.filter(({ type }) => type !== "CERTIFICATE").flatMap(({ bytes }) => derLists(bytes));
 }
 

@@ -11,7 +11,7 @@ import {
 import { AsnConvert, OctetString } from "@peculiar/asn1-schema";
 import * as x509 from "@peculiar/asn1-x509";
 import { canonicalIp } from "../../base/ip-address.ts";
-import { pemBlocks } from "./pem.ts";
+import { encodePem, pemBlocks } from "./pem.ts";
 
 /** Pairs of an attribute's object identifier and its text. */
 export type DistinguishedName = readonly (readonly [string, string])[];
@@ -134,10 +134,7 @@ export function signCertificate(
     signatureAlgorithm: tbsCertificate.signature,
     signatureValue: Uint8Array.from(signature).buffer,
   });
-  const lines = Buffer.from(AsnConvert.serialize(certificate))
-    .toString("base64")
-    .replace(/.{1,64}/g, "$&\n");
-  return `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`;
+  return encodePem("CERTIFICATE", Buffer.from(AsnConvert.serialize(certificate)));
 }
 
 /** Drops the milliseconds. The library would encode them for times after 2049, and Go rejects that encoding. */

@@ -1,5 +1,6 @@
 // Finds a CA's key, and signs with it. A certificate is never valid for longer than its CA, and is verified by the
 // members' rules before it is returned.
+
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -9,6 +10,7 @@ import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { type Certificate, leafInPem } from "../../node/x509/certificate.ts";
 import { canSignWith, type Issuer, renewCertificate, type Validity } from "../../node/x509/issue.ts";
 import { hostProblem } from "../../node/x509/names.ts";
+import { plainPem } from "../../node/x509/pem.ts";
 import { CLIENT_USAGE, Verifier } from "../../node/x509/verifier.ts";
 import { type CertificateFile, filesIn, readNamedFile, type Stored } from "./files.ts";
 import { dateOf, nameOf } from "./report.ts";
@@ -37,7 +39,7 @@ export function isSignedBy(certificate: Certificate, ca: Certificate): boolean {
 export function readKey(path: string): KeyFile | undefined {
   try {
     const { bytes, status } = readNamedFile(path);
-    return { key: createPrivateKey({ key: bytes, passphrase: "" }), status };
+    return { key: createPrivateKey({ key: plainPem(bytes) || bytes, passphrase: "" }), status };
   } catch {
     return undefined;
   }

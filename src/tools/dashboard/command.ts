@@ -15,6 +15,7 @@ import { currentTls, type TlsOptions } from "../../client/transport/secure-conte
 import { firstAddress } from "../../node/dns/resolver.ts";
 import { commandContainment, containServer } from "../../node/net/containment.ts";
 import { TlsAcceptor } from "../../node/tls/acceptor.ts";
+import { plainPem } from "../../node/x509/pem.ts";
 import { askedTarget } from "../doctor/command.ts";
 import { type Asked, type Found, findOnMachine, findTarget } from "../doctor/target.ts";
 import { Dashboard } from "./server/dashboard.ts";
@@ -96,13 +97,17 @@ function keyPairOf(flags: Flags): TlsOptions {
 
 /** Creates the TLS listener. The server of node:tls is not used, because it runs all waiting handshakes in one turn. */
 function secureServer(keyPair: TlsOptions, http: Server): Server {
+  let loaded = keyPair;
+  const blocksOf = ({ cert = "", key = "" }: TlsOptions) => ({ cert: plainPem(cert), key: plainPem(key) });
   const tls = {
-    secureContextOptions: keyPair,
+    secureContextOptions: blocksOf(loaded),
     generation: 1,
     refresh: (): void => {
       const current = currentTls(keyPair);
-      if (current !== tls.secureContextOptions) tls.generation++;
-      tls.secureContextOptions = current;
+      if (current === loaded) return;
+      loaded = current;
+      tls.secureContextOptions = blocksOf(loaded);
+      tls.generation++;
     },
     requiresClientCertificate: false,
     screen: () => undefined,

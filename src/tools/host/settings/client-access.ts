@@ -1,8 +1,10 @@
 // How a client on this machine reaches a member: its URLs and a client certificate, from the member's settings.
+
 import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { readText } from "../../../node/read-text.ts";
+import { plainPem } from "../../../node/x509/pem.ts";
 import { isOwnedBy, mayRead } from "./chosen-paths.ts";
 import type { MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
@@ -62,7 +64,11 @@ export function clientFilesOf({ flags, hostPath, author }: MemberSettings, root:
 export function keyPairProblem(cert: string, key: string): string | undefined {
   if (cert === "" || key === "") return "a file is empty";
   try {
-    createSecureContext({ cert, key, ciphers: "DEFAULT@SECLEVEL=0" });
+    createSecureContext({
+      cert: plainPem(cert) || cert,
+      key: plainPem(key) || key,
+      ciphers: "DEFAULT@SECLEVEL=0",
+    });
     return undefined;
   } catch (error) {
     return /mismatch/.test(String(error))

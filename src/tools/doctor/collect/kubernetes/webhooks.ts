@@ -72,7 +72,7 @@ async function compare(
     socket = connect({ host, port: Number(port), servername, rejectUnauthorized: false });
     await once(socket, "secureConnect", { signal: AbortSignal.timeout(Math.ceil(millis)) });
     const sent = sentCertificates(socket).map((raw) => new X509Certificate(raw));
-    const cas = pemBlocks(Buffer.from(caBundle, "base64")).map(({ text }) => new X509Certificate(text));
+    const cas = pemBlocks(Buffer.from(caBundle, "base64")).map(({ bytes }) => new X509Certificate(bytes));
     return {
       issuer: certificateView(sent[0]!.raw, "").issuer,
       bundle: cas.map(({ raw }) => certificateView(raw, "").subject).join("; ") || "no certificate",
