@@ -1,7 +1,9 @@
 // The faults, each with the findings that are true of it. This table is the judge's answer key: it follows from what is
 // injected, and must never be adapted to what the doctor reports.
+
 import { join } from "node:path";
 import { shellWords } from "../../src/base/shell.ts";
+import type { FindingId } from "../../src/tools/host/finding-ids.ts";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
 import { ip } from "../../test/framework/namespaces.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
@@ -21,7 +23,7 @@ export type Scene = {
 
 export type Variant = {
   /** The ids that are accepted for the first finding. */
-  readonly causes: readonly string[];
+  readonly causes: readonly FindingId[];
   /** What else is true, if the fault is on this machine. */
   readonly effects: (machine: string) => Truths;
   /** Runs on each machine before its member starts. */
@@ -48,9 +50,9 @@ const STOP_CLIENT = {
   undo: ({ stopPrograms }: Scene) => stopPrograms(),
 };
 
-const WRITES = ["writes.flood", "api.write-flood"];
-const READS = ["read.big", "api.list-flood", "api.list-heavy"];
-const WEBHOOKS = ["api.webhook-dead", "api.webhook-slow"];
+const WRITES: readonly FindingId[] = ["writes.flood", "api.write-flood"];
+const READS: readonly FindingId[] = ["read.big", "api.list-flood", "api.list-heavy"];
+const WEBHOOKS: readonly FindingId[] = ["api.webhook-dead", "api.webhook-slow"];
 const WEBHOOK = "check.policy.example";
 const NAMESPACE = "/api/v1/namespaces/default";
 /** Bounds the writes of a load, so that they stay below etcd's default quota until the doctor has finished. */
@@ -154,9 +156,10 @@ function portOf({ plane, machine }: Scene): string {
 }
 
 /** A fault of the link between a machine and the hub. */
-function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, object]): Variant {
+function badLink(cause: FindingId, choose: (scale: Scene["scale"]) => [string, object]): Variant {
   return {
-    ...{ causes: [cause], isOnMachine: true },
+    causes: [cause],
+    isOnMachine: true,
     effects: (machine) => [...slowMember(machine), ...(cause === "net.rtt" ? ["net.timeouts"] : [])],
     byHand: {
       action:
@@ -226,7 +229,7 @@ function writes(request: Request, names: string, choose: (scale: Scene["scale"])
   const needsApiServer = request.method !== "put";
   return {
     ...{
-      causes: request === EVENTS ? [...WRITES, "events.flood"] : WRITES,
+      causes: request === EVENTS ? [...WRITES, "events.flood" as const] : WRITES,
       effects: () => [...OVERLOAD, ...GROWTH],
       names,
       needsApiServer,

@@ -34,7 +34,7 @@ export function judge(incident: Incident, outcome: Outcome): Judgement {
   const isNamed = first === undefined || names === undefined || textOf(first).includes(names);
   const isRight =
     first !== undefined &&
-    variant.causes.includes(first.id) &&
+    variant.causes.some((id) => id === first.id) &&
     (!variant.isOnMachine || first.subject === outcome.machine) &&
     // The load comes from the hub. This program on a member's machine only times a few writes.
     !first.summary.includes("by incident (PID") &&

@@ -1,9 +1,10 @@
 // Judges the default report of one cell. The answer key follows from what was injected and from what independent clients
 // measured, and must never be adapted to what the doctor reports. It reads only the text and the documented JSON.
+import type { FindingId } from "../../../src/tools/host/finding-ids.ts";
 import { BUSY_HOST, OF_EVERY_INSTALLATION, SIGNS_OF_SLOWNESS } from "../reports.ts";
 import type { Injected, Truth } from "./cell.ts";
 
-type Claim = { readonly id: string; readonly subject?: string };
+type Claim = { readonly id: FindingId; readonly subject?: string };
 type Finding = Claim & {
   readonly severity: string;
   readonly summary: string;
@@ -19,7 +20,7 @@ type Report = {
 export const MEDIAN_LINES_MAX = 22;
 
 /** The findings that name each fault. */
-const NAMES: Readonly<Record<Injected["kind"], readonly string[]>> = {
+const NAMES: Readonly<Record<Injected["kind"], readonly FindingId[]>> = {
   "full-disk": ["disk.full"],
   "slow-disk": ["disk.fsync-slow", "disk.fsync-stall"],
   partition: ["net.partition", "net.peer-path", "net.link-down"],
@@ -29,12 +30,16 @@ const NAMES: Readonly<Record<Injected["kind"], readonly string[]>> = {
   down: ["member.down", "quorum.lost"],
 };
 /** What is true of a member that is out of service, whatever the reason. */
-const ABSENCE = [
-  ...["member.down", "member.degraded", "quorum.lost", "quorum.not-serving"],
-  ...["snapshot.loop", "load.apply-lag"],
+const ABSENCE: readonly FindingId[] = [
+  "member.down",
+  "member.degraded",
+  "quorum.lost",
+  "quorum.not-serving",
+  "snapshot.loop",
+  "load.apply-lag",
 ];
 /** Further effects on the member that has the fault. */
-const OWN_EFFECTS: Readonly<Record<Injected["kind"], readonly string[]>> = {
+const OWN_EFFECTS: Readonly<Record<Injected["kind"], readonly FindingId[]>> = {
   "full-disk": ["member.degraded", "member.cannot-start", "snapshot.loop"],
   "slow-disk": ["member.degraded", "disk.commit-slow"],
   partition: ["member.degraded", "client.stuck"],
@@ -43,7 +48,7 @@ const OWN_EFFECTS: Readonly<Record<Injected["kind"], readonly string[]>> = {
   quota: [],
   down: ["client.stuck"],
 };
-const OVERLOAD = ["cpu.starved", "member.degraded", "load.shedding", "db.who"];
+const OVERLOAD: readonly FindingId[] = ["cpu.starved", "member.degraded", "load.shedding", "db.who"];
 /** Further effects on any member. */
 const SHARED_EFFECTS: Partial<typeof OWN_EFFECTS> = {
   reads: OVERLOAD,
@@ -51,7 +56,12 @@ const SHARED_EFFECTS: Partial<typeof OWN_EFFECTS> = {
   quota: ["member.degraded", "db.who", "db.hot-key", "db.fragmented"],
 };
 /** A member times these itself, so they include its wait for a CPU. A report may show them if it calls them effects. */
-const STRETCHED = ["disk.fsync-slow", "disk.fsync-stall", "disk.commit-slow", "net.rtt"];
+const STRETCHED: readonly FindingId[] = [
+  "disk.fsync-slow",
+  "disk.fsync-stall",
+  "disk.commit-slow",
+  "net.rtt",
+];
 /** A write takes a few milliseconds on a sound cluster, and tens of them on a busy host. */
 const DELAYED_MILLIS = 100;
 /** The median write that waits for a slow disk takes at least this share of its mean delay. */

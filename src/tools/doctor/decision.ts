@@ -1,5 +1,7 @@
 // The first sentences of a report, and the status behind the exit code. A cluster must never count as healthy if it has
 // a symptom, if its members were not seen, or if the user's request fails or was not tried.
+
+import { TRAITS } from "../host/finding-ids.ts";
 import type { Attempt } from "./attempt.ts";
 import type { Chains, Explanation, Problem } from "./causes/chains.ts";
 import { isFault } from "./causes/links.ts";
@@ -62,11 +64,12 @@ function withFault(
   if (isUnexplained)
     return { status, isUnexplained, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
   const { finding, occurrence, isCause, kind, stage } = first!;
+  const { about } = TRAITS[finding.id];
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
   const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint.summary : undefined;
   // Advice about a measurement that does not explain the symptom would send the reader the wrong way.
   const isMeasurement =
-    stage === "slowness" && (kind === "resource" || kind === "sign") && !/^(api|eks)\./.test(finding.id);
+    stage === "slowness" && (kind === "resource" || kind === "sign") && about !== "API server";
   if (symptom !== undefined && isMeasurement && !faults.some((one) => one.isCause || one.delay)) {
     const verdict = `${say(asked ?? symptom.summary)} ${unexplained(symptom)} Also seen: ${summary}.`;
     return { status, isUnexplained: true, verdict };
@@ -82,7 +85,7 @@ function withFault(
     : !isCause
       ? "Repair this first"
       : `The cause${causes.length > 1 ? "s" : ""}`;
-  const isAlone = lead === undefined || finding.id.startsWith("request.") || summary.startsWith(lead);
+  const isAlone = lead === undefined || about === "request" || summary.startsWith(lead);
   const text = isAlone ? say(summary) : `${say(lead)} ${claim}: ${listed(causes)}.`;
   return { status, verdict: text + next + (isOpen ? "" : besides(causes, explanations)) };
 }

@@ -4,6 +4,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { failureOf } from "../host/cluster/failure.ts";
 import { sharesUrl } from "../host/cluster/peer.ts";
+import { type FindingId, TRAITS } from "../host/finding-ids.ts";
 import { withCheckedSteps } from "./advice/checked-steps.ts";
 import { forThisMachine } from "./advice/control-plane-steps.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
@@ -39,7 +40,7 @@ export type Diagnosis = Conclusion &
     /** Says why the doctor has taken longer than usual. */
     readonly waited?: string | undefined;
     /** Findings without enough data for a verdict, and what was missing. */
-    readonly undecided: readonly { readonly id: string; readonly missing: readonly string[] }[];
+    readonly undecided: readonly { readonly id: FindingId; readonly missing: readonly string[] }[];
     /** The number of findings that found no problem; 0 if the status is unknown. */
     readonly healthy: number;
   };
@@ -52,11 +53,9 @@ export function diagnose(
 ): Diagnosis {
   const risks: Found[] = [];
   const found: Found[] = [];
-  const undecided: { id: string; missing: readonly string[] }[] = [];
+  const undecided: { id: FindingId; missing: readonly string[] }[] = [];
   let healthy = 0;
   for (const finding of findings) {
-    // Without an EKS cluster, missing responses of AWS are not worth mentioning.
-    if (observation.eks === undefined && finding.id.startsWith("eks.")) continue;
     if (!appliesTo(finding.id, observation)) continue;
     const { occurrences, missing = [] } = judge(finding, observation);
     if (finding.isAdvisory === true && occurrences.length > 0)
@@ -116,7 +115,7 @@ function withCommonError(observation: Observation, problem: Problem): Problem {
   const { occurrence } = problem;
   const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
   // The error is evidence only for a fault of the member's process or connections, and not for one of its data or speed.
-  const isRelated = /^(member|quorum|net|tls)\./.test(problem.finding.id);
+  const isRelated = TRAITS[problem.finding.id].about === "member";
   if (log?.commonError === undefined || occurrence.severity === "info" || !isRelated) return problem;
   const { text, count } = log.commonError;
   if (occurrence.evidence.some(({ value }) => value.includes(text))) return problem;
@@ -202,21 +201,20 @@ function judge(finding: Finding, observation: Observation): Verdict {
   };
 }
 
-const NEED_A_SURVEY = /^(quorum\.|learner\.|member\.(down|advertise)$)/;
-
 /** Members can return unexpected data. An error in one finding must not hide the results of the others. */
 function checked(finding: Finding, observation: Observation): Verdict {
+  const { needsSurvey } = TRAITS[finding.id];
   // The peers of k0s cannot be counted from here, but a linearizable read proves a quorum.
   const isK0sWell =
     observation.node?.distribution === "k0s" &&
     observation.members.some(({ readMillis }) => readMillis !== undefined);
-  if (isK0sWell && NEED_A_SURVEY.test(finding.id))
+  if (isK0sWell && needsSurvey)
     return {
       occurrences: [],
       missing: ["members of k0s serve only their own machine: run the doctor on each"],
     };
   // A member that the doctor had no time to contact does not count as down.
-  if (observation.isCutShort && observation.survey?.length === 0 && NEED_A_SURVEY.test(finding.id))
+  if (observation.isCutShort && observation.survey?.length === 0 && needsSurvey)
     return { occurrences: [], missing: ["not all members were asked"] };
   try {
     const verdict = checkWithLogs(finding, observation);

@@ -1,6 +1,8 @@
 // The type of a finding: a pure check of an observation, and the texts that describe the fault. The first part of its
 // id names its file or folder below findings/.
+
 import type { Shell } from "../../base/shell.ts";
+import type { FindingId } from "../host/finding-ids.ts";
 import type { Look, Observation } from "./observation.ts";
 import type { Part } from "./symptoms/symptom.ts";
 
@@ -38,8 +40,7 @@ export type Causality = {
 };
 
 export type Finding = {
-  /** `area.name`. Must not change, because tickets and scripts refer to it. */
-  readonly id: string;
+  readonly id: FindingId;
   readonly title: string;
   /** What operators notice; shown by `cairn doctor explain` and in the runbook. */
   readonly symptom: string;

@@ -1,6 +1,7 @@
 // The type of a lesson: a fault with its description, the code that causes it, and the check that it is
 // repaired. Each lesson has its own file in lessons/.
 
+import type { FindingId } from "../host/finding-ids.ts";
 import type { Flags } from "../lab-state/member-flags.ts";
 import type { Lab } from "./engine/lab.ts";
 import type { Repair } from "./engine/repairs.ts";
@@ -38,7 +39,7 @@ type Fault = {
   readonly title: string;
   readonly takeaway: string;
   /** Findings of `cairn doctor` that identify the cause. Empty if the cluster is healthy; `solve` must then find it. */
-  readonly expected: readonly string[];
+  readonly expected: readonly FindingId[];
   readonly tls?: boolean;
   /** Flags for every member from the first start on. */
   readonly flags?: Flags;

@@ -148,7 +148,7 @@ class Trial {
       const isInTime = performance.now() < end;
       const seconds = Math.round((performance.now() - this.#at) / 1000);
       this.#looks.push(`${seconds} s: ${first?.id ?? "nothing"}`);
-      if (first !== undefined && this.#lesson.expected.includes(first.id) && isInTime) {
+      if (first !== undefined && this.#lesson.expected.some((id) => id === first.id) && isInTime) {
         this.#seconds.diagnose = this.#lap();
         this.#finding = first.id;
         return first;

@@ -25,7 +25,6 @@ import {
   withStatus,
   withTimes,
 } from "../testing/observe.ts";
-import { ROLES } from "./roles.ts";
 
 const FINDINGS = allFindings();
 const WELL = withNode(withKubernetes(healthy()));
@@ -114,7 +113,7 @@ test("of any two faults, both are in the default report, the lower one first", (
   assert.ok(pairs.length >= 100);
   const wrong = pairs.flatMap(([low, high]) => {
     const observation = high.add(low.add(WELL));
-    const ids = diagnose(observation, FINDINGS).problems.map(({ finding }) => finding.id);
+    const ids = diagnose(observation, FINDINGS).problems.map(({ finding }): string => finding.id);
     const screen = printed(observation);
     const isInOrder = low.at === high.at || ids.indexOf(low.id) < ids.indexOf(high.id);
     // A learner and a member that is down leave no quorum, and that finding names the member.
@@ -133,14 +132,6 @@ test("any mix of faults gives a report that keeps the rules", () => {
     assert.deepEqual(broken, [], text);
   };
   fc.assert(fc.property(mixes, isKept), { numRuns: fuzzRuns({ short: 20, long: 1000 }) });
-});
-
-test("the table lists only findings that exist", () => {
-  const ids = FINDINGS.map(({ id }) => id);
-  assert.deepEqual(
-    ROLES.flatMap((row) => row.ids.split(" ")).filter((id) => !ids.includes(id)),
-    [],
-  );
 });
 
 test("an error text does not push a measured fault aside", () => {

@@ -1,13 +1,15 @@
 // Builds the chains from each symptom to its causes, from the findings' roles (roles.ts). A fault that no other one
 // explains is a root, and only roots are called causes. Pure; it must never read a summary, a title or a step.
+
 import { recordedWords } from "../../../base/shell.ts";
+import type { FindingId } from "../../host/finding-ids.ts";
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
 import { type Effect, type Found, SEVERITIES, STAGES, type Stage } from "../finding.ts";
 import { API_SERVER } from "../symptoms/api-symptoms.ts";
 import { type Delay, fitsComplaint, isOut, type Scene } from "../symptoms/effects.ts";
 import type { Aspect, Symptom } from "../symptoms/symptom.ts";
 import { covers, explains, isCertain, isFault, type Link, linksOf, shareMember } from "./links.ts";
-import { lists, ROLES, type Role } from "./roles.ts";
+import { ROLES, type Role } from "./roles.ts";
 import { isShownBy } from "./user-errors.ts";
 
 export type Problem = Found & {
@@ -46,7 +48,7 @@ const SHOWN_BY_ASPECT: Readonly<Partial<Record<Aspect, Effect>>> = {
 
 export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   const all = linksOf(found, scene);
-  const hasHappened = (id = ""): boolean =>
+  const hasHappened = (id: FindingId | undefined): boolean =>
     all.some((one) => one.finding.id === id && !one.occurrence.isPast);
   const links = all.filter(({ role }) => !hasHappened(role.warnsOf)).sort(byRepairOrder);
   const roots = rootsOf(links);
@@ -95,7 +97,10 @@ export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   const problems = new Map(
     links
       // The user's error needs no entry of its own if a fault produces it, and a guess is void once its signs are explained.
-      .filter((one) => ofUser.length === 0 || !lists("request.fails request.slow", one.finding.id))
+      .filter(
+        (one) =>
+          ofUser.length === 0 || (one.finding.id !== "request.fails" && one.finding.id !== "request.slow"),
+      )
       .filter((one) => one.occurrence.basis !== "guess" || !sourcesOf(one).some(isCertain))
       .toSorted((a, b) => groupOf(a, isEffect(a)) - groupOf(b, isEffect(b)))
       .map((one) => [one, problemOf(one)]),

@@ -4,7 +4,7 @@ import { namesIn } from "../facts/cluster-facts.ts";
 import type { Effect, Found, Occurrence } from "../finding.ts";
 import { API_SERVER } from "../symptoms/api-symptoms.ts";
 import { type Delay, delaysBy, isEtcdDown, isOut, makesTimeOut, type Scene } from "../symptoms/effects.ts";
-import { LEADS_TO, lists, OF_ONE_MEMBER, ROLES, type Role } from "./roles.ts";
+import { LEADS_TO, OF_ONE_MEMBER, ROLES, type Role } from "./roles.ts";
 
 export type Link = Found & {
   readonly role: Role;
@@ -17,7 +17,7 @@ export type Link = Found & {
   readonly isLatent: boolean;
 };
 
-const RISK: Role = { stage: "risk", ids: "" };
+const RISK: Role = { stage: "risk", ids: [] };
 /** A measurement that explains at least this share of a delay is a fault, even if it is below the limits of its finding. */
 const SHARE_OF_A_FAULT = 0.5;
 
@@ -51,7 +51,7 @@ export function linksOf(found: readonly Found[], scene: Scene): Link[] {
 function linkOf({ finding, occurrence }: Found, scene: Scene): Link {
   const { severity, subject = "", isPast, isForecast } = occurrence;
   const row = ROLES.find(
-    ({ ids, onlyCritical }) => lists(ids, finding.id) && (!onlyCritical || severity === "critical"),
+    ({ ids, onlyCritical }) => ids.includes(finding.id) && (!onlyCritical || severity === "critical"),
   );
   const role =
     isPast || isForecast
@@ -113,6 +113,6 @@ export function explains(cause: Link, effect: Link): boolean {
 }
 
 export function covers(whole: Link, part: Link): boolean {
-  if (!lists(whole.role.covers, part.finding.id) || !isFault(whole) || !isFault(part)) return false;
+  if (!whole.role.covers?.includes(part.finding.id) || !isFault(whole) || !isFault(part)) return false;
   return whole.members.length === 0 || shareMember(whole, part);
 }

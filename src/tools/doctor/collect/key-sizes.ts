@@ -6,6 +6,7 @@ import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
 import { decompressed } from "../../host/compressed-object.ts";
+import { TRAITS } from "../../host/finding-ids.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { historyOf } from "../facts/space-facts.ts";
 import type { Finding } from "../finding.ts";
@@ -44,7 +45,8 @@ export async function withKeys(
 ): Promise<Observation> {
   const hasProblem = findings.some(
     ({ id, check }) =>
-      id.startsWith("db.") && check(observation).occurrences.some(({ severity }) => severity !== "info"),
+      TRAITS[id].about === "database" &&
+      check(observation).occurrences.some(({ severity }) => severity !== "info"),
   );
   const member = readerOf(observation);
   if (member === undefined || !(always || hasProblem)) return observation;

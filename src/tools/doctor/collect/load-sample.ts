@@ -23,7 +23,9 @@ const WATCH = { millis: 2000, events: 1000, bytes: 8 << 20 };
 const REPORT_MILLIS = 6000;
 const PREFIX_SHARE_MIN = 0.35;
 const CLIENTS_MILLIS = 1000;
-const FILLING = quotaFindings.filter(({ id }) => ["db.nospace", "db.quota", "db.full-soon"].includes(id));
+const FILLING = quotaFindings.filter(
+  ({ id }) => id === "db.nospace" || id === "db.quota" || id === "db.full-soon",
+);
 
 export async function withLoad(observation: Observation, connection: Connection): Promise<Observation> {
   const isLoaded = [...loadFindings, ...FILLING].some(

@@ -2,6 +2,7 @@
 // settings, directory and log of one that does not answer.
 
 import { JOURNAL_FAILURES } from "../../../ports/journal.ts";
+import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import type { Metric } from "./metric-catalog.ts";
@@ -10,10 +11,6 @@ import { nodesOf } from "./node-facts.ts";
 import { answers } from "./path-facts.ts";
 
 const PREFIX = "journal: ";
-/** The findings that count votes, change the membership, or assume that the local disk has the only copy. */
-const RAFT_ONLY =
-  /^(quorum\.|learner\.|snapshot\.|net\.partition|disk\.kind|member\.(down|even|unstarted|change-refused|removed-runs|wiped|views-differ|peer-url))/;
-
 /** "stopped" is the alarm; the others are those of `cairn_journal_failing`. */
 export type Trouble = { readonly name: string; readonly reason: string; readonly text: string };
 
@@ -32,12 +29,12 @@ export function isJournal(observation: Observation): boolean {
 }
 
 /** Whether the finding with this id makes sense for the cluster's engine. */
-export function appliesTo(id: string, observation: Observation): boolean {
-  if (!isJournal(observation)) return !id.startsWith("journal.");
+export function appliesTo(id: FindingId, observation: Observation): boolean {
+  const { onlyOn } = TRAITS[id];
+  if (onlyOn === "EKS") return observation.eks !== undefined;
+  if (!isJournal(observation)) return onlyOn !== "PostgreSQL";
   // Replicas that have stopped report a CORRUPT alarm, but their data is the best that is left.
-  return (
-    !RAFT_ONLY.test(id) && !(id === "data.corrupt-alarm" && troublesOf(observation, "stopped").length > 0)
-  );
+  return onlyOn !== "Raft" && !(id === "data.corrupt-alarm" && troublesOf(observation, "stopped").length > 0);
 }
 
 /** True if the leader can commit. Another replica's failure is then local to it, and no reason to change the database. */

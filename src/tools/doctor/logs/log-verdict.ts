@@ -1,6 +1,8 @@
 // Adds what logs show to the verdict of a finding. Signatures replace measurements where there are none, and an old
 // line never counts as much as a current measurement.
+
 import { sh } from "../../../base/shell.ts";
+import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
 import { evidence } from "../evidence.ts";
 import { cluster } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
@@ -53,6 +55,8 @@ function recentPart(log: LogView, takenAt: string): LogView {
   return recent.length === entries.length ? log : { ...log, counts: Object.fromEntries(recent) };
 }
 
+const API_EFFECTS: readonly FindingId[] = ["api.errors", "api.storage-slow", "api.etcd-unready"];
+
 /** The signatures to report for a saved log, in the order of the table. */
 export function reportsOf({ counts, lastSeen = {} }: LogView): (Report & { readonly id: string })[] {
   const seen = Object.keys(SIGNATURES).flatMap((id) => {
@@ -70,11 +74,11 @@ export function reportsOf({ counts, lastSeen = {} }: LogView): (Report & { reado
     reports.filter(({ id, unless = [] }) => !unless.some((by) => isExplained(id, by, reports)));
   const reports = unexplained(frequent);
   // If only effects are frequent, rare lines count too, because a cause may have been pasted only once.
-  const hasCause = reports.some(({ finding }) => !/^(api\.(errors|storage-slow|etcd-unready))/.test(finding));
+  const hasCause = reports.some(({ finding }) => !API_EFFECTS.includes(finding));
   return hasCause ? reports : unexplained(relevant);
 }
 
-function fromSignatures(finding: string, observation: Observation): Occurrence[] {
+function fromSignatures(finding: FindingId, observation: Observation): Occurrence[] {
   const { node, members, takenAt } = observation;
   const occurrences: Occurrence[] = [];
   const add = (log: LogView, name: string, isSaved: boolean): void => {
@@ -103,7 +107,7 @@ function fromSignatures(finding: string, observation: Observation): Occurrence[]
       ) === true);
   if (
     node?.apiServerLog &&
-    finding.startsWith("api.") &&
+    TRAITS[finding].about === "API server" &&
     apiSymptoms(observation).some(isUnexplained) &&
     !isDisproved()
   )

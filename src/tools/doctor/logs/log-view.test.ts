@@ -81,3 +81,10 @@ test("a removed member's exit is not taken for a wait for the quorum", () => {
   ];
   assert.equal(logView(lines, NOW, false).endings?.[0]?.reason, "removed");
 });
+
+test("an unknown error is kept even if it has the words of a slow request, and a warning is not", () => {
+  const warnings = ["10", "20", "30"].map((second) => at(`11:59:${second}`, "the flux took too long"));
+  const errors = warnings.map((line) => line.replace('"warn"', '"error"'));
+  assert.equal(logView(warnings, NOW, true).unknownError, undefined);
+  assert.equal(logView(errors, NOW, true).unknownError?.count, 3);
+});

@@ -72,8 +72,7 @@ export function savedLogView(raw: readonly string[], from: number): LogView {
 
 /** The id of an unknown error is "". */
 function isStartNoise(id: string): boolean {
-  if (id === "slow-large-reads") return false;
-  return id === "" || id.startsWith("slow-") || SIGNATURES[id]!.isStartNoise === true;
+  return id === "" || SIGNATURES[id]!.isStartNoise === true;
 }
 
 function viewOf(
@@ -106,7 +105,9 @@ function viewOf(
       ([, { texts, isKubernetes }]) => (isAboutEtcd || isKubernetes) && texts?.test(own),
     );
     for (const [id, { detail }] of found) add(id, line, 1, detail?.exec(text)?.slice(1).find(Boolean));
-    if (found.length === 0 && !SLOW_REQUEST.test(own) && !isIgnored("", line)) unknown.push(line);
+    // A slow request is only a warning. An error with the same words is about something else.
+    const isSlowRequest = SLOW_REQUEST.test(own) && !ERROR.test(own);
+    if (found.length === 0 && !isSlowRequest && !isIgnored("", line)) unknown.push(line);
   }
   for (const { id, at, count, detail } of slowCauses(lines.map(measuredText)))
     add(id, lines[at]!, count, detail);

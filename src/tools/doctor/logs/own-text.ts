@@ -19,8 +19,8 @@ const OBJECT_PATH = /\/(?:registry|apis?)\/[^\s"]*/g;
 /** The errors in these lines quote unauthenticated input, so only the reason for the refusal is taken from them. */
 const REFUSAL =
   /rejected connection|TLS handshake error|failed to parse a JWT|invalid auth(?:entication| token)|Unable to authenticate the request|failed version compatibility check/;
-const REFUSAL_REASONS = Object.entries(SIGNATURES).flatMap(([id, { texts }]) =>
-  /certificate|^(scheme|token|auth)-/.test(id) ? texts! : [],
+const REFUSAL_REASONS = Object.values(SIGNATURES).flatMap(({ texts, explainsRefusal }) =>
+  explainsRefusal ? texts! : [],
 );
 
 /** The unwrapped line without the text that clients control. It is for matching; evidence quotes the line itself. */

@@ -1,5 +1,6 @@
 // The log signatures of etcd 3.2 to 3.7, Cairn, k3s, RKE2, the API server and its clients. One table serves live and
 // saved logs. A signature must never advise a change of data or membership, because a log does not show the other members.
+import type { FindingId } from "../../host/finding-ids.ts";
 
 export type Signature = {
   /** Absent for the causes that slow-requests.ts derives from many lines. */
@@ -10,6 +11,8 @@ export type Signature = {
   readonly isKubernetes?: boolean;
   /** Normal while members start and find each other. */
   readonly isStartNoise?: boolean;
+  /** Also matched in the error of a refused connection or login, of which nothing else is trusted. */
+  readonly explainsRefusal?: boolean;
   /** An error of the file system. It says nothing about the member's data if it names only other files. */
   readonly isAboutFile?: boolean;
   /** How a saved log is reported. Absent if only the findings' own checks use the signature. */
@@ -17,7 +20,7 @@ export type Signature = {
 };
 
 export type Report = {
-  readonly finding: string;
+  readonly finding: FindingId;
   readonly severity: "critical" | "warning";
   /** Follows "the log of NAME shows ". */
   readonly shows: string;
@@ -33,7 +36,7 @@ export type Report = {
 type Limits = Pick<Report, "countMin" | "isRoutine" | "unless">;
 
 function reportAs(severity: Report["severity"]) {
-  return (finding: string, shows: string, next: string, limits?: Limits): Report => ({
+  return (finding: FindingId, shows: string, next: string, limits?: Limits): Report => ({
     finding,
     severity,
     shows,
@@ -300,6 +303,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
   // Slow requests. The first rows are the causes that slow-requests.ts tells apart.
   "slow-large-reads": { report: warning("read.big", "that large range reads slow etcd down", PAGES) },
   "slow-large-writes": {
+    isStartNoise: true,
     report: warning(
       "writes.flood",
       "that large writes slow etcd down",
@@ -307,6 +311,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-defragment": {
+    isStartNoise: true,
     report: warning(
       "db.defrag-running",
       "that requests wait for a defragmentation",
@@ -314,6 +319,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-compaction": {
+    isStartNoise: true,
     report: warning(
       "db.compaction-slow",
       "that compactions are slow and delay requests",
@@ -322,11 +328,13 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-writes": {
+    isStartNoise: true,
     report: warning("disk.fsync-slow", "slow writes, which point to a slow disk", DISK, {
       unless: ["fsync-slow", "peer-silent", "peer-refused", "no-leader", "shedding"],
     }),
   },
   "slow-reads": {
+    isStartNoise: true,
     report: warning(
       "cpu.starved",
       "that small reads are slow in memory, which points to a lack of CPU",
@@ -335,6 +343,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-agreement": {
+    isStartNoise: true,
     report: SLOW_READ_INDEX,
   },
   "read-index-slow": {
@@ -445,12 +454,14 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
 
   // Certificates and access
   "certificate-expired": {
+    explainsRefusal: true,
     texts: /certificate has expired/,
     report: critical("tls.expired", "a certificate that has expired or is not yet valid", RENEW, {
       unless: ["certificate-early"],
     }),
   },
   "certificate-early": {
+    explainsRefusal: true,
     texts: /certificate is not yet valid|current time (\S{1,40} )?is before/,
     report: critical(
       "tls.expired",
@@ -459,6 +470,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-name": {
+    explainsRefusal: true,
     texts:
       /certificate is valid for|doesn't contain any IP SANs|not valid for any names|does not match any of DNSNames/,
     report: critical(
@@ -468,6 +480,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-authority": {
+    explainsRefusal: true,
     texts: /signed by unknown authority/,
     report: critical(
       "tls.untrusted",
@@ -476,6 +489,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-usage": {
+    explainsRefusal: true,
     texts: /incompatible key usage/,
     report: critical(
       "tls.client-cert",
@@ -484,11 +498,13 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "certificate-refused": {
+    explainsRefusal: true,
     texts: /didn't provide a certificate/,
     report: warning("tls.client-cert", "clients without a certificate", "give them a certificate of its CA."),
   },
   // An alert comes from the other side of the connection, so it is about the certificate of the program that logs it.
   "certificate-alert": {
+    explainsRefusal: true,
     texts: /(remote error: tls:|alert) ((bad|expired|revoked|unknown|unsupported) certificate|unknown ca\b)/,
     report: warning(
       "tls.client-cert",
@@ -497,6 +513,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "scheme-differs": {
+    explainsRefusal: true,
     texts: /does not look like a TLS handshake|HTTP response to HTTPS client|oversized record received/,
     report: warning(
       "client.rejected",
@@ -505,6 +522,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "token-invalid": {
+    explainsRefusal: true,
     texts: /invalid auth token/,
     report: warning(
       "auth.tokens",
@@ -513,6 +531,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "auth-denied": {
+    explainsRefusal: true,
     texts: /etcdserver: (user name is empty|permission denied|authentication failed)/,
     report: warning(
       "auth.denied",
@@ -523,6 +542,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
 
   // The API server and its clients
   "slow-webhook": {
+    isStartNoise: true,
     report: warning(
       "api.webhook-slow",
       "that requests wait for an admission webhook",
@@ -531,6 +551,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-lists": {
+    isStartNoise: true,
     report: warning("api.list-heavy", "that large lists slow the API server down", PAGES, {
       unless: ["fsync-slow", "slow-large-reads"],
     }),
@@ -545,6 +566,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-storage": {
+    isStartNoise: true,
     report: warning("api.storage-slow", "that the API server waits for a slow etcd", ETCD_LOG),
   },
   "client-timeout": {
@@ -583,6 +605,7 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "api-certificate": {
+    explainsRefusal: true,
     texts: /Unable to (authenticate the request|connect to the server).{0,1000}certificate has expired/,
     isKubernetes: true,
     report: critical(

@@ -1,4 +1,6 @@
 // Ways in which the user's request can end, and a check of the reports that they give together with other incidents.
+
+import { TRAITS } from "../../host/finding-ids.ts";
 import type { Attempt } from "../attempt.ts";
 import { type Diagnosis, diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
@@ -56,7 +58,7 @@ export function checkReports(incidents: readonly Observation[]): Examples["repor
   for (const incident of incidents) {
     // Most findings report nothing, and running them for each attempt would take most of the time.
     const findings = all.filter(
-      ({ id, check }) => id.startsWith("request.") || check(incident).occurrences.length > 0,
+      ({ id, check }) => TRAITS[id].about === "request" || check(incident).occurrences.length > 0,
     );
     const unfinished = diagnose({ ...incident, isCutShort: true }, findings);
     if (

@@ -16,7 +16,7 @@ export const memberFrozen: Lesson = {
   verify: "etcdctl endpoint health --cluster   # three healthy endpoints",
   takeaway: "An open port does not prove that a member works. Check its health with a read.",
   node: "m2",
-  expected: ["member.down", "member.hangs"],
+  expected: ["member.down"],
   inject: async (lab) => void (await lab.ask({ op: "freeze", name: "m2", stopMillis: 1, runMillis: 0 })),
   solve: async (lab) => void (await lab.member("restart", "m2")),
 };

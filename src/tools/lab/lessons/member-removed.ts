@@ -13,7 +13,7 @@ export const memberRemoved: Lesson = {
   verify: "etcdctl member list -w table   # three started members",
   takeaway: "`member remove` is final: the member's directory can never be used again.",
   node: "m2",
-  expected: ["member.removed-runs", "member.removed"],
+  expected: ["member.removed-runs"],
   inject: async (lab) => {
     await lab.with(
       async ({ cluster }) => {

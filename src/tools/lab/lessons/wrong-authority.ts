@@ -17,7 +17,7 @@ export const wrongAuthority: Lesson = {
   takeaway:
     "To rotate a CA, first make all members and clients trust both CAs, then replace the certificates, then remove the old CA.",
   node: "m2",
-  expected: ["tls.wrong-ca", "tls.authority", "tls.untrusted", "tls.ca-not-loaded"],
+  expected: ["tls.untrusted", "tls.ca-not-loaded"],
   tls: true,
   inject: async (lab) => {
     certify(lab.directory, "m2", { ca: makeCa("another CA") });
