@@ -4,7 +4,6 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { printableLine } from "../../base/printable.ts";
-import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { createDirectories } from "../../node/guarded/files.ts";
 import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
@@ -12,6 +11,7 @@ import { COMMON_NAME } from "../../node/x509/certificate.ts";
 import { canSignWith, type Issuer, issueCertificate } from "../../node/x509/issue.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../../node/x509/verifier.ts";
 import { ownerNamed } from "../host/data-directory/owner.ts";
+import type { Recording } from "../host/procedure/result.ts";
 import { findMembers } from "../host/settings/discovery.ts";
 import { createFile, type Owner, readCertificates, realPath } from "./files.ts";
 import { dateOf, nameOf } from "./report.ts";
@@ -22,7 +22,7 @@ const CERTIFICATE_DAYS = 365;
 
 type Target = { readonly cert: string; readonly key: string; readonly existingKey: KeyFile | undefined };
 
-export function createCa({ args: [name = "ca"], flags, output }: Invocation): void {
+export function createCa({ args: [name = "ca"], flags, output, record }: Recording): void {
   const target = targetOf(flags.string("dir"), name);
   const validity = validityOf(flags.number("days") || CA_DAYS);
   const made = issueCertificate({
@@ -36,12 +36,13 @@ export function createCa({ args: [name = "ca"], flags, output }: Invocation): vo
   });
   makeDirectory(flags.string("dir"));
   const files = write(target, made, undefined);
+  record({ changed: true });
   output.out(
     printableLine(`Created ${files}: the CA ${name}, valid until ${dateOf(validity.notAfter.getTime())}.`),
   );
 }
 
-export async function issue({ args, flags, output }: Invocation): Promise<void> {
+export async function issue({ args, flags, output, record }: Recording): Promise<void> {
   const [name, directory, ca] = [args[0]!, flags.string("dir"), flags.string("ca")];
   const target = targetOf(directory, name);
   const hosts = checkHosts(flags.strings("hosts"), "--hosts");
@@ -70,6 +71,7 @@ export async function issue({ args, flags, output }: Invocation): Promise<void> 
   const status = statSync(directory);
   const inherits = isRoot && (hosts.length > 0 || operators().includes(status.uid));
   const files = write(target, made, named ?? (inherits ? status : undefined));
+  record({ changed: true });
   const purpose = hosts.length > 0 ? `a member at ${hosts.join(", ")}` : "a client";
   output.out(printableLine(`Created ${files}: for ${purpose}, valid until ${dateOf(notAfter)}.`));
   if (user !== undefined && target.existingKey === undefined)

@@ -1,9 +1,11 @@
 // `cairn cert`: the command line. The commands are imported when they run, because the ASN.1 library is slow to load.
 import { args, type CommandSpec } from "../../cli/command.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
+import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
-import { bool, choice, lazily, string, strings, uint32 } from "../../cli/specs.ts";
+import { bool, choice, string, strings, uint32 } from "../../cli/specs.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
+import { withResult } from "../host/procedure/result.ts";
 
 const days = (usage: string): FlagSpec => uint32("days", usage);
 
@@ -30,10 +32,7 @@ certificates, so keep it off the members at other times. No file is ever overwri
   example: "  cairn cert create-ca peer-ca --dir tls",
   args: args.atMost(1),
   flags: [string("dir", "the directory for the new files", "."), days("days of validity (default 3650)")],
-  run: lazily(
-    () => import("./create.ts"),
-    (module) => module.createCa,
-  ),
+  run: withResult(async (invocation) => (await import("./create.ts")).createCa(invocation)),
 };
 
 const ISSUE: CommandSpec = {
@@ -60,10 +59,7 @@ certificate is issued for that key.`,
     ),
     days("days of validity (default 365)"),
   ],
-  run: lazily(
-    () => import("./create.ts"),
-    (module) => module.issue,
-  ),
+  run: withResult(async (invocation) => (await import("./create.ts")).issue(invocation)),
 };
 
 const LIST: CommandSpec = {
@@ -75,10 +71,7 @@ these, it lists the certificates and CAs of the member on this host. It verifies
 "cairn doctor" for that.`,
   example: "  cairn cert list\n  cairn cert list https://10.0.0.1:2379",
   flags: [string("dir", "list the certificates in this directory"), ...MEMBER],
-  run: lazily(
-    () => import("./list.ts"),
-    (module) => module.list,
-  ),
+  run: withResult(async (invocation) => (await import("./list.ts")).list(invocation)),
 };
 
 const RENEW: CommandSpec = {
@@ -106,10 +99,7 @@ procedure instead.`,
     APPLY,
     ...MEMBER,
   ],
-  run: lazily(
-    () => import("./renew.ts"),
-    (module) => module.renew,
-  ),
+  run: withResult(async (invocation) => (await import("./renew.ts")).renew(invocation)),
 };
 
 const PHASES = ["trust", "reissue", "drop"];
@@ -153,10 +143,7 @@ from the new CA before drop.`,
     APPLY,
     ...MEMBER,
   ],
-  run: lazily(
-    () => import("./rotate.ts"),
-    (module) => module.rotateCa,
-  ),
+  run: withResult(async (invocation) => (await import("./rotate.ts")).rotateCa(invocation)),
 };
 
 export const ROOT: CommandSpec = {
@@ -167,6 +154,7 @@ export const ROOT: CommandSpec = {
       use: "cert",
       short: "Creates and renews TLS certificates, and replaces their CA",
       args: args.none,
+      persistentFlags: [outputFlag()],
       commands: [CREATE_CA, ISSUE, LIST, RENEW, ROTATE_CA],
     },
   ],

@@ -6,6 +6,7 @@ import { printableLine } from "../../base/printable.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { Next } from "../host/procedure/plan.ts";
+import type { Recording } from "../host/procedure/result.ts";
 import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
 import {
   caFilesOf,
@@ -29,7 +30,7 @@ import {
   signerOf,
 } from "./signing.ts";
 
-export async function renew(invocation: Invocation): Promise<void> {
+export async function renew(invocation: Recording): Promise<void> {
   const { args, flags } = invocation;
   const directory = flags.string("dir");
   const member = args.length === 0 && directory === "" ? await localMember(invocation, "renew") : undefined;

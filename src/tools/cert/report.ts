@@ -4,6 +4,7 @@ import { shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
 import { type Next, type Plan, runPlan, type Step } from "../host/procedure/plan.ts";
+import type { Recording } from "../host/procedure/result.ts";
 import { type CertificateFile, keptPath, replaceFile } from "./files.ts";
 
 export type Change = { readonly file: CertificateFile; readonly text: string; readonly summary: string };
@@ -34,12 +35,12 @@ export function commandOn(node: string, words: readonly string[]): Next {
 
 /** Prints the changes, and makes them with --apply. `next` is called once the files are as they should be. */
 export function runChanges(
-  invocation: Invocation,
+  invocation: Recording,
   changes: readonly Change[],
   node: string,
   next: Plan["next"],
 ): Promise<void> {
-  const { command, args, flags, output } = invocation;
+  const { command, args, flags, output, record } = invocation;
   const steps = changes.map(
     ({ file, text, summary }): Step => ({
       text: `Replace ${file.path}: ${summary} The current file is kept as ${keptPath(file)}.`,
@@ -51,13 +52,14 @@ export function runChanges(
     ...args,
     ...givenFlags(
       invocation,
-      flags.all().map(({ spec }) => spec.name),
+      flags.all().flatMap(({ spec }) => (spec.name === "output" ? [] : spec.name)),
     ),
   ];
   return runPlan(
     { steps, next },
     {
       print: (line) => output.out(printableLine(line)),
+      record,
       applies: flags.bool("apply"),
       acceptsLoss: false,
       onStep: () => {},

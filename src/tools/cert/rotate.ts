@@ -5,13 +5,12 @@
 import { dirname } from "node:path";
 import { printableLine } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
-import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
 import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { healthWarnings } from "../host/cluster/health.ts";
 import { impairedVoters } from "../host/cluster/rules.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
-import { type Next, printNext } from "../host/procedure/plan.ts";
+import { type Next, printNext, type Recording } from "../host/procedure/result.ts";
 import { certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
 import {
   caFilesOf,
@@ -29,7 +28,7 @@ import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "
 import { type Laggard, laggards, type Phase, type Rotation } from "./rotation-checks.ts";
 import { isSignedBy, renewed, signerOf } from "./signing.ts";
 
-type Run = Rotation & { readonly invocation: Invocation; readonly newCaPath: string };
+type Run = Rotation & { readonly invocation: Recording; readonly newCaPath: string };
 
 /** Why the rotation is not complete, in lines of text, and what to do about it. */
 type Left = { readonly text: string; readonly next: readonly Next[] };
@@ -44,7 +43,7 @@ const CLIENTS_NEED = {
   drop: "Every client needs a certificate of the new CA before the phase drop: run cairn cert renew FILE --ca NEW-CA --apply.\n",
 };
 
-export async function rotateCa(invocation: Invocation): Promise<void> {
+export async function rotateCa(invocation: Recording): Promise<void> {
   const { args, flags, output } = invocation;
   const phase = args[0] as Phase;
   const local = await localMember(invocation, "rotate");
@@ -219,9 +218,10 @@ async function requireHealthyOthers(run: Run): Promise<void> {
     });
 }
 
-function stop({ invocation: { output } }: Run, { text, next }: Left): never {
+function stop({ invocation: { output, record } }: Run, { text, next }: Left): never {
+  record({ error: text.trim() });
   output.out(`Nothing was changed. ${text}`);
-  printNext(next, (line) => output.out(printableLine(line)));
+  printNext(next, { print: (line) => output.out(printableLine(line)), record });
   throw new SilentExit(Exit.Error);
 }
 

@@ -36,7 +36,7 @@ export async function lookAround(
   procedure: Procedure,
   facts?: DirectoryFacts,
   { showsReleases = false } = {},
-): Promise<Surroundings> {
+): Promise<Surroundings & { readonly releases: ReadonlyMap<Peer, string | undefined> }> {
   const { local, access, print } = procedure;
   const isServing = facts === undefined && (await probe(listedOf(local), access)).members !== undefined;
   const stored = isServing ? [] : storedIn(facts ?? (await inspectDirectory(local))).members;
@@ -57,6 +57,7 @@ export async function lookAround(
       procedure.again(...(procedure.invocation.flags.changed("user") ? [] : [sh`--user=root`])),
     );
   return {
+    releases: new Map(releases.map((release, at) => [peers[at]!, release])),
     own: peers.find((peer) => isLocal(peer, local)),
     others: peers.filter((peer) => !isLocal(peer, local)),
   };

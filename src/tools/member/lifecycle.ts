@@ -35,6 +35,7 @@ export async function stop(procedure: Procedure): Promise<void> {
     print(`Without ${local.name}, cluster ${cluster.id} has no quorum, and stops serving.`);
   const staysStopped: Step = {
     text: "Check that nothing starts it again.",
+    changesNothing: true,
     async run() {
       await sleep(restartMillisOf(local));
       if (await isRunning(local))
@@ -51,7 +52,11 @@ export async function stop(procedure: Procedure): Promise<void> {
         );
     },
   };
-  const steps = [...handOverSteps(procedure, found), stopStep(local), staysStopped];
+  const steps = [
+    ...handOverSteps(procedure, found),
+    { ...stopStep(local), changesNothing: found.own?.state === "stopped" && !(await isRunning(local)) },
+    staysStopped,
+  ];
   // A member that was found as a process cannot be found once it has stopped.
   const undo =
     local.service === undefined

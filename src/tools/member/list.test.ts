@@ -18,16 +18,13 @@ test("the list succeeds only if all members can write the same data, and counts 
     [{ own: "up", others: ["up"], data: "behind" }, /^$/, 0, "a+,b+ leads"],
   ];
   for (const [situation, expected, tolerance, members] of rows) {
-    let json = { faultTolerance: -1, members: [{ name: "", countsForQuorum: false, isLeader: false }] };
-    const { refusal = "" } = await new LocalNode(situation).run((procedure) =>
-      checkMembers(procedure, (reported) => {
-        json = reported as typeof json;
-      }),
-    );
+    const { refusal = "", result } = await new LocalNode(situation).run(checkMembers);
+    const json = result as unknown as { faultTolerance: number; members: Record<string, unknown>[] };
     assert.match(refusal, expected);
     const listed = json.members.map(
-      (one) => `${one.name}${one.countsForQuorum ? "+" : ""}${one.isLeader ? " leads" : ""}`,
+      (one) => `${one["name"]}${one["countsForQuorum"] ? "+" : ""}${one["isLeader"] ? " leads" : ""}`,
     );
     assert.deepEqual([json.faultTolerance, listed.sort().join()], [tolerance, members]);
+    assert.equal(json.members[0]!["server"], "cairn");
   }
 });

@@ -1,7 +1,5 @@
 // `cairn member list`: shows the survey, and compares the data of the members that serve.
 import { errors } from "../../base/errors.ts";
-import type { Invocation } from "../../cli/command.ts";
-import { wantsJson } from "../../cli/output-flag.ts";
 import { RpcError } from "../../client/errors.ts";
 import { type Access, orProblem, withClient } from "../host/cluster/ask.ts";
 import { describeTolerance, faultTolerance, impairmentOf } from "../host/cluster/health.ts";
@@ -11,23 +9,12 @@ import { isReplica } from "../host/data-directory/inspect.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
-import { type Procedure, withLocalMember } from "../host/procedure/procedure.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { allPeers, NO_OTHER_IS_KNOWN } from "../host/procedure/surroundings.ts";
 import { areReplicas, lookAround, servingCluster } from "./cluster.ts";
 
-/** With --output=json, the text goes to stderr. */
-export function list(invocation: Invocation): Promise<void> {
-  const { flags, output } = invocation;
-  if (!wantsJson(flags)) return withLocalMember("list", listMembers)(invocation);
-  const report = (json: object): void => output.out(`${JSON.stringify(json, undefined, 2)}\n`);
-  return withLocalMember("list", (procedure) => listMembers(procedure, report))({
-    ...invocation,
-    output: { ...output, out: output.err },
-  });
-}
-
-async function listMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
-  await checkMembers(procedure, report);
+export async function list(procedure: Procedure): Promise<void> {
+  await checkMembers(procedure);
   const { local, print } = procedure;
   // With only --endpoints, there may be no local member.
   const notice = local.peerUrls.length === 0 ? undefined : oldCopiesNotice(local);
@@ -35,10 +22,13 @@ async function listMembers(procedure: Procedure, report?: (json: object) => void
 }
 
 /** A value that is unknown is null. */
-function memberJson(peer: Peer, counts: boolean): object {
+function memberJson(peer: Peer, counts: boolean, runs = ""): object {
+  const [server, release] = runs.split(" ");
   const { id, name, peerUrls, clientUrls, isLearner, state, status, conditions, failure, flush } = peer;
   return {
     ...{ id, name, peerUrls, clientUrls, state, isLearner },
+    server: server?.toLowerCase() || null,
+    release: release || null,
     isLeader: isLeader(peer),
     revision: status?.revision ?? null,
     conditions: conditions ?? null,
@@ -48,7 +38,7 @@ function memberJson(peer: Peer, counts: boolean): object {
 }
 
 /** Fails unless all members serve in one cluster and can write, so that a script can use it as a check. */
-export async function checkMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
+export async function checkMembers(procedure: Procedure): Promise<void> {
   const found = await lookAround(procedure, undefined, { showsReleases: true });
   const peers = allPeers(found);
   const cluster = servingCluster(procedure, peers);
@@ -60,10 +50,10 @@ export async function checkMembers(procedure: Procedure, report?: (json: object)
     !isReplica(procedure.local) &&
     !(await areReplicas(procedure.access, [cluster.via]));
   if (hasTolerance) procedure.print(describeTolerance(counting.length, voters));
-  report?.({
+  procedure.record({
     clusterId: cluster?.id ?? null,
     faultTolerance: hasTolerance ? faultTolerance(counting.length, voters) : null,
-    members: peers.map((peer) => memberJson(peer, counting.includes(peer))),
+    members: peers.map((peer) => memberJson(peer, counting.includes(peer), found.releases.get(peer))),
   });
   const missing = peers.filter(({ state }) => state !== "serving").map(nameOf);
   const doctor = doctorOn(procedure.local.name);

@@ -164,7 +164,10 @@ test("only a member that does not serve is removed, and only with --apply", asyn
   await victim.stop();
   assert.match((await member(remove, leader.endpoint)).text, /This was a dry run/);
   assert.ok((await names()).includes(victim.name));
-  for (const expected of [/tolerates no failure.*^Done/ms, /The cluster has no member.*^Done/ms]) {
+  for (const expected of [
+    /tolerates no failure.*^Done/ms,
+    /^Done, but nothing was removed, because the cluster has no member/m,
+  ]) {
     assert.match((await member(`${remove} --apply`, leader.endpoint)).text, expected);
     assert.ok(!(await names()).includes(victim.name));
   }

@@ -1,6 +1,5 @@
 // `cairn member`: the commands that stop, start, replace and move the member of this node, for Cairn and for etcd.
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
-import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
 import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
@@ -33,8 +32,7 @@ Shows the members, their versions and health, and the remaining fault tolerance.
 unless all members are serving and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
     commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
-    flags: [outputFlag()],
-    run: list,
+    run: withLocalMember("list", list),
   },
   {
     use: "join",

@@ -34,8 +34,9 @@ export async function remove(procedure: Procedure): Promise<void> {
   );
   const [member] = matching;
   if (member === undefined) {
-    print(`The cluster has no member ${wanted}. Its members are ${cluster.members.map(nameOf).join(", ")}.`);
-    return await runPlan({ steps: [], next: () => needsOf(procedure, others) }, procedure);
+    // A repeated removal must succeed, but a mistyped name must not look like one that has worked.
+    const warning = `nothing was removed, because the cluster has no member ${wanted}. Its members are ${cluster.members.map(nameOf).join(", ")}.`;
+    return await runPlan({ steps: [], warning, next: () => needsOf(procedure, others) }, procedure);
   }
   if (matching.length > 1)
     throw new Refusal(

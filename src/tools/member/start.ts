@@ -77,8 +77,8 @@ export async function start(procedure: Procedure): Promise<void> {
   const serves = async (): Promise<boolean> => (await probe(listedOf(local), access)).state === "serving";
   // The API server has crashed without etcd, and the kubelet would keep it waiting.
   const apiServer = (await apiServerSteps(local, access, { restarts: found.own?.state !== "serving" })).map(
-    ({ text, run }): Step => ({
-      text,
+    ({ run, ...step }): Step => ({
+      ...step,
       run: async (report) =>
         (await serves()) ? run(report) : report("Skipped, because there is no quorum yet."),
     }),
@@ -91,7 +91,10 @@ export async function start(procedure: Procedure): Promise<void> {
   };
   const steps = [
     ...copy,
-    ...startWithOrWithoutQuorum(procedure, found.others),
+    ...startWithOrWithoutQuorum(procedure, found.others).map((step) => ({
+      ...step,
+      changesNothing: isStarted,
+    })),
     ...(isJoining ? [] : comparisonSteps(procedure, found.others, { wasRunning: isStarted })),
     ...apiServer,
     ...(isJoining ? [] : await sameClusterSteps(procedure, found, { mayLackQuorum: true })),
@@ -179,7 +182,7 @@ export function comparisonSteps(
     );
   };
   const ifDifferent = undo === undefined ? "" : `, and stop ${local.name} again if it differs`;
-  return [{ text: `Compare the members' data${ifDifferent}.`, run }];
+  return [{ text: `Compare the members' data${ifDifferent}.`, run, changesNothing: true }];
 }
 
 /**

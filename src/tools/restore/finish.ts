@@ -17,8 +17,9 @@ import { countStep } from "../host/procedure/contents.ts";
 import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
-import { type Next, printNext, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, startByHand, startSteps, stopSteps } from "../host/procedure/procedure.ts";
+import { printNext } from "../host/procedure/result.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { replaceData } from "./data-directory.ts";
 import { type Fence, readFence } from "./fence.ts";
@@ -47,10 +48,10 @@ export async function finishEarlierRestore(
   const written = (facts.revision ?? receipt.revision) - receipt.revision;
   if (receipt.isFinished && written > 0) {
     // This is no Refusal, which would name this command as the next one.
-    invocation.output.err(
-      `Error: ${done}, and has been written to since. Nothing was changed. To restore once more, add --again\n`,
-    );
-    printNext(await next(), print);
+    const error = `${done}, and has been written to since. Nothing was changed. To restore once more, add --again`;
+    procedure.record({ error });
+    invocation.output.err(`Error: ${error}\n`);
+    printNext(await next(), procedure);
     throw new SilentExit(Exit.Error);
   }
   print(`${done}. Its data stays as it is; --again restores once more.`);

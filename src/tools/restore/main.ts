@@ -2,6 +2,7 @@
 
 import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
+import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, uint } from "../../cli/specs.ts";
 import { BackupError } from "../backup/errors.ts";
@@ -71,7 +72,7 @@ write a file with cairn export and load it with cairn journal import.`,
   cairn restore --store /backup --time 2026-03-01T09:30:00Z
   cairn restore --from-member --gone cp2,cp3`,
   args: args.atMost(1),
-  flags: [...CLUSTER_FLAGS, ...BACKUP_FLAGS, ...CONNECTION_FLAGS],
+  flags: [...CLUSTER_FLAGS, ...BACKUP_FLAGS, ...CONNECTION_FLAGS, outputFlag()],
   commonFlags: ["store", "time", "revision", "from-member", "gone", "apply", "accept-loss"],
   hints: {
     n: FOR_KEYS,

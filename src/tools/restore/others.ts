@@ -105,7 +105,7 @@ export function rivalSteps(procedure: Procedure, stopped: readonly Listed[]): St
         : here(sh`member join --endpoints=${rival.endpoint}`),
     );
   };
-  return [{ text: "Check that no other node was restored or started meanwhile.", run }];
+  return [{ text: "Check that no other node was restored or started meanwhile.", run, changesNothing: true }];
 }
 
 /**

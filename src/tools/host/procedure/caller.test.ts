@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { test } from "node:test";
 import type { Listed } from "../cluster/peer.ts";
 import { doctorOn, firstNode, isFormerSelf, otherNode } from "./caller.ts";
-import { printNext } from "./plan.ts";
+import { printNext } from "./result.ts";
 
 const at = (id: string, name = "default"): Listed => ({
   id,
@@ -30,7 +30,7 @@ test("all nodes choose the same first node", () => {
 test('no next step is on a node called "default", and that of another member is not on this host', () => {
   const lines: string[] = [];
   const nodes = ["default", otherNode("default"), otherNode("default-2")];
-  printNext(nodes.map(doctorOn), (line) => lines.push(line));
+  printNext(nodes.map(doctorOn), { print: (line) => lines.push(line), record: () => {} });
   assert.deepEqual(lines, [
     `Next, on ${hostname()}: cairn doctor`,
     "Next, on the node of the member named default: cairn doctor",

@@ -113,7 +113,12 @@ export function countStep(reach: Reach & Caller): Step {
     const way = emptied || !newest?.keys ? "run cairn doctor on each node." : wayToRestore(reach, newest);
     if (doubt) caveat = `${doubt}. Unless that is intended, ${way}`;
   };
-  return { text: "Count what the cluster contains, beside the newest copy.", run, caveat: () => caveat };
+  return {
+    text: "Count what the cluster contains, beside the newest copy.",
+    run,
+    changesNothing: true,
+    caveat: () => caveat,
+  };
 }
 
 /** Ends with a command, and so without a full stop. */

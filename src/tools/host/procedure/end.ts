@@ -71,5 +71,5 @@ export async function endSteps({ local, access }: Reach, end: () => Ending): Pro
     });
   };
   const text = `Check that ${name} stays up on ${dataDirectory}, in one cluster that has lost no other voter and no revision.`;
-  return [{ text, run }];
+  return [{ text, run, changesNothing: true }];
 }

@@ -14,9 +14,9 @@ export const LIST_KEYS = bool("list-keys", "list every key that would be lost, i
 export function lossOfPlan(
   procedure: Procedure,
   facts: LossFacts,
-): Pick<Plan, "loss" | "lossLines" | "unknownLoss" | "isLossless"> {
-  const { lostKeys, ...loss } = plannedLoss(facts);
-  return { ...loss, lossLines: lostKeyLines(procedure, lostKeys) };
+): Pick<Plan, "loss" | "lostKeys" | "lossLines" | "unknownLoss" | "isLossless"> {
+  const loss = plannedLoss(facts);
+  return { ...loss, lossLines: lostKeyLines(procedure, loss.lostKeys) };
 }
 
 function lostKeyLines({ invocation, again }: Procedure, keys: readonly string[]): Iterable<string> {

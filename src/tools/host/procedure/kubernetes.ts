@@ -37,6 +37,7 @@ export async function apiServerSteps(
   if (flags === undefined || !isAt(local.settings.flags, flags["etcd-servers"]?.split(",") ?? [])) return [];
   const check: Step = {
     text: "Check that this node's API server responds, and lists what etcd has now.",
+    changesNothing: true,
     run: (report) => withClient(access, local.clientUrls[0]!, (client) => checkApiServer(client, report)),
   };
   if (!restarts) return [check];

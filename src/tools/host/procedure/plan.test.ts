@@ -28,6 +28,7 @@ test("a plan runs only with --apply, and gives up data only with --accept-loss",
     const run = {
       ...caller(),
       print,
+      record: () => {},
       applies,
       acceptsLoss,
       onStep: () => void seen.push("began"),

@@ -1,28 +1,23 @@
 // What all recovery and membership commands have in common (decision 221): a command looks at the node and the cluster,
 // prints its plan and what would be lost, acts only with --apply, and ends by naming the next command and its node.
 
-import { hostname } from "node:os";
 import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { sleep, systemClock } from "../../../client/clock.ts";
 import { outliveTerminal } from "./hang-up.ts";
+import { type Next, printNext, type Recorder } from "./result.ts";
 
 /** Prints one line. */
 export type Print = (line: string) => void;
 
-/** What the operator does next: a command line, or a sentence for what no command of ours can do. */
-export type Next = {
-  readonly on: string;
-  readonly command: Shell;
-  /** The subcommand of `cairn member` that the line runs, or "restore". */
-  readonly verb?: string | undefined;
-  readonly details?: string;
-};
+export type { Next };
 
 export type Step = {
   /** A sentence in the imperative: "Stop the member." */
   readonly text: string;
   /** Must be safe to repeat after an interruption. `report` prints a line of progress. */
   readonly run: (report: Print) => Promise<void>;
+  /** True for a step that only checks or waits. */
+  readonly changesNothing?: boolean;
   /** After the run: why the result may not be what the operator wanted. It completes the sentence "Done, but ". */
   readonly caveat?: () => string | undefined;
 };
@@ -31,7 +26,8 @@ export type Plan = {
   readonly steps: readonly Step[];
   /** What the steps give up, in whole sentences. If it is set, --apply needs --accept-loss. */
   readonly loss?: string | undefined;
-  /** The lines that list the keys of that loss. */
+  /** The keys of that loss, and the lines that list them. */
+  readonly lostKeys?: readonly string[];
   readonly lossLines?: Iterable<string>;
   /** What may be lost with copies that cannot be read, in whole sentences. It needs no --accept-loss. */
   readonly unknownLoss?: string | undefined;
@@ -45,6 +41,8 @@ export type Plan = {
   readonly alternative?: readonly string[] | undefined;
   /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
   readonly shortfall?: string | undefined;
+  /** Like the `caveat` of a step. */
+  readonly warning?: string;
   /** Returns a sentence about what is still to be done some day, when `next` is empty. */
   readonly reminder?: () => string | undefined;
   /** Called after the last step. */
@@ -54,6 +52,7 @@ export type Plan = {
 /** One run of a command. */
 export type Run = {
   readonly print: Print;
+  readonly record: Recorder;
   readonly applies: boolean;
   readonly acceptsLoss: boolean;
   /** Called before each step. Until then a refusal says that nothing was changed. */
@@ -90,6 +89,7 @@ export async function runPlan(
   {
     steps,
     loss,
+    lostKeys = [],
     lossLines = [],
     unknownLoss,
     isLossless,
@@ -97,14 +97,17 @@ export async function runPlan(
     beforeApply = [],
     alternative = [],
     shortfall,
+    warning,
     reminder,
     next,
   }: Plan,
-  { print, applies, acceptsLoss, again, onStep, checked }: Run,
+  { print, record, applies, acceptsLoss, again, onStep, checked }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
+    const plan = steps.map(({ text }) => text);
+    record({ plan, loss: loss ?? null, lostKeys, possibleLoss: unknownLoss ?? null });
     print("\nPlan:");
-    for (const [at, { text }] of steps.entries()) print(`  ${at + 1}. ${text}`);
+    for (const [at, text] of plan.entries()) print(`  ${at + 1}. ${text}`);
     if (loss !== undefined) print(`Lost: ${loss}`);
     for (const line of lossLines) print(line);
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
@@ -117,30 +120,26 @@ export async function runPlan(
     );
     if (!applies) {
       print("\nThis was a dry run. Nothing was changed.");
-      return printNext([...beforeApply, confirmed], print);
+      return printNext([...beforeApply, confirmed], { print, record });
     }
     if (loss !== undefined && !acceptsLoss)
       throw new Refusal("this plan gives up data, and needs --accept-loss", confirmed);
     outliveTerminal();
     print("");
   }
-  for (const [at, { text, run }] of steps.entries()) {
+  for (const [at, { text, run, changesNothing }] of steps.entries()) {
     print(`[${at + 1}/${steps.length}] ${text}`);
     onStep();
+    if (!changesNothing) record({ changed: true });
     await run((line) => print(`      ${line}`));
   }
   const left = await next();
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
-  const [caveat] = steps.flatMap((step) => step.caveat?.() ?? []);
+  const [caveat = warning] = steps.flatMap((step) => step.caveat?.() ?? []);
+  if (caveat !== undefined) record({ warning: caveat });
   if (caveat !== undefined) print(`\n${left.length === 0 ? "Done, but" : "Warning:"} ${caveat}`);
   else print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
-  printNext((await checked?.(left)) ?? left, print);
-}
-
-/** A member without --name is called "default". That is the local one here, because the others go through `otherNode`. */
-export function printNext(next: readonly Next[], print: Print): void {
-  for (const { on, command, details = "" } of next)
-    print(`Next, on ${on === "default" ? hostname() : on}: ${command}${details && ` ${details}`}`);
+  printNext((await checked?.(left)) ?? left, { print, record });
 }
 
 const POLL_MILLIS = 250;

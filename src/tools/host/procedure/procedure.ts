@@ -12,12 +12,13 @@ import { variableName } from "../../../cli/connection/environment.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import { Exit, ExitError, SilentExit } from "../../../cli/exit.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
+import { outputFlag } from "../../../cli/output-flag.ts";
 import { bool, strings } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import type { Access } from "../cluster/ask.ts";
-import { type Listed, memberAt, type Peer, sharesUrl } from "../cluster/peer.ts";
+import { type Listed, memberAt, type Peer, publicUrl, sharesUrl } from "../cluster/peer.ts";
 import { ELECTION_MILLIS, mayBeElecting } from "../cluster/rules.ts";
 import { membersBehind, probe, survey } from "../cluster/survey.ts";
 import { DirectoryRefusal } from "../data-directory/guards.ts";
@@ -37,8 +38,9 @@ import {
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
-import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
+import { type Next, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
 import { startsMember } from "./preconditions.ts";
+import { printNext, type Recording, withResult } from "./result.ts";
 import { isRunning } from "./service.ts";
 
 const CONNECTION = [
@@ -62,7 +64,11 @@ export const APPLY = bool("apply", "carry out the plan; without this flag, nothi
 export const ACCEPT_LOSS = bool("accept-loss", "with --apply: accept the data loss that the plan describes");
 export const GONE: FlagSpec = strings("gone", "unreachable members whose machines are off or destroyed");
 /** The flags that `withLocalMember` needs. */
-export const PROCEDURE_FLAGS: readonly FlagSpec[] = [...LOCAL_MEMBER_FLAGS, ...CONNECTION_FLAGS];
+export const PROCEDURE_FLAGS: readonly FlagSpec[] = [
+  ...LOCAL_MEMBER_FLAGS,
+  ...CONNECTION_FLAGS,
+  outputFlag(),
+];
 
 /** The local member, and the way to call it and the others. */
 export type Reach = { readonly local: LocalMember; readonly access: Access };
@@ -77,8 +83,8 @@ export function withLocalMember(
   need: Need,
   body: (procedure: Procedure) => Promise<void>,
 ): (invocation: Invocation) => Promise<void> {
-  return async (invocation) => {
-    const { flags, output } = invocation;
+  return withResult(async (invocation) => {
+    const { flags, output, record } = invocation;
     const print = (line: string): void => output.out(printableLine(line));
     let procedure: Procedure | undefined;
     let hasBegun = false;
@@ -88,6 +94,7 @@ export function withLocalMember(
         hasBegun = true;
       });
       const { name, dataDirectory, service, settings, peerUrls } = procedure.local;
+      record({ member: memberJson(procedure.local) });
       if (peerUrls.length > 0)
         print(
           `Member ${name}: data in ${dataDirectory}, ${service === undefined ? `settings from ${settings.source}` : `run by ${service.description}`}.`,
@@ -108,14 +115,29 @@ export function withLocalMember(
       const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
       const message = indented((error as Error).message);
+      record({ error: (error as Error).message });
       output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
       const checked = (await procedure?.checked?.(named)) ?? named;
-      printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : checked, print);
+      printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : checked, { print, record });
       throw new SilentExit(Exit.Error);
     }
+  });
+}
+
+/** The field `member` of the result. */
+export type MemberJson = ReturnType<typeof memberJson>;
+
+function memberJson(local: LocalMember) {
+  const { name, peerUrls, dataDirectory, service } = local;
+  return {
+    name,
+    peerUrls,
+    endpoint: publicUrl(local) ?? null,
+    dataDirectory,
+    runBy: service?.description ?? null,
   };
 }
 
@@ -150,12 +172,12 @@ export async function keepDeletedFiles(
   );
 }
 
-async function openProcedure(invocation: Invocation, need: Need, onStep: () => void): Promise<Procedure> {
-  const { flags, command, args, output } = invocation;
+async function openProcedure(invocation: Recording, need: Need, onStep: () => void): Promise<Procedure> {
+  const { flags, command, args, output, record } = invocation;
   // Remember what was typed, before the ETCDCTL_ variables are applied. A password is never printed.
   const typed = flags
     .all()
-    .filter(({ changed, spec }) => changed && !["password", "auth-jwt-token"].includes(spec.name));
+    .filter(({ changed, spec }) => changed && !["password", "auth-jwt-token", "output"].includes(spec.name));
   const words = (isWanted: (name: string) => boolean): Shell[] =>
     typed
       .filter(({ spec }) => isWanted(spec.name))
@@ -220,6 +242,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     endpoints: options.endpoints.filter(Boolean),
     gone: flags.lookup("gone") === undefined ? [] : flags.strings("gone"),
     print: (text) => output.out(printableLine(text)),
+    record,
     onStep,
     applies: isSet("apply"),
     acceptsLoss: isSet("accept-loss"),

@@ -21,6 +21,7 @@ import { DirectoryRefusal } from "../../host/data-directory/guards.ts";
 import type { LocalMember } from "../../host/procedure/local-member.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
+import { NO_RESULT, type Recorder, type Result } from "../../host/procedure/result.ts";
 import type { MemberSettings } from "../../host/settings/member-settings.ts";
 import type { History } from "../../host/testing/history.ts";
 import {
@@ -61,6 +62,7 @@ export type Outcome = {
   /** The changes to the cluster and the local member, separated by commas. */
   readonly actions: string;
   readonly text: string;
+  readonly result: Result & Record<string, unknown>;
 };
 
 /** Three or five members, most of which are healthy. */
@@ -131,7 +133,9 @@ export class LocalNode {
     const onStep = (): void => {
       hasBegun = true;
     };
-    await command({ ...this.#procedure(options), print: (line) => lines.push(line), onStep }).catch(
+    const result = { ...NO_RESULT };
+    const record: Recorder = (fields) => void Object.assign(result, fields);
+    await command({ ...this.#procedure(options), print: (line) => lines.push(line), record, onStep }).catch(
       (error: unknown) => {
         if (![Refusal, DirectoryRefusal, RpcError].some((kind) => error instanceof kind)) throw error;
         refusal = (error as Error).message;
@@ -146,7 +150,8 @@ export class LocalNode {
       );
     if (before.copies.includes("member")) assert.notDeepEqual(this.copies, [], "the data was deleted");
     assert.ok(!this.#isOverwritten, "a start has exposed the only copy of some writes to the leader");
-    return { refusal, actions, text: lines.join("\n") };
+    assert.ok(result.changed || actions === "", "the result hides a change");
+    return { refusal, actions, text: lines.join("\n"), result };
   }
 
   #procedure({

@@ -1,0 +1,96 @@
+// The result of a command that has a plan, which --output=json prints (docs/automation.md). The text is printed from the
+// same values, and goes to stderr then, so that stdout has one JSON object and nothing else.
+import { hostname } from "node:os";
+import { errorText } from "../../../base/error-text.ts";
+import { type Shell, wordsOf } from "../../../base/shell.ts";
+import type { Invocation } from "../../../cli/command.ts";
+import { SilentExit } from "../../../cli/exit.ts";
+import { wantsJson } from "../../../cli/output-flag.ts";
+
+/** What the operator does next: a command line, or a sentence for what no command of ours can do. */
+export type Next = {
+  readonly on: string;
+  readonly command: Shell;
+  /** The subcommand of `cairn member` that the line runs, or "restore". */
+  readonly verb?: string | undefined;
+  readonly details?: string;
+};
+
+/** `args` is null for a sentence, and for a line that needs a shell. */
+export type NextJson = {
+  readonly node: string;
+  readonly args: readonly string[] | null;
+  readonly text: string;
+};
+
+export type Result = {
+  /** True once a step that changes something has begun, even if it has then failed. */
+  readonly changed: boolean;
+  readonly plan: readonly string[];
+  /** What the plan gives up. If it is not null, --apply needs --accept-loss. */
+  readonly loss: string | null;
+  /** The keys of that loss. */
+  readonly lostKeys: readonly string[];
+  /** What may be lost with copies that were not read. */
+  readonly possibleLoss: string | null;
+  readonly next: readonly NextJson[];
+  readonly error: string | null;
+};
+
+/** Sets fields of the result. A command may add its own. */
+export type Recorder = (fields: Partial<Result> & { readonly [own: string]: unknown }) => void;
+
+export type Recording = Invocation & { readonly record: Recorder };
+
+export const NO_RESULT: Result = {
+  changed: false,
+  plan: [],
+  loss: null,
+  lostKeys: [],
+  possibleLoss: null,
+  next: [],
+  error: null,
+};
+
+/** Wraps the body of a command that has `outputFlag()`. The object is also printed if the body fails. */
+export function withResult(
+  body: (invocation: Recording) => void | Promise<void>,
+): (invocation: Invocation) => Promise<void> {
+  return async (invocation) => {
+    const { flags, output } = invocation;
+    if (!wantsJson(flags)) return await body({ ...invocation, record: () => {} });
+    const result = { ...NO_RESULT };
+    const record: Recorder = (fields) => void Object.assign(result, fields);
+    try {
+      await body({ ...invocation, output: { ...output, out: output.err }, record });
+    } catch (error) {
+      result.error ??= error instanceof SilentExit ? "the command has failed: see stderr" : errorText(error);
+      throw error;
+    } finally {
+      output.out(`${JSON.stringify(result, undefined, 2)}\n`);
+    }
+  };
+}
+
+/** A sentence is made of plain words too, and differs from a command only in its first one. */
+const PROGRAMS = ["cairn", "etcdctl", "etcdutl", "kubectl", "kubeadm", "systemctl"];
+
+/** A member without --name is called "default". That is the local one here, because the others go through `otherNode`. */
+export function nextJson({ on, command, details }: Next): NextJson {
+  const words = wordsOf(command);
+  return {
+    node: on === "default" ? hostname() : on,
+    args: words !== undefined && PROGRAMS.includes(words[0]!) ? words : null,
+    text: details ? `${command} ${details}` : command,
+  };
+}
+
+/** Prints and records the lines with which a command ends. */
+export function printNext(
+  next: readonly (Next | NextJson)[],
+  { print, record }: { readonly print: (line: string) => void; readonly record: Recorder },
+): void {
+  const lines = next.map((one) => ("node" in one ? one : nextJson(one)));
+  record({ next: lines });
+  for (const { node, text } of lines) print(`Next, on ${node}: ${text}`);
+}
