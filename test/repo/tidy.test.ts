@@ -544,7 +544,7 @@ test("the indexes of docs list every document once", () => {
   none(wrong);
 });
 
-test("a decision's file is named after its number and title, and has a date and a status", () => {
+test("a decision's file is named after its number and title, and states a problem and a choice", () => {
   const wrong: string[] = [];
   for (const { path, text } of files) {
     if (!/^docs\/decisions\/\d/.test(path)) continue;
@@ -556,8 +556,8 @@ test("a decision's file is named after its number and title, and has a date and 
         .match(/[a-z0-9]+/g) ?? [];
     const name = `${words.join("-")}.md`;
     if (posix.basename(path) !== name) wrong.push(`${path}: its first line, "# NNN Title", asks for ${name}`);
-    if (!/^Date: \d{4}-\d\d-\d\d\. Status: /m.test(text))
-      wrong.push(`${path}: add "Date: YYYY-MM-DD. Status: accepted."`);
+    for (const part of ["**Problem.**", "**Choice"])
+      if (!text.includes(`\n${part}`)) wrong.push(`${path}: add a paragraph that begins with ${part}`);
   }
   none(wrong);
 });
