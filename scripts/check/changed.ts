@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import type { DeclaredCase } from "../../interop/catalog.ts";
 import { CGROUP_V1 } from "../../test/framework/needs.ts";
-import { CAMPAIGNS, type Part } from "./long-parts.ts";
+import { CAMPAIGNS } from "./long-parts.ts";
 
 type Covering = { readonly covers: readonly string[] };
 
@@ -51,40 +51,6 @@ export function planFor(
     .map(([script, words]) => `npm run ${script} -- ${words.join(" ")}`);
   const needed = stages.filter((stage) => hasUnknown || always.includes(stage.name) || isAffected(stage));
   return { stages: needed.map(({ name }) => name), files: filesOf(false), byHand };
-}
-
-/** Besides the documents: what no part runs, and what only selects and prints results. */
-const OUTSIDE_THE_PARTS = {
-  covers: ["test/repo/", "scripts/check/changed.ts", "scripts/check/results.ts", "scripts/check/words.txt"],
-};
-/** The cases declare which of these they use. */
-const DECLARED_BY_CASES = { covers: ["src/tools/", "interop/cases/"] };
-
-/**
- * The stages, as in `stage-check`, and the parts of `npm run long` whose results a change of `paths` makes void. That is
- * all of them, unless the reach of each path is known. A campaign declares only its main subject, so it may use any tool.
- */
-export function outdatedBy(
-  paths: readonly string[],
-  stages: readonly (Covering & { readonly name: string })[],
-  cases: readonly DeclaredCase[],
-  parts: readonly Part[],
-): Set<string> {
-  const code = paths.filter((path) => !path.endsWith(".md") && !isCovered(path, OUTSIDE_THE_PARTS));
-  const reachesAll = code.some((path) => !isCovered(path, DECLARED_BY_CASES));
-  const isAffected = (one: Covering): boolean => reachesAll || paths.some((path) => isCovered(path, one));
-  const hasCampaign = ({ name, schedule }: Part): boolean =>
-    CAMPAIGNS.some((one) => one.schedule === `${schedule}/${name}`);
-  const ofStages = reachesAll ? stages.map(({ name }) => name) : planFor(paths, stages, cases).stages;
-  const ofCases = cases
-    .filter((one) => !one.longOnly && isAffected(one))
-    .map((one) => (one.needs.includes(CGROUP_V1) ? "nodes" : "interop"));
-  return new Set([
-    ...[...ofStages, ...ofCases].map((name) => `stage-${name}`),
-    ...parts
-      .filter((part) => isAffected(part) || (code.length > 0 && hasCampaign(part)))
-      .map(({ name }) => name),
-  ]);
 }
 
 /** The paths that have changed since the current branch left `base`, committed or not. Throws if git fails. */

@@ -1,15 +1,13 @@
 // `npm run long`: runs the parts of long-parts.ts, and keeps each step's result and output outside the repository. A
 // failed step must not keep the others from running, and a result of other code must never spare a step.
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { allCases } from "../../interop/catalog.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
-import { git, REPORT, RESULTS_DIR } from "../../test/framework/current-commit.ts";
+import { RESULTS_DIR } from "../../test/framework/current-commit.ts";
 import { CGROUP_V1, lackOf } from "../../test/framework/needs.ts";
 import { projectRoot } from "../../test/framework/paths.ts";
-import { changedPaths, outdatedBy } from "./changed.ts";
 import { allParts, type Part } from "./long-parts.ts";
 import { Results, reportOf } from "./results.ts";
 
@@ -19,9 +17,7 @@ const USAGE = `npm run long -- [PART...] [options]   runs these parts, those tha
   --sample       runs only one case or seed of each part, to see that it starts
   --list         prints the steps of the parts, and what they need
   --json         prints the parts, for a workflow
-  --report       writes ${REPORT}, from the results of .ci/run and of the parts on this commit
-  --since COMMIT with --report, also uses the results of COMMIT and of the commits after it, where no change since then can
-                 reach them. A change of the server or of the shared harness reaches all; docs/test-suite.md has the rule
+  --report       prints the results of .ci/run and of the parts on this commit, as Markdown
   --again        also runs the steps that have passed on this commit; by default, a run resumes
   --seed N       the first seed of the random steps (derived from the commit)
   --results DIR  where results and output are kept (${RESULTS_DIR})
@@ -36,7 +32,6 @@ const { values, positionals: names } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     ...{ sample: flag, list: flag, json: flag, report: flag, again: flag },
-    since: { type: "string" },
     seed: { type: "string" },
     results: { type: "string", default: RESULTS_DIR },
   },
@@ -95,24 +90,11 @@ async function run(chosen: readonly Part[], results: Results): Promise<void> {
   process.exitCode = failed.length > 0 ? 1 : 0;
 }
 
-async function writeReport(results: Results): Promise<void> {
+async function printReport(results: Results): Promise<void> {
   const module = await import(pathToFileURL(join(projectRoot, "scripts/ci/stages.mjs")).href);
-  const stages: { name: string; covers: string[] }[] = module.stages(1);
-  const since = values.since ?? "HEAD";
-  if (values.since !== undefined && git("merge-base", "--is-ancestor", since, "HEAD") === undefined)
-    refuse(USAGE, `--since must name an ancestor of this commit, which ${since} is not.`);
-  const parents = git("log", "--first-parent", "--abbrev=8", "--format=%p", `${since}..HEAD`) ?? "";
-  const cases = await allCases();
-  const earlier = (parents.match(/^\w+/gm) ?? []).map((commit) => ({
-    results: new Results(resolve(values.results), commit),
-    outdated: outdatedBy(changedPaths(commit), stages, cases, parts),
-  }));
+  const stages: { name: string }[] = module.stages(1);
   const names = stages.map(({ name }) => name);
-  writeFileSync(
-    join(projectRoot, REPORT),
-    reportOf([{ results, outdated: new Set() }, ...earlier], names, parts),
-  );
-  console.log(`Wrote ${REPORT} for ${results.commit}.`);
+  console.log(reportOf(results, names, parts));
 }
 
 function partsNamed(word: string): Part[] {
@@ -130,5 +112,5 @@ else if (values.list)
     const needed = [...new Set(needs.map((need) => need.name))].join(", ");
     console.log([`${name} (${schedule}${needed && `; needs ${needed}`})`, ...steps].join("\n  "));
   }
-else if (values.report) await writeReport(new Results(resolve(values.results)));
+else if (values.report) await printReport(new Results(resolve(values.results)));
 else await run(chosen, new Results(resolve(values.results)));

@@ -1,5 +1,5 @@
-// Keeps the results of `.ci/run` and `npm run long` outside the repository, and writes docs/test-report.md from them. The
-// report shows a result of an earlier commit only if it names that commit, and no later change can affect it.
+// Keeps the results of `.ci/run` and `npm run long` outside the repository, and reports them. A step that passes
+// after it has failed must never look as if it had always passed.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -25,9 +25,8 @@ export class Results {
   readonly commit: string;
   readonly directory: string;
 
-  /** `earlier` is the short hash of another commit than the checked-out one. */
-  constructor(parent = RESULTS_DIR, earlier?: string) {
-    this.commit = earlier ?? currentCommit();
+  constructor(parent = RESULTS_DIR) {
+    this.commit = currentCommit();
     this.directory = join(parent, this.commit);
     mkdirSync(this.directory, { recursive: true });
   }
@@ -49,83 +48,40 @@ export class Results {
   }
 }
 
-/** A commit's results, and the stages and parts for which they no longer count. */
-export interface Revision {
-  readonly results: Pick<Results, "commit" | "get">;
-  readonly outdated: ReadonlySet<string>;
-}
-
-type Found = Result & { readonly commit: string };
-
-/** The newest result of a step, unless a later change has made it void. */
-function find(history: readonly Revision[], row: string, name: string): Found | undefined {
-  for (const { results, outdated } of history) {
-    const result = results.get(name);
-    if (result === undefined || result.outcome === "not run") continue;
-    return outdated.has(row) ? undefined : { ...result, commit: results.commit };
-  }
-  return undefined;
-}
-
-/** The commits on which one of these steps has failed, whatever has changed or passed since. */
-function failuresOf(history: readonly Revision[], names: readonly string[]): string[] {
-  const hasFailed = (result: Result | undefined) => result?.outcome === "FAILED" || result?.hasFailedBefore;
-  return history
-    .filter(({ results }) => names.some((name) => hasFailed(results.get(name))))
-    .map(({ results }) => results.commit);
-}
-
-const listOf = (commits: readonly string[]): string =>
-  [...new Set(commits)].map((one) => `\`${one}\``).join(", ");
-
-/** The cells "Result", "Tests", "Minutes" and "Commit" for steps of which some may not have run. */
-function cellsOf(steps: readonly (Found | undefined)[], failures: readonly string[]): string {
-  const known = steps.filter((one) => one !== undefined);
-  if (known.length === 0) return "not run | | |";
+/** The cells "Result", "Tests passed" and "Minutes" for steps of which some may not have run. */
+function cellsOf(steps: readonly (Result | undefined)[]): string {
+  const known = steps.filter((one): one is Result => one !== undefined && one.outcome !== "not run");
+  if (known.length === 0) return "not run | |";
   const sum = (field: "passed" | "seconds"): number => known.reduce((all, one) => all + one[field], 0);
   const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps passed`;
-  const failedOn = listOf(failures);
-  const rerun = failedOn && `, **after a failure** on ${failedOn}`;
+  const rerun = known.some((one) => one.hasFailedBefore) ? ", **after a failure**" : "";
   const outcome = known.some((one) => one.outcome === "FAILED") ? "**failed**" : passed + rerun;
-  const commits = listOf(known.map(({ commit }) => commit));
-  return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)} | ${commits}`;
+  return `${outcome} | ${sum("passed") || ""} | ${(sum("seconds") / 60).toFixed(1)}`;
 }
 
-/** `history` begins with the commit that the report is about, and goes back from there. */
 export function reportOf(
-  history: readonly Revision[],
+  results: Pick<Results, "commit" | "get">,
   stages: readonly string[],
   parts: readonly Part[],
 ): string {
-  const cellsOfStages = (...names: string[]): string => {
-    const steps = names.map((name) => `stage-${name}`);
-    return cellsOf(
-      steps.map((step) => find(history, step, step)),
-      failuresOf(history, steps),
-    );
-  };
+  const cellsOfStages = (...names: string[]): string =>
+    cellsOf(names.map((name) => results.get(`stage-${name}`)));
   const rowOf = ({ name, schedule, steps, needs }: Part): string => {
-    const names = steps.map((_, at) => `${name}-${at + 1}`);
-    const failures = failuresOf(history, [...names, `${name}-sample`]);
-    const whole = names.map((step) => find(history, name, step));
-    const sample = whole.some(Boolean) ? undefined : find(history, name, `${name}-sample`);
-    const cells = sample === undefined ? cellsOf(whole, failures) : `sample ${cellsOf([sample], failures)}`;
+    const whole = steps.map((_, at) => results.get(`${name}-${at + 1}`));
+    const sample = whole.some(Boolean) ? undefined : results.get(`${name}-sample`);
+    const cells = sample === undefined ? cellsOf(whole) : `sample ${cellsOf([sample])}`;
     return `| \`${name}\` | ${schedule}${needs.includes(CGROUP_V1) ? ", needs cgroup v1" : ""} | ${cells} |`;
   };
-  const earlier =
-    "\nA row with an earlier commit did not run again, because [the changes since then](test-suite.md#what-runs-when) do not reach it.";
   return `# Test report
 
-This page records the tests of commit \`${history[0]!.results.commit}\`, on ${availableParallelism()} CPUs. \`npm run long -- --report\` writes it from your own runs.${history.length > 1 ? earlier : ""}
-A sample is a single case or seed of a part, and says nothing about the others. [The test suite](test-suite.md) describes the checks.
+The tests of commit \`${results.commit}\`, on ${availableParallelism()} CPUs. A sample is a single case or seed of a part.
 
-| Stage of \`.ci/run\` | Result | Tests passed | Minutes | Commit |
-|---|---|---|---|---|
+| Stage of \`.ci/run\` | Result | Tests passed | Minutes |
+|---|---|---|---|
 ${stages.map((name) => `| \`${name}\` | ${cellsOfStages(name)} |`).join("\n")}
 | all | ${cellsOfStages(...stages)} |
 
-| Part of \`npm run long\` | Schedule | Result | Tests passed | Minutes | Commit |
-|---|---|---|---|---|---|
-${parts.map(rowOf).join("\n")}
-`;
+| Part of \`npm run long\` | Schedule | Result | Tests passed | Minutes |
+|---|---|---|---|---|
+${parts.map(rowOf).join("\n")}`;
 }

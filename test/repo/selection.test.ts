@@ -2,11 +2,10 @@
 // and campaign runs on a schedule. Method: ask the planners of `.ci/run --changed`, `npm run long` and `npm test`.
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { dirname } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { allCases, isSelected } from "../../interop/catalog.ts";
-import { outdatedBy, planFor } from "../../scripts/check/changed.ts";
+import { planFor } from "../../scripts/check/changed.ts";
 import { allParts, CAMPAIGNS, type Part } from "../../scripts/check/long-parts.ts";
 import { type Result, Results, reportOf } from "../../scripts/check/results.ts";
 import { buildFor, selectTests } from "../../scripts/check/test-files.ts";
@@ -150,79 +149,34 @@ test("the report tells a whole part from a sample, a failure and a part that has
     const outcome = outcomes[name as keyof typeof outcomes];
     return outcome && { step: name, seed: "1", outcome, seconds: 60, passed: 7 };
   };
-  const history = [{ results: { commit: "abc", get }, outdated: new Set<string>() }];
-  assert.deepEqual(reportOf(history, ["check", "nodes"], [..."abcde"].map(partNamed)).match(ROWS), [
-    "| `check` | passed | 7 | 1.0 | `abc` |",
-    "| `nodes` | not run | | | |",
-    "| all | 1 of 2 steps passed | 7 | 1.0 | `abc` |",
-    "| `a` | weekly | passed | 14 | 2.0 | `abc` |",
-    "| `b` | weekly | sample passed | 7 | 1.0 | `abc` |",
-    "| `c` | weekly | **failed** | 14 | 2.0 | `abc` |",
-    "| `d` | weekly | 1 of 2 steps passed | 7 | 1.0 | `abc` |",
-    "| `e` | weekly | not run | | | |",
-  ]);
+  assert.deepEqual(
+    reportOf({ commit: "abc", get }, ["check", "nodes"], [..."abcde"].map(partNamed)).match(ROWS),
+    [
+      "| `check` | passed | 7 | 1.0 |",
+      "| `nodes` | not run | | |",
+      "| all | 1 of 2 steps passed | 7 | 1.0 |",
+      "| `a` | weekly | passed | 14 | 2.0 |",
+      "| `b` | weekly | sample passed | 7 | 1.0 |",
+      "| `c` | weekly | **failed** | 14 | 2.0 |",
+      "| `d` | weekly | 1 of 2 steps passed | 7 | 1.0 |",
+      "| `e` | weekly | not run | | |",
+    ],
+  );
 });
 
 test("the report shows a failure, however often the step passes afterwards", () => {
   const results = new Results(temporaryDirectory());
   for (const outcome of ["FAILED", "passed", "passed"] as const)
     results.set("stage-check", { step: "check", seed: "1", outcome, seconds: 60, passed: 7 });
-  const report = reportOf([{ results, outdated: new Set() }], ["check"], []);
+  const report = reportOf(results, ["check"], []);
   assert.match(report, /`check` \| passed, \*\*after a failure/);
 });
 
-test("the report keeps an earlier result only if no later change covers it, and names its commit", () => {
-  const directory = temporaryDirectory();
-  const revision = (commit: string, outcomes: Record<string, Result["outcome"]>, outdated: string[]) => {
-    const results = new Results(directory, commit);
-    for (const [name, outcome] of Object.entries(outcomes))
-      results.set(`${name}-sample`, { step: name, seed: "1", outcome, seconds: 60, passed: 7 });
-    return { results, outdated: new Set(outdated) };
-  };
-  const history = [
-    revision("new", { fixed: "passed" }, []),
-    revision("old", { kept: "passed", fixed: "FAILED", changed: "passed", open: "FAILED" }, [
-      "fixed",
-      "changed",
-    ]),
-  ];
-  assert.deepEqual(
-    reportOf(history, [], ["kept", "fixed", "changed", "open"].map(partNamed)).match(ROWS)!.slice(1),
-    [
-      "| `kept` | weekly | sample passed | 7 | 1.0 | `old` |",
-      "| `fixed` | weekly | sample passed, **after a failure** on `old` | 7 | 1.0 | `new` |",
-      "| `changed` | weekly | not run | | | |",
-      "| `open` | weekly | sample **failed** | 7 | 1.0 | `old` |",
-    ],
-  );
-});
-
 test("a sample does not hide that the whole part has failed", () => {
-  const directory = temporaryDirectory();
-  const [now, before] = [new Results(directory, "new"), new Results(directory, "old")];
-  before.set("a-2", { step: "", seed: "1", outcome: "FAILED", seconds: 60, passed: 7 });
-  now.set("a-sample", { step: "", seed: "1", outcome: "passed", seconds: 60, passed: 7 });
-  const history = [
-    { results: now, outdated: new Set<string>() },
-    { results: before, outdated: new Set("a") },
-  ];
-  assert.match(reportOf(history, [], [partNamed("a")]), /sample passed, \*\*after a failure\*\* on `old`/);
-});
-
-test("a change of the server or of the harness makes every result void, and one of a tool those that may use it", async () => {
-  const parts = await allParts();
-  const outdated = (path: string): string[] => [...outdatedBy([path], stages(1), cases, parts)];
-  const shared = ["src", "bin", "test/framework", "scripts/fuzz", "interop/go"].flatMap(sourcesOf);
-  const byFolder = new Map(shared.map((path) => [dirname(path), path]));
-  for (const path of [
-    ...[...byFolder.values()].filter((path) => !path.startsWith("src/tools/")),
-    "scripts/check/campaign.ts",
-  ])
-    assert.equal(outdated(path).length, stages(1).length + parts.length, path);
-  for (const name of ["unit", "operator-errors", "runbook-cairn", "stage-nodes"])
-    assert.ok(outdated("src/tools/member/main.ts").includes(name), name);
-  assert.ok(outdated("docs/recovery.md").includes("runbook-cairn"));
-  assert.deepEqual(outdated("CHANGELOG.md"), ["stage-check", "stage-slow"]);
+  const results = new Results(temporaryDirectory());
+  results.set("a-2", { step: "", seed: "1", outcome: "FAILED", seconds: 60, passed: 7 });
+  results.set("a-sample", { step: "", seed: "1", outcome: "passed", seconds: 60, passed: 7 });
+  assert.match(reportOf(results, [], [partNamed("a")]), /weekly \| \*\*failed/);
 });
 
 test("npm test builds the tools and the bundle only for tests that need them", () => {
