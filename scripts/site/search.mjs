@@ -87,10 +87,7 @@ const SYNONYMS = `member peer machine master
 /** The weight of a page, where a guide has 1. Decisions explain and do not repair, so they come last. */
 const PAGE_WEIGHTS = [
   [/\/decisions\//, 0.01],
-  [
-    /\/docs\/$|\/(?:[A-Z]+|guarantees|internals|test-suite|from-etcd3)\.html|\/(?:design|interop|bench)\//,
-    0.35,
-  ],
+  [/\/docs\/$|\/(?:[A-Z]+|guarantees|test-suite|from-etcd3)\.html|\/(?:design|interop|bench)\//, 0.35],
   [/\/(?:commands|runbook|differences|limits|timeouts|benchmarks|maturity|testing|eks|postgres)\.html/, 0.5],
   [/\/(?:audit|client|doctor|errors|kubernetes[\w-]*|lab)\.html/, 0.75],
 ];

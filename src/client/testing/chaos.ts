@@ -1,5 +1,5 @@
 // A chaos test of the client in simulated time: drawn faults strike a cluster, while clients write, watch and compete
-// for a lock. A run must never pass unless each of its faults has had its effect (docs/test-suite.md).
+// for a lock. A run must never pass unless each of its faults has had its effect (docs/design/simulations.md).
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../sim/random.ts";
 import type { Cairn } from "../../testkit/index.ts";

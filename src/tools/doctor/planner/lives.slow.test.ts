@@ -1,6 +1,6 @@
 // Goal: the doctor's printed steps bring back the newest true data that exists, or stop at a question that lists it, and
 // the usual incident needs no question. Method: drawn lives of one or three machines are written as real files, and a
-// literal operator follows the steps. The generator alone knows the truth (docs/test-suite.md#generated-lives).
+// literal operator follows the steps. The generator alone knows the truth (docs/design/simulations.md#generated-lives).
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { linuxOnly, testWith } from "../../../node/testing/other-systems.ts";
