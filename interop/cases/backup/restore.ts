@@ -52,7 +52,7 @@ async function twiceFromOneFile(cluster: Cluster): Promise<void> {
   match(refused.stderr, /still has a quorum/, "a restore beside running members");
   match(
     refused.stdout,
-    /on m2: cairn member stop --apply.*\n.*on m3: cairn member stop --apply/,
+    /on m2: cairn member stop --accept-outage --apply.*\n.*on m3: cairn member stop/,
     "its advice",
   );
 

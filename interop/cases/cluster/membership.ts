@@ -266,7 +266,7 @@ function refusesMistakes(command: ServerCommand): Promise<void> {
     );
     match((await run(a, "member remove m3")).text, /This was a dry run/, "without --apply");
 
-    await apply(b, "member stop");
+    await apply(b, "member stop --accept-outage");
     const text = await refuses(c, "member join", /no other member serves with a quorum/);
     match(text, /^Next, on m2: cairn member start --apply --name=m2\b/m, "the way to a quorum");
     await refuses(a, "member remove m3", /only while the cluster has a quorum/);

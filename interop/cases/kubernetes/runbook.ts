@@ -97,7 +97,7 @@ async function restart(site: Site): Promise<void> {
 }
 
 async function stoppedMember(site: Site): Promise<void> {
-  await site.nodes.on("cp1", "cairn member stop --apply");
+  await site.nodes.on("cp1", "cairn member stop --accept-outage --apply");
   await doctorSays(site, "cp1", /^cp1 (does not answer|is stopped)/);
   await followDoctor(site, "cp1");
 }

@@ -72,7 +72,7 @@ export async function findRestore(
         `${peer.name} at ${peer.peerUrls.join(",")} now belongs to the restored cluster ${hexId(view.clusterId)}. With the data from before the restore, this member would be part of a second cluster`,
         [
           `to compare this member's data with the restored cluster, and join it: ${joinStep({ endpoints })}`,
-          'to keep the old cluster instead: run "cairn member stop --apply" on each node of the restored cluster, start the old members, and run "cairn member join" on the stopped nodes',
+          'to keep the old cluster instead: run "cairn member stop --accept-outage --apply" on each node of the restored cluster, start the old members, and run "cairn member join" on the stopped nodes',
         ],
       ),
     );

@@ -31,7 +31,10 @@ export type Serving = Cluster & {
   readonly call: <T>(use: (client: ServiceClient) => Promise<T>) => Promise<T>;
 };
 
-/** Surveys the cluster and prints its members. The data directory is read only if the local member does not serve. */
+/**
+ * Waits for the command's turn, surveys the cluster and prints its members. The data directory is read only if the local
+ * member does not serve.
+ */
 export async function lookAround(
   procedure: Procedure,
   facts?: DirectoryFacts,
@@ -43,8 +46,12 @@ export async function lookAround(
   // After an interrupted join, only the marker file still knows the other members.
   const marker = await readJoinMarker(guardedDisk(), local.dataDirectory).catch(() => undefined);
   const behind = await membersBehind(marker?.others ?? [], access);
-  const surveyed = await surveyCluster(procedure, [...stored, ...behind]);
-  const peers = await Promise.all(surveyed.map((peer) => withHealth(peer, access)));
+  const look = async (): Promise<Peer[]> =>
+    Promise.all(
+      (await surveyCluster(procedure, [...stored, ...behind])).map((peer) => withHealth(peer, access)),
+    );
+  let peers = await look();
+  while (await procedure.turn?.take(peers)) peers = await look();
   const releases = showsReleases ? await Promise.all(peers.map((peer) => releaseOf(access, peer))) : [];
   for (const line of [...describePeers(peers, releases), ...healthWarnings(peers)]) print(line);
   for (const fault of new Set(peers.flatMap(({ status }) => knownFault(status?.version ?? "") ?? [])))
@@ -152,6 +159,7 @@ export async function requireRemovable(
 export function removeStep({ timeoutMillis }: Access, cluster: Serving, member: Listed): Step {
   return {
     text: `Remove member ${member.id} (${member.name || "never started"}) from the cluster.`,
+    pointOfNoReturn: "after",
     run: async (report) =>
       void (await change(
         cluster,

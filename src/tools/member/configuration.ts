@@ -8,7 +8,7 @@ import { createDirectories } from "../../node/guarded/files.ts";
 import { inPinnedDirectory, resolveLinks } from "../../node/host/file-trust.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { syncDirectory } from "../datafile/database.ts";
-import type { Print } from "../host/procedure/plan.ts";
+import type { Print, Step } from "../host/procedure/plan.ts";
 import { unusedName } from "../host/procedure/static-pod.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 
@@ -44,6 +44,20 @@ export function editFile(given: string, edit: (text: string) => string, report: 
     createDirectories(dirname(resolveLinks(given)), 0o755);
     inPinnedDirectory(given, replace);
   });
+}
+
+/** A step that changes a file, and puts its text back if the plan gives up. */
+export function editStep(text: string, path: () => string, edit: (text: string) => string): Step {
+  let before: string | undefined;
+  const remembering = (old: string): string => {
+    before = old;
+    return edit(old);
+  };
+  return {
+    text,
+    run: async (report) => editFile(path(), remembering, report),
+    undo: async (report) => editFile(path(), (now) => before ?? now, report),
+  };
 }
 
 /** The files that hold the member's flags. A static pod's manifest is moved while the member is stopped. */

@@ -11,7 +11,7 @@ import { MARKER, NOTICE_HEAD, NOTICE_NAME } from "../../member/directory/layout.
 import { writeJoinMarker } from "../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { writeFiles } from "../../node/testing/temporary-directory.ts";
-import { Refusal } from "../host/procedure/plan.ts";
+import { FinalRefusal } from "../host/procedure/plan.ts";
 import { rpcError } from "../host/testing/history.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { join } from "./join.ts";
@@ -73,8 +73,9 @@ test("a join that is interrupted after any change is completed by the next one",
   assert.equal((await corruptLeader().run(join)).actions, all);
   for (const last of all.split(", ")) {
     const local = corruptLeader();
+    // A command that is killed takes nothing back.
     local.cluster.onAction = (action) => {
-      if (action === last) throw new Refusal("interrupted");
+      if (action === last) throw new FinalRefusal("interrupted");
     };
     assert.equal((await local.run(join)).refusal, "interrupted");
     local.cluster.onAction = () => {};
@@ -85,6 +86,17 @@ test("a join that is interrupted after any change is completed by the next one",
     assert.deepEqual([refusal, actions, local.copies.length], [undefined, rest, 1], last);
     assertJoined(local);
   }
+});
+
+test("a join that gives up before the removal starts the member again, and one after it does not", async (t) => {
+  useVirtualTime(t);
+  const early = corruptLeader();
+  early.cluster.rejections.push(rpcError(errors.timeout));
+  assert.equal((await early.run(join)).actions, "transfer, stop, start");
+  const late = corruptLeader();
+  late.cluster.onAction = (action) =>
+    action === "remove a1" && late.cluster.rejections.push(rpcError(errors.timeout));
+  assert.equal((await late.run(join)).actions, "transfer, stop, remove a1");
 });
 
 test("a write that only this member gets before it has stopped prevents its removal", async (t) => {

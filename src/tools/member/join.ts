@@ -53,6 +53,7 @@ import type { LocalMember } from "../host/procedure/local-member.ts";
 import {
   asDryRun,
   enforce,
+  FinalRefusal,
   type Next,
   type Plan,
   Refusal,
@@ -60,17 +61,10 @@ import {
   type Step,
   waitUntil,
 } from "../host/procedure/plan.ts";
-import {
-  initialMembers,
-  type Procedure,
-  type Reach,
-  START_SECONDS,
-  startByHand,
-  startSteps,
-  stopSteps,
-} from "../host/procedure/procedure.ts";
+import { initialMembers, type Procedure, type Reach } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { START_SECONDS, startByHand, startSteps, stopSteps } from "../host/procedure/stop-and-start.ts";
 import {
   allPeers,
   IF_MOST_ARE_LOST,
@@ -286,14 +280,18 @@ export async function replacement(
   const compareAgain: Step = {
     text: "Compare its data with the cluster's again, now that it has stopped.",
     async run() {
-      const { isContained, text } = await compare(procedure, cluster, facts);
-      if (!isContained)
-        throw new Refusal(`the data has changed meanwhile. ${text}`, asDryRun(procedure.again()));
+      const { isContained, relation, text } = await compare(procedure, cluster, facts);
+      if (isContained) return;
+      const next = asDryRun(procedure.again());
+      throw relation === "unknown"
+        ? new Refusal(`the data could not be compared. ${text}`, next)
+        : new FinalRefusal(`the data has changed meanwhile. ${text}`, next);
     },
   };
   let newId = "";
   const add: Step = {
     text: `Add ${local.name} as a learner at ${local.peerUrls.join(",")}.`,
+    pointOfNoReturn: "after",
     async run(report) {
       const options = { isLearner: true, timeoutMillis: access.timeoutMillis };
       const added = await change(

@@ -8,12 +8,12 @@ import { isReplica } from "../host/data-directory/inspect.ts";
 import { doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { checkRestart, checkStop } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import type { LocalMember } from "../host/procedure/local-member.ts";
 import { keepNewestData } from "../host/procedure/newest-data.ts";
 import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { cannotStart, type Procedure, startSteps } from "../host/procedure/procedure.ts";
+import { acceptsOutage, type Procedure } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
+import { cannotStart, startSteps, stopForAWhile } from "../host/procedure/stop-and-start.ts";
 import { allPeers, hasQuorumWithoutLocal } from "../host/procedure/surroundings.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
@@ -27,8 +27,10 @@ export async function stop(procedure: Procedure): Promise<void> {
       { on: local.name, command: twice.command! },
       procedure.again(),
     );
-  const found = await lookAround(procedure);
-  if (!isReplica(local)) enforce(checkStop(procedure, found));
+  // The command that holds the lock may be waiting for this very member, which hangs.
+  const isServing = (await probe(listedOf(local), access)).state === "serving";
+  const found = await lookAround(isServing ? procedure : { ...procedure, turn: undefined });
+  if (!isReplica(local) && !acceptsOutage(invocation)) enforce(checkStop(procedure, found));
   if (mayBeAheadOfDisk(found.own?.conditions ?? [])) await keepNewestData(procedure, []);
   const cluster = found.own?.state === "serving" ? servingCluster(procedure, [found.own]) : undefined;
   if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
@@ -54,7 +56,7 @@ export async function stop(procedure: Procedure): Promise<void> {
   };
   const steps = [
     ...handOverSteps(procedure, found),
-    { ...stopStep(local), changesNothing: found.own?.state === "stopped" && !(await isRunning(local)) },
+    { ...stopStep(procedure), changesNothing: found.own?.state === "stopped" && !(await isRunning(local)) },
     staysStopped,
   ];
   // A member that was found as a process cannot be found once it has stopped.
@@ -66,12 +68,14 @@ export async function stop(procedure: Procedure): Promise<void> {
   await runPlan({ steps, next: () => [{ on: local.name, command }] }, procedure);
 }
 
-function stopStep(local: LocalMember): Step {
+function stopStep(procedure: Procedure): Step {
+  const { local, turn } = procedure;
   const { service, name } = local;
-  if (service !== undefined) return { text: `Stop ${name}.`, run: (report) => service.stop(report) };
+  if (service !== undefined) return { ...stopForAWhile(procedure, service), undo: undefined };
   return {
     text: `Send SIGTERM to ${name}, and wait until it has exited.`,
     async run(report) {
+      turn?.requireHeld();
       for (const pid of (await processesOf(local)).pids) signal(pid, "SIGTERM");
       await waitForExit(local, report);
     },
@@ -111,7 +115,7 @@ export async function restart(procedure: Procedure): Promise<void> {
   }
   const steps = [
     ...handOver,
-    stopStep(local),
+    stopForAWhile(procedure, local.service),
     ...startSteps(procedure, "it has caught up"),
     ...(own?.state === "serving" ? await apiServerSteps(local, access, { restarts: false }) : []),
     ...(await sameClusterSteps(procedure, found)),

@@ -4,7 +4,14 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
 import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
 import { LIST_KEYS } from "../host/procedure/given-up.ts";
-import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
+import {
+  ACCEPT_LOSS,
+  ACCEPT_OUTAGE,
+  APPLY,
+  GONE,
+  PROCEDURE_FLAGS,
+  withLocalMember,
+} from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { clean } from "./clean.ts";
 import { join } from "./join.ts";
@@ -104,11 +111,15 @@ write, and warns if one is degraded.`,
     use: "stop",
     short: "Stops this node's member, and waits until it has exited",
     long: `
-Stops this node's member, and waits until it has exited. It refuses if the quorum would then depend
-on a voter that runs but cannot write, or if the newest data may exist only in this member's memory.`,
+Stops this node's member, and waits until it has exited. It ends a quorum only with --accept-outage,
+and refuses if the newest data may exist only in this member's memory.`,
     args: noName,
-    commonFlags: ["apply"],
-    flags: [APPLY, { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" }],
+    commonFlags: ["apply", "accept-outage"],
+    flags: [
+      APPLY,
+      ACCEPT_OUTAGE,
+      { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" },
+    ],
     run: withLocalMember("other", stop),
   },
   {
@@ -135,7 +146,7 @@ data, it saves a copy in the data directory first.`,
 Changes the image of the static pod, or the program of the systemd unit. Cairn imports etcd's data
 in place. etcd joins as a new member and gets its data from the others; if they have no quorum, you
 are shown the restore command that converts the data. For etcd 3.5 or 3.6, it first lowers the
-cluster's version. Switch one node at a time. With kubeadm, the switch is complete when the
+cluster's version. With kubeadm, the switch is complete when the
 ConfigMap kubeadm-config names the new image, which the command checks on the last node.
 
 etcd can need twice as much of --quota-backend-bytes for the same data. The command refuses a quota
@@ -208,7 +219,8 @@ export const ROOT: CommandSpec = {
       long: `
 Each command detects this node's member from its static pod, systemd unit or process. A command that
 changes something first prints its plan and what would be lost, and needs --apply to carry it out.
-If it is interrupted, run it again. Only "clean" deletes data, and no command starts a member whose
+Commands that stop or add a member take turns, so they can be started on all nodes at once.
+If one is interrupted, run it again. Only "clean" deletes data, and no command starts a member whose
 settings are dangerous. A command exits with 1 if the member fails its checks after starting, or if
 you must start or restart it manually. The commands need Linux.`,
       example: `  cairn member list

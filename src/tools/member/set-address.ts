@@ -20,9 +20,10 @@ import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { inspectLocal, storedIn } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { enforce, type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { startByHand, stopSteps } from "../host/procedure/stop-and-start.ts";
 import { waysToQuorum } from "../host/procedure/surroundings.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
 import { change, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
@@ -83,7 +84,7 @@ export async function setAddress(given: Procedure): Promise<void> {
       `${old} does not appear in ${files.join(" or ")}: change the member's URLs by hand, then repeat this command`,
     );
   const changes = [
-    ...(isMoving ? await stopSteps(given) : []),
+    ...(isMoving ? await stopSteps(given, { isOutage: others.length < 2 }) : []),
     ...certificateSteps(local, address, invocation.flags.strings("ca-key")),
     ...(isMoving ? fileSteps(given.local, old, address) : []),
   ];

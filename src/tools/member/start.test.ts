@@ -88,20 +88,20 @@ test("a restart fails if the member comes back in another cluster, or with older
   }
 });
 
-test("a stop may end the quorum, unless a voter that runs cannot write", (t) => {
+test("a stop ends the quorum only with --accept-outage", (t) => {
   useVirtualTime(t);
   return inSituations(
-    { short: 30, kinds: ["refused", "warned", "stopped"], own: ["up"] },
-    async ({ local, others, healthy, quorum }) => {
+    { short: 30, kinds: ["refused", "stopped"], own: ["up"] },
+    async ({ local, healthy, quorum }) => {
       const { leader } = local.cluster;
       if (leader === undefined) return "other";
-      const { refusal, actions, text } = await local.run(stop);
-      const isRefused = healthy < quorum && others.includes("stalled");
+      const isOutage = healthy < quorum;
+      if (isOutage) assert.match((await local.run(stop)).refusal!, /no quorum.*--accept-outage/);
+      const { refusal, actions, text } = await local.run(stop, { flags: { "accept-outage": isOutage } });
       const transfer = leader === local.node && healthy > 0 ? "transfer, " : "";
-      assert.deepEqual([refusal !== undefined, actions], [isRefused, isRefused ? "" : `${transfer}stop`]);
-      if (isRefused) return "refused";
-      assert.equal(/has no quorum, and stops serving/.test(text), healthy < quorum);
-      return healthy < quorum ? "warned" : "stopped";
+      assert.deepEqual([refusal, actions], [undefined, `${transfer}stop`]);
+      assert.equal(/has no quorum, and stops serving/.test(text), isOutage);
+      return isOutage ? "refused" : "stopped";
     },
   );
 });

@@ -20,16 +20,11 @@ import { checkNoSplit, checkOthersAreKnown } from "../host/procedure/checks.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
-import {
-  cannotStart,
-  type Procedure,
-  type Reach,
-  startByHand,
-  startSteps,
-} from "../host/procedure/procedure.ts";
+import type { Procedure, Reach } from "../host/procedure/procedure.ts";
 import { etcdDatabaseBytes } from "../host/procedure/room.ts";
 import { safetyCopySteps } from "../host/procedure/safety-copy.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { cannotStart, startByHand, startSteps } from "../host/procedure/stop-and-start.ts";
 import { allPeers, needsOf, type Surroundings, waysToQuorum } from "../host/procedure/surroundings.ts";
 import { lookAround, servingCluster } from "./cluster.ts";
 import { differenceAmong } from "./list.ts";

@@ -15,8 +15,9 @@ import { checkNoOutage } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { cannotStart, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
+import { cannotStart, STOP_FOR_OUTAGE, startByHand, stopSteps } from "../host/procedure/stop-and-start.ts";
 import {
   hasQuorumWithoutLocal,
   needsOf,
@@ -29,7 +30,7 @@ import { MachineFiles } from "../host/settings/machine-files.ts";
 import { requireQuotaForOwnData } from "../restore/quota.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
-import { editFile, settingsFiles } from "./configuration.ts";
+import { editStep, settingsFiles } from "./configuration.ts";
 import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
@@ -103,7 +104,13 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   // The version can be lowered only while the member serves, and the rest of the plan needs the operator to stop it.
   if (downgrade.length > 0 && local.service === undefined)
     return await runPlan(
-      { steps: downgrade, next: () => [procedure.here(sh`member stop --apply`), procedure.again()] },
+      {
+        steps: downgrade,
+        next: () => [
+          procedure.here(found.others.length < 2 ? STOP_FOR_OUTAGE : sh`member stop --apply`),
+          procedure.again(),
+        ],
+      },
       procedure,
     );
   if (!isThere && server === "cairn" && facts.format === "etcd")
@@ -175,7 +182,7 @@ async function inPlace(
   return {
     steps: [
       ...handOverSteps(procedure, found),
-      ...(await stopSteps(procedure)),
+      ...(await stopSteps(procedure, { isOutage: found.others.length < 2 })),
       ...copy,
       ...installation,
       ...startWithOrWithoutQuorum(procedure, found.others).map((step) =>
@@ -200,7 +207,7 @@ async function inPlace(
 }
 
 /** If Cairn does not start, its refusal also says how to return to etcd. */
-function withWayBack({ text, run }: Step, { local, here }: Procedure): Step {
+function withWayBack({ run, ...step }: Step, { local, here }: Procedure): Step {
   const { image, launcher } = local.settings;
   const before =
     image !== undefined ? sh` --image=${image}` : launcher ? sh` --program=${launcher.program}` : sh``;
@@ -216,7 +223,7 @@ function withWayBack({ text, run }: Step, { local, here }: Procedure): Step {
       ...error.next,
     );
   };
-  return { text, run: (report) => run(report).catch(explain) };
+  return { ...step, run: (report) => run(report).catch(explain) };
 }
 
 async function toEtcd(
@@ -247,7 +254,7 @@ async function toEtcd(
     .filter(({ state }) => state !== "unreachable")
     .map((peer) => there(nodeOf(peer), sameSwitch(procedure)));
   return {
-    steps: [...(await stopSteps(procedure)), ...installation],
+    steps: [...(await stopSteps(procedure, { isOutage: true })), ...installation],
     next: () => [...others, here(sh`restore --from-member --apply`)],
   };
 }
@@ -296,11 +303,11 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
       if (!outcome.ok) report("crictl is not installed, so the kubelet will pull the image.");
     },
   };
-  const edit: Step = {
-    text: `Set the image in the manifest to ${image}.`,
-    run: async (report) =>
-      editFile(settingsFiles(local.settings)[0]!, (text) => text.replaceAll(current, () => image), report),
-  };
+  const edit = editStep(
+    `Set the image in the manifest to ${image}.`,
+    () => settingsFiles(local.settings)[0]!,
+    (text) => text.replaceAll(current, () => image),
+  );
   return { version, preparation: [pull], installation: [edit] };
 }
 
@@ -337,7 +344,11 @@ async function executableOf(
     version,
     preparation: [],
     installation: [
-      { text: `Let ${unit} run ${program}.`, run: async (report) => editFile(path, () => text, report) },
+      editStep(
+        `Let ${unit} run ${program}.`,
+        () => path,
+        () => text,
+      ),
     ],
   };
 }

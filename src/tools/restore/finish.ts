@@ -18,9 +18,10 @@ import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type Procedure, startByHand, startSteps, stopSteps } from "../host/procedure/procedure.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { printNext } from "../host/procedure/result.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { startByHand, startSteps, stopSteps } from "../host/procedure/stop-and-start.ts";
 import { replaceData } from "./data-directory.ts";
 import { type Fence, readFence } from "./fence.ts";
 import { type Receipt, readReceipt, writeReceipt } from "./receipt.ts";
@@ -68,7 +69,7 @@ async function finishReplacement(procedure: Procedure, source: Source, fence: Fe
     `The restore of ${timeText(receipt.time)} was interrupted${isSame ? "" : ". It had another source, and is completed first"}.`,
   );
   const steps = [
-    ...(await stopSteps(procedure)),
+    ...(await stopSteps(procedure, { isOutage: true })),
     replaceStep(local),
     ...(isSame ? await lastSteps(procedure) : []),
   ];
@@ -104,6 +105,7 @@ async function isRepeated(
 export function replaceStep(local: MemberDirectories, setAside: string[] = []): Step {
   return {
     text: "Rename the old data, and put the new data in its place.",
+    pointOfNoReturn: "before",
     async run(report) {
       setAside.push(...(await replaceData(local)));
       for (const path of setAside) report(`The old data is now in ${path}.`);

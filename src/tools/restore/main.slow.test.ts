@@ -131,7 +131,7 @@ test("the dry run on a running member names the stop that --apply needs", async 
   const { text } = await member.running(() => member.restore("--from-member"));
   assert.match(
     text,
-    /dry run.*\nNext, .*: cairn member stop --apply .*\nNext, .*: cairn restore .* --apply\n$/,
+    /dry run.*\nNext, .*: cairn member stop --accept-outage --apply .*\nNext, .*: cairn restore .* --apply\n$/,
   );
   assert.doesNotMatch((await member.restore("--from-member")).text, /member stop/);
 });
@@ -189,7 +189,7 @@ test("the members in the data must be stopped or declared gone, whatever --initi
       )
     ).text;
   const gone = `--gone=${running},${unreachable}`;
-  assert.match(await restore(gone), RegExp(`Next, on ${b}: cairn member stop --apply`));
+  assert.match(await restore(gone), RegExp(`Next, on ${b}: cairn member stop --accept-outage --apply`));
   await new Promise((resolve) => listener.close(resolve));
   assert.match(await restore(), RegExp(`${unreachable} cannot be reached.*--gone=${unreachable}\n$`, "s"));
   const plan = await member.restore("--from-member", gone);

@@ -49,10 +49,10 @@ Restores Cairn or etcd from a snapshot FILE, from a backup made by cairn backup 
 or the one selected by --revision or --time), or with --from-member from this node's own data.
 FILE may be compressed with gzip.
 
-Run it on one node only. The other members must be stopped with cairn member stop, or named in
---gone. This member becomes a single-member cluster with a new id, and the command prints how to
-join the others to it. Without --apply it only prints its plan and what would be lost. If it is
-interrupted, run it again. Restoring a cluster needs Linux.
+Run it on one node only. This member becomes a single-member cluster with a new id, and the
+command prints how to join the others to it. Without --apply it only prints its plan and what would
+be lost, also while the cluster serves. With --apply, the other members must be stopped, or named
+in --gone. If it is interrupted, run it again. Restoring a cluster needs Linux.
 
 The revision is raised and marked as compacted, so that running clients such as kube-apiserver list
 again. The new revision is derived from the current time, and stays below 10^14 unless it was above

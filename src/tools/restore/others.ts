@@ -16,12 +16,15 @@ import {
 import { isUp } from "../host/cluster/rules.ts";
 import { survey } from "../host/cluster/survey.ts";
 import { memberCopy } from "../host/copies/cluster.ts";
+import type { Comparison } from "../host/copies/compare.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { firstNode, isFormerSelf, isLocal } from "../host/procedure/caller.ts";
 import { storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Next, type Plan, Refusal, type Step } from "../host/procedure/plan.ts";
 import { initialMembers, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
+import { STOP_FOR_OUTAGE } from "../host/procedure/stop-and-start.ts";
+import type { Surroundings } from "../host/procedure/surroundings.ts";
 import { readReceipt } from "./receipt.ts";
 
 /** The names of the other members, none of which runs. */
@@ -31,27 +34,34 @@ function names(peers: readonly Peer[]): string {
   return peers.map(nameOf).join(", ");
 }
 
+/** What only a dry run can find: the commands that stop the running members, and how their data compares. */
+type Running = { readonly stops: readonly Next[]; readonly comparisons: readonly Comparison[] };
+
 /**
- * Throws a Refusal unless every other member is stopped or named in --gone. `snapshot` is undefined if the member's own
- * data is restored.
+ * Throws a Refusal unless every other member is stopped or named in --gone. A dry run tolerates members that run, so that
+ * its plan can be read before the outage. `snapshot` is undefined if the member's own data is restored.
  */
 export async function requireOthersStopped(
   procedure: Procedure,
   facts: DirectoryFacts,
   snapshot: { readonly members: readonly ClusterMember[]; readonly copy: CopySource } | undefined,
-): Promise<Others & Pick<Plan, "confirmations">> {
+): Promise<Others & Running & Pick<Plan, "confirmations">> {
   const { local, print, again, gone: declared } = procedure;
   const stored = [...(facts.members ?? []), ...relatedMembers(procedure, facts, snapshot?.members ?? [])];
   // Where the data names no member, as on a wiped node with another cluster's snapshot, only the settings do.
   const known = stored.length > 0 ? stored.map(listed) : initialMembers(local);
   // The local member's former address is of interest only if something still runs there.
-  const others = (await surveyCluster(procedure, known)).filter(
+  const peers = await surveyCluster(procedure, known);
+  const others = peers.filter(
     (peer) =>
       !isLocal(peer, local) && (!isFormerSelf(peer, local, known, storedIn(facts).memberId) || isUp(peer)),
   );
   if (others.length > 0) for (const line of ["Other members:", ...describePeers(others)]) print(line);
-  const running = others.filter(isUp);
-  if (running.length > 0) throw await refusalFor(procedure, running, facts, snapshot?.copy);
+  procedure.record({
+    others: others.map((peer) => ({ name: nameOf(peer), peerUrls: peer.peerUrls, state: peer.state })),
+  });
+  const own = peers.find((peer) => isLocal(peer, local));
+  const running = await judgeRunning(procedure, { own, others: others.filter(isUp) }, facts, snapshot?.copy);
 
   for (const name of declared.filter((each) => !others.some((peer) => nameOf(peer) === each)))
     print(`Warning: --gone names ${name}, which is not among the other members.`);
@@ -65,7 +75,7 @@ export async function requireOthersStopped(
     );
   const stopped = others.filter((peer) => !gone.includes(peer));
   const confirmations = requireOnlyRestore(procedure, stopped);
-  return { stopped: stopped.map(nodeOf), gone: gone.map(nameOf), confirmations };
+  return { stopped: stopped.map(nodeOf), gone: gone.map(nameOf), confirmations, ...running };
 }
 
 /**
@@ -128,32 +138,44 @@ function relatedMembers(
   return [];
 }
 
-/** Compares the running members' data while that is still possible, and names the commands that stop them. */
-async function refusalFor(
+/**
+ * Compares the running members' data while that is still possible, and names the commands that stop them. It throws a
+ * Refusal with --apply, and if the restore belongs on another node or has been done there.
+ */
+async function judgeRunning(
   procedure: Procedure,
-  running: readonly Peer[],
+  { own: self, others: running }: Surroundings,
   facts: DirectoryFacts,
   snapshot: CopySource | undefined,
-): Promise<Refusal> {
+): Promise<Running> {
+  if (running.length === 0) return { stops: [], comparisons: [] };
   const { clusterId } = storedIn(facts);
-  const { local, access, print, here, there, again } = procedure;
+  const { local, access, print, here, there, again, applies } = procedure;
   const serving = running.filter(({ state }) => state === "serving");
   const join = sh`member join --endpoints=${serving[0]?.endpoint}`;
-  const foreign = serving.find(({ status }) => clusterId !== undefined && status!.clusterId !== clusterId);
+  // A node without data knows no cluster id, but a cluster that was restored elsewhere does not list it.
+  const foreign = serving.find(({ status, members }) =>
+    clusterId === undefined
+      ? members?.every((member) => !isLocal(member, local))
+      : status!.clusterId !== clusterId,
+  );
   if (foreign !== undefined)
-    return new Refusal(
+    throw new Refusal(
       `${nameOf(foreign)} serves another cluster, ${foreign.status!.clusterId}. If it was restored, this member only has to join it: ` +
-        `a restore runs on one node. To restore here instead, first run cairn member stop --apply on ${names(running)}`,
+        `a restore runs on one node. To restore here instead, first run cairn ${STOP_FOR_OUTAGE} on ${names(running)}`,
       here(sh`member join --endpoints=${foreign.endpoint}`),
     );
 
+  const comparisons: Comparison[] = [];
   const ahead: Peer[] = [];
   for (const peer of running.filter(({ endpoint }) => endpoint !== undefined)) {
-    const { relation, text } = await withClient(access, peer.endpoint!, (client) =>
+    const comparison = await withClient(access, peer.endpoint!, (client) =>
       withLocalCopy(procedure, facts, (own) =>
         readAndCompare(memberCopy(client, peer, access), snapshot ?? own),
       ),
     );
+    const { relation, text } = comparison;
+    comparisons.push(comparison);
     print(`${nameOf(peer)} (${relation}): ${text}`);
     // A member whose keys cannot be read still reports its revision.
     const isLater =
@@ -161,10 +183,11 @@ async function refusalFor(
     if (relation === "ahead" || (relation === "unknown" && snapshot === undefined && isLater))
       ahead.push(peer);
   }
-  const stop = (peers: readonly Peer[]): Next[] =>
-    peers.map((peer) => there(nodeOf(peer), sh`member stop --apply`));
+  const stop = (peers: readonly Peer[]): Next[] => peers.map((peer) => there(nodeOf(peer), STOP_FOR_OUTAGE));
   const revisionOf = ({ status }: Peer): number => status!.revision;
-  const [best] = ahead.toSorted((a, b) => revisionOf(b) - revisionOf(a));
+  // A member that follows its cluster is behind only for a moment.
+  const follows = snapshot === undefined && self?.state === "serving" && serving.length > 0;
+  const [best] = follows ? [] : ahead.toSorted((a, b) => revisionOf(b) - revisionOf(a));
   const quorum =
     serving.length === 0
       ? ""
@@ -174,15 +197,14 @@ async function refusalFor(
       best === undefined || quorum !== ""
         ? ""
         : ` To keep the newer writes, run cairn restore --from-member on ${nameOf(best)} instead.`;
-    return new Refusal(
-      `all other members must be stopped before a restore. Still running: ${names(running)}.${quorum}${keep}`,
-      ...stop(running),
-      again(),
-    );
+    const reason = `all other members must be stopped before a restore. Still running: ${names(running)}.${quorum}${keep}`;
+    if (applies) throw new Refusal(reason, ...stop(running), again());
+    print(`Warning: ${reason}`);
+    return { stops: stop(running), comparisons: snapshot === undefined ? [] : comparisons };
   }
-  return new Refusal(
-    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn member stop --apply on ${names(running)}`,
-    here(sh`member stop --apply`),
+  throw new Refusal(
+    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn ${STOP_FOR_OUTAGE} on ${names(running)}`,
+    here(STOP_FOR_OUTAGE),
     ...stop(running.filter((peer) => peer !== best)),
     there(nameOf(best), sh`restore --from-member`),
   );

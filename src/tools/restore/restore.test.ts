@@ -108,6 +108,19 @@ test("a restore needs every other member stopped or named as gone, and runs on o
       /^b serves another cluster/,
     ],
     [
+      "one was restored, and this node is wiped",
+      {
+        situation: { others: ["up", "stopped"], data: "none" },
+        arrange: ({ cluster }) => cluster.nodes[1]!.clusterId++,
+      },
+      /^b serves another cluster/,
+    ],
+    [
+      "the others serve, and this node is wiped",
+      { situation: { others: ["up", "up"], data: "none" } },
+      /Still running: b, c/,
+    ],
+    [
       "two are unreachable, and one is gone",
       { ...beside("off", "off"), gone: ["b"] },
       /^c cannot be reached/,

@@ -44,8 +44,9 @@ import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { hasNewerWrites, isAnnounced, isLoss } from "../host/procedure/loss.ts";
 import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
 import { asDryRun, type Next, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
+import { stopSteps } from "../host/procedure/stop-and-start.ts";
 import { stage } from "./data-directory.ts";
 import { inspectDestination, requireAccess, withPeerUrls } from "./destination.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
@@ -117,14 +118,23 @@ class Restore {
       print(
         `Warning: ${link} is a symbolic link. It stays with the old data, and the new data is written to the volume of ${local.dataDirectory}.`,
       );
-    const { confirmations = [], ...others } = await requireOthersStopped(procedure, this.#facts, snapshot);
+    const {
+      confirmations = [],
+      stops,
+      comparisons,
+      ...others
+    } = await requireOthersStopped(procedure, this.#facts, snapshot);
     await this.#compare();
     if (this.#comparison?.isContained && this.#facts.format !== undefined) print(this.#comparison.text);
     const stored = [...(this.#facts.members ?? []), ...(snapshot?.members ?? [])].filter(({ name }) =>
       others.stopped.includes(name),
     );
     const stopped = others.stopped.join(", ");
-    if (stopped !== "" && !hasNewerWrites(this.#comparison, snapshot?.wal))
+    if (
+      stopped !== "" &&
+      stops.length < others.stopped.length &&
+      !hasNewerWrites(this.#comparison, snapshot?.wal)
+    )
       print(
         `Stopped members may have newer data. cairn member join compares it on ${stopped} before giving it up.`,
       );
@@ -137,7 +147,7 @@ class Restore {
       run: (report) => this.#build(others, report),
     };
     // A dry run tolerates these refusals, so that the loss can be judged before the outage begins.
-    const beforeApply: Next[] = [];
+    const beforeApply: Next[] = [...stops];
     const defer = (error: unknown): Step[] => {
       if (applies) throw error;
       if (error instanceof Refusal && error.next.length > 0)
@@ -152,7 +162,7 @@ class Restore {
     } catch (error) {
       defer(error);
     }
-    const stop = await stopSteps(procedure, { isDataKept: true }).catch(defer);
+    const stop = await stopSteps(procedure, { isDataKept: true, isOutage: true }).catch(defer);
     const setAside: string[] = [];
     const steps = [
       ...stop,
@@ -170,6 +180,7 @@ class Restore {
         wal: snapshot?.wal,
         inBackup: snapshot?.loss,
         inOtherCopies,
+        running: comparisons,
       },
     });
     const dryRun = asDryRun(procedure.again(sh`--keep-later-writes`)).command;
@@ -345,7 +356,7 @@ class Restore {
       await this.#compare();
       if (this.#comparison !== undefined && isLoss(this.#comparison, wal) && !acceptsLoss)
         throw new Refusal(
-          `${local.name} received writes before it stopped. ${this.#comparison.text} Its data is unchanged: to cancel the restore, run cairn member start --apply`,
+          `${local.name} received writes before it stopped. ${this.#comparison.text} Its data is unchanged`,
           asDryRun(again()),
         );
     }

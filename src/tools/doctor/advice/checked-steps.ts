@@ -20,7 +20,10 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
     const earlier = all.slice(0, at).flatMap((one) => ((one.on ?? on) === on ? [one.verb] : []));
     if (earlier.some(startsMember)) return [step];
     const unmet =
-      unmetOnNode(observation, on, verb) ?? (at === 0 ? unmetInCluster(observation, on, verb) : undefined);
+      unmetOnNode(observation, on, verb) ??
+      (at === 0 && !step.command?.includes(" --accept-outage")
+        ? unmetInCluster(observation, on, verb)
+        : undefined);
     if (unmet?.instead !== undefined)
       return switchSteps(observation, on, unmet.instead).map((one) => ({
         ...one,

@@ -5,7 +5,8 @@ import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
 import type { MemberFlagName } from "../../host/settings/member-settings.ts";
-import { clientCommand, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
+import { clientCommand, cluster, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
+import { isJournal } from "../facts/journal-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Step } from "../finding.ts";
@@ -29,7 +30,7 @@ function superviseStep(
   verb: Verb,
   on: string,
   text: string,
-  gone?: string[],
+  flags: Shell = sh``,
 ): Step {
   const node = nodeOf(observation, on);
   const { own } = node?.supervisor ?? observation.target.supervisor;
@@ -38,7 +39,7 @@ function superviseStep(
     const commands = own[verb].split(" && ", 2).map(recordedWords);
     return { text, command: commands.reduce((first, then) => sh`${[first]} && ${[then]}`), on };
   }
-  const words = sh`member ${verb}${[goneFlag(gone)]}`;
+  const words = sh`member ${verb}${[flags]}`;
   const isBeside = observation.node?.neighbours?.some(({ name }) => name === on);
   if (verb === "stop" || !isBareNode(node ?? (isBeside ? observation.node : undefined)))
     return { text, command: cairnCommand(observation, on, sh`${[words]} --apply`), on, verb };
@@ -145,7 +146,7 @@ export function startStep(
   gone = observation.decided?.gone ?? [],
 ): Step {
   const others = gone.filter((one) => one !== name);
-  return superviseStep(observation, "start", name, text, others);
+  return superviseStep(observation, "start", name, text, goneFlag(others));
 }
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
@@ -158,8 +159,20 @@ export function repairDirectoryStep(observation: Observation, name: string, text
   };
 }
 
-export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {
-  return { ...superviseStep(observation, "stop", name, text), destructive: true };
+/** `isOutage` is true if the step may end a quorum, which it always does in a cluster of one or two voters. */
+export function stopStep(
+  observation: Observation,
+  name: string,
+  text = `stop ${name}.`,
+  isOutage = isNeeded(observation, name),
+): Step {
+  const flags = isOutage ? sh` --accept-outage` : sh``;
+  return { ...superviseStep(observation, "stop", name, text, flags), destructive: true };
+}
+
+function isNeeded(observation: Observation, name: string): boolean {
+  const { voters, counting } = cluster(observation);
+  return voters.length < 3 && counting.some((one) => one.name === name) && !isJournal(observation);
 }
 
 /** `save` writes a snapshot to the file that is appended to it. */

@@ -304,7 +304,10 @@ test("a majority that was rolled back does not outvote the member with the data"
     recoverySteps(outvoted(3), { kind: "unusable", member: "c" })[0]!.text,
     /: c .revision 32.*; or a .* and b .*on 2 of 3 members.*--keep/,
   );
-  assert.deepEqual(commands(outvoted(3, "a")), ["c: cairn member stop --apply", "c: cairn member join"]);
+  assert.deepEqual(commands(outvoted(3, "a")), [
+    "c: cairn member stop --accept-outage --apply",
+    "c: cairn member join",
+  ]);
   assert.ok(commands(outvoted(3, "c")).includes("c: cairn restore --from-member --apply"));
 });
 
@@ -320,9 +323,9 @@ test("cairn accepts the command lines of the plans", async () => {
 test("a majority that was wiped gets the data of the remaining member", () => {
   assert.deepEqual(commands(outvoted(1)).sort(), [
     "a: cairn member join --apply",
-    "a: cairn member stop --apply",
+    "a: cairn member stop --accept-outage --apply",
     "b: cairn member join --apply",
-    "b: cairn member stop --apply",
+    "b: cairn member stop --accept-outage --apply",
     "c: cairn restore --from-member --apply",
   ]);
 });

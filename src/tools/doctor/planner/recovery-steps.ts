@@ -53,7 +53,7 @@ const REPAIR_PATH: Step = {
 export const SEPARATE_CLUSTERS: readonly Step[] = [
   { text: "stop the clients, and compare keys that you know, to choose the node whose data stays." },
   {
-    text: "run `cairn member stop --apply` on the other nodes, and `cairn restore --from-member` on the chosen one. Then run `cairn member join` on the others, which names what each would lose.",
+    text: "run `cairn member stop --accept-outage --apply` on the other nodes, and `cairn restore --from-member` on the chosen one. Then run `cairn member join` on the others, which names what each would lose.",
   },
   BRING_BACK,
 ];
@@ -89,7 +89,7 @@ export function emptiedSteps(observation: Observation, emptied: EmptiedCluster):
   const { on } = backup;
   const { file, steps } = fileOf(observation, on, backup);
   const stops = (isJournal(observation) ? [] : names.filter((name) => name !== on)).map((name) =>
-    stopStep(observation, name, `if you restore, stop ${name} first: the restore runs on ${on} alone.`),
+    stopStep(observation, name, `if you restore, stop ${name} first: the restore runs on ${on} alone.`, true),
   );
   const text = `${restore} This dry run is for ${backup.path}. The restore ends with the commands for the other nodes.`;
   const command = cairnCommand(observation, on, sh`restore ${file}`);

@@ -115,7 +115,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         ? startStep(observation, on, `start ${on}, if its machine is up: that loses nothing.`, action.gone)
         : startStep(observation, on, undefined, action.gone);
     case "stop":
-      return stopStep(observation, on);
+      // A plan stops a member that serves only to replace its whole cluster.
+      return stopStep(observation, on, undefined, known.state === "serving");
     case "remove": {
       const { member } = action;
       const entry = machine(on).view?.memberList?.find((one) => machine(member).listed.includes(one));

@@ -110,7 +110,12 @@ test("no command relies on a member that serves but cannot write", () => {
     ["a restart beside a degraded one", checks.checkRestart(caller(), beside(degraded), CLUSTER, [])],
     ["a restart of the stalled one", checks.checkRestart(caller(), beside(c, broken), CLUSTER, [])],
     ["a stop without a quorum", checks.checkStop(caller(), beside(stalled, broken))],
-    ["a shutdown of the cluster", checks.checkStop(caller(), beside(peer("c", "stopped")))],
+    [
+      "a stop of the second",
+      checks.checkStop(caller(), beside(peer("c", "stopped"))),
+      /c does not serve.*c: member start --apply \| a: again$/,
+    ],
+    ["a stop of the first", checks.checkStop(caller(), beside(c))],
   ]);
 });
 

@@ -4,15 +4,7 @@ import { sh } from "../../../base/shell.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { countsForQuorum, impairmentOf } from "../cluster/health.ts";
 import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../cluster/peer.ts";
-import {
-  belongsTo,
-  type Cluster,
-  clusterOf,
-  countingVoters,
-  impairedVoters,
-  isUp,
-  votersOf,
-} from "../cluster/rules.ts";
+import { belongsTo, type Cluster, clusterOf, countingVoters, isUp, votersOf } from "../cluster/rules.ts";
 import { minorOf } from "../cluster/versions.ts";
 import { type Contents, type DirectoryFacts, startOnDamage } from "../data-directory/facts.ts";
 import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "./caller.ts";
@@ -123,7 +115,7 @@ export function checkRestart(
   const way =
     checkStop(caller, found) === undefined
       ? 'To restart anyway, use "cairn member stop" and "cairn member start"'
-      : "Repair or replace them first";
+      : 'Repair or replace them first, or use "cairn member stop --accept-outage" and "cairn member start"';
   return new Refusal(
     `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. ${way}`,
     ...(cluster === undefined ? waysToQuorum(caller, others) : waysToHealth(caller, others)),
@@ -145,21 +137,25 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
   );
 }
 
-/**
- * Stopping the members one by one must be possible, so a stop may end the quorum. It refuses only if that would be a
- * surprise, because a voter runs without counting. That voter itself can be stopped.
- */
-export function checkStop({ local, again }: Caller, found: Surroundings): Refusal | undefined {
+/** Refuses to end a quorum, which needs --accept-outage. A voter that does not count for it can always be stopped. */
+export function checkStop(caller: Caller, found: Surroundings): Refusal | undefined {
+  const { local, again } = caller;
   const cluster = found.own && countsForQuorum(found.own) ? clusterOf([found.own]) : undefined;
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
-  const impaired = impairedVoters(found.others).filter((peer) =>
-    peer.status === undefined ? cluster.members.some(({ id }) => id === peer.id) : belongsTo(peer, cluster),
-  );
-  if (impaired.length === 0) return undefined;
-  const names = impaired.map(nameOf);
+  const reason = `without ${local.name} there would be no quorum`;
+  if (votersOf(cluster.members).length < 3)
+    return new Refusal(`${reason}. To stop it anyway, add --accept-outage`, again(sh`--accept-outage`));
+  const counting = countingVoters(found.others, cluster);
+  const missing = votersOf(cluster.members)
+    .filter(({ id }) => id !== found.own!.id && !counting.some((peer) => peer.id === id))
+    .map((member) => {
+      const peer = found.others.find(({ id }) => id === member.id);
+      return (peer && impairmentOf(peer)) ?? `${nameOf(member)} does not serve`;
+    });
+  // A script that follows the next lines must not end the quorum, so they do not offer the flag.
   return new Refusal(
-    `without ${local.name} there would be no quorum: ${impaired.map(impairmentOf).join("; ")}. To keep the cluster serving, repair that first. To shut the cluster down, run "cairn member stop" on ${names.join(", ")} first`,
-    ...names.map((name) => doctorOn(otherNode(name))),
+    `${reason}: ${missing.join("; ")}. To keep the cluster serving, repair that first. To shut the cluster down, add --accept-outage`,
+    ...waysToHealth(caller, found.others),
     again(),
   );
 }

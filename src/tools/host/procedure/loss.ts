@@ -20,6 +20,8 @@ type RestoreFacts = {
   /** The names of the other members: those that will join, and those of --gone. */
   readonly stopped: readonly string[];
   readonly gone: readonly string[];
+  /** The data of other members that still run during a dry run, relative to the restored data. */
+  readonly running?: readonly Comparison[];
   /** Set if the member's own data is restored although it is damaged. */
   readonly salvage?: Loss | undefined;
   readonly wal?: WalFacts | undefined;
@@ -42,7 +44,8 @@ export type PlannedLoss = Pick<Plan, "loss" | "unknownLoss" | "isLossless"> & {
 
 export function plannedLoss({ directory, comparison, restore }: LossFacts): PlannedLoss {
   const { uncarried, condition } = directory;
-  const { stopped = [], gone = [], salvage, wal } = restore ?? {};
+  const { stopped = [], gone = [], salvage, wal, running = [] } = restore ?? {};
+  const newer = running.filter((one) => hasNewerWrites(one, undefined));
   const laterKeys = wal?.laterKeys ?? [];
   const loss = sentences(
     salvage && lossText(salvage),
@@ -51,6 +54,7 @@ export function plannedLoss({ directory, comparison, restore }: LossFacts): Plan
     stopped.length > 0 &&
       hasNewerWrites(comparison, wal) &&
       `These writes are also given up on ${stopped.join(", ")}, with any later ones that only they have.`,
+    !hasNewerWrites(comparison, wal) && newer[0]?.text,
     restore?.inBackup,
     restore?.inOtherCopies,
     restore && uncarried && `This node has ${uncarried}, which a restore does not carry over.`,
@@ -82,6 +86,7 @@ export function plannedLoss({ directory, comparison, restore }: LossFacts): Plan
       ...new Set([
         ...(comparison !== undefined && isLoss(comparison, wal) ? (comparison.lostKeys ?? []) : []),
         ...laterKeys,
+        ...newer.flatMap(({ lostKeys = [] }) => lostKeys),
       ]),
     ],
   };

@@ -1,6 +1,7 @@
 // What all recovery and membership commands have in common (decision 221): a command looks at the node and the cluster,
 // prints its plan and what would be lost, acts only with --apply, and ends by naming the next command and its node.
 
+import { errorText } from "../../../base/error-text.ts";
 import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { sleep, systemClock } from "../../../client/clock.ts";
 import { outliveTerminal } from "./hang-up.ts";
@@ -16,6 +17,10 @@ export type Step = {
   readonly text: string;
   /** Must be safe to repeat after an interruption. `report` prints a line of progress. */
   readonly run: (report: Print) => Promise<void>;
+  /** Takes the step back, if it or a later one fails. It must be safe after only a part of the step. */
+  readonly undo?: ((report: Print) => Promise<void>) | undefined;
+  /** From the beginning or the end of this step on, no earlier step is taken back. */
+  readonly pointOfNoReturn?: "before" | "after";
   /** True for a step that only checks or waits. */
   readonly changesNothing?: boolean;
   /** After the run: why the result may not be what the operator wanted. It completes the sentence "Done, but ". */
@@ -74,6 +79,9 @@ export class Refusal extends Error {
   }
 }
 
+/** A refusal after which the member must stay stopped, because a start could overwrite its data. */
+export class FinalRefusal extends Refusal {}
+
 /** The same command without the flags that make it act. */
 export function asDryRun(next: Next): Next {
   return { ...next, command: replaceWords(next.command, / --(?:apply|accept-loss)(?= |$)/g, () => sh``) };
@@ -127,12 +135,7 @@ export async function runPlan(
     outliveTerminal();
     print("");
   }
-  for (const [at, { text, run, changesNothing }] of steps.entries()) {
-    print(`[${at + 1}/${steps.length}] ${text}`);
-    onStep();
-    if (!changesNothing) record({ changed: true });
-    await run((line) => print(`      ${line}`));
-  }
+  await runSteps(steps, { print, record, onStep });
   const left = await next();
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
   const [caveat = warning] = steps.flatMap((step) => step.caveat?.() ?? []);
@@ -140,6 +143,32 @@ export async function runPlan(
   if (caveat !== undefined) print(`\n${left.length === 0 ? "Done, but" : "Warning:"} ${caveat}`);
   else print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
   printNext((await checked?.(left)) ?? left, { print, record });
+}
+
+async function runSteps(
+  steps: readonly Step[],
+  { print, record, onStep }: Pick<Run, "print" | "record" | "onStep">,
+): Promise<void> {
+  const report: Print = (line) => print(`      ${line}`);
+  let undos: NonNullable<Step["undo"]>[] = [];
+  try {
+    for (const [at, { text, run, undo, pointOfNoReturn, changesNothing }] of steps.entries()) {
+      print(`[${at + 1}/${steps.length}] ${text}`);
+      onStep();
+      if (!changesNothing) record({ changed: true });
+      if (pointOfNoReturn === "before") undos = [];
+      if (undo !== undefined) undos.unshift(undo);
+      await run(report);
+      if (pointOfNoReturn === "after") undos = [];
+    }
+  } catch (error) {
+    try {
+      if (!(error instanceof FinalRefusal)) for (const undo of undos) await undo(report);
+    } catch (second) {
+      report(`The earlier steps could not be taken back: ${errorText(second)}.`);
+    }
+    throw error;
+  }
 }
 
 const POLL_MILLIS = 250;

@@ -1,5 +1,5 @@
 // The frame of a recovery or membership command: its flags, the local member, the way to the other members, and the
-// steps that stop and start the member. Each command adds its own checks, and passes its plan to `runPlan`.
+// cluster's lock. Each command adds its own checks, and passes its plan to `runPlan`.
 
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
@@ -37,11 +37,11 @@ import {
 } from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
-import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
-import { type Next, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
+import { RESCUE_FILE, rescueCommand } from "./newest-data.ts";
+import { type Next, Refusal, type Run, waitUntil } from "./plan.ts";
 import { startsMember } from "./preconditions.ts";
 import { printNext, type Recording, withResult } from "./result.ts";
-import { isRunning } from "./service.ts";
+import { Turn } from "./turn.ts";
 
 const CONNECTION = [
   "endpoints",
@@ -62,6 +62,7 @@ export const CONNECTION_FLAGS: readonly FlagSpec[] = GLOBAL_FLAGS.map((flag) =>
 );
 export const APPLY = bool("apply", "carry out the plan; without this flag, nothing is changed");
 export const ACCEPT_LOSS = bool("accept-loss", "with --apply: accept the data loss that the plan describes");
+export const ACCEPT_OUTAGE = bool("accept-outage", "stop the member even if the cluster then has no quorum");
 export const GONE: FlagSpec = strings("gone", "unreachable members whose machines are off or destroyed");
 /** The flags that `withLocalMember` needs. */
 export const PROCEDURE_FLAGS: readonly FlagSpec[] = [
@@ -74,7 +75,15 @@ export const PROCEDURE_FLAGS: readonly FlagSpec[] = [
 export type Reach = { readonly local: LocalMember; readonly access: Access };
 
 /** Only the function that makes a command's plan takes all of this. Checks take a `Caller`, and steps a `Reach`. */
-export type Procedure = Run & Omit<Caller, "local"> & Reach & { readonly invocation: Invocation };
+export type Procedure = Run &
+  Omit<Caller, "local"> &
+  Reach & {
+    readonly invocation: Invocation;
+    /** Set if this run may stop or add a member. */
+    readonly turn?: Turn | undefined;
+  };
+
+const TAKES_TURNS = ["join", "remove", "restart", "set-address", "stop", "switch"];
 
 const UNCHANGED = "Nothing was changed";
 
@@ -106,6 +115,9 @@ export function withLocalMember(
       }
       if (need === "restore" || need === "other")
         await keepDeletedFiles(procedure, need === "restore" || !startsMember(verb));
+      // Members that are stopped for an outage need no order, and the last of them could not release the lock.
+      if (procedure.applies && TAKES_TURNS.includes(verb ?? "") && !acceptsOutage(invocation))
+        procedure = { ...procedure, turn: new Turn(procedure, procedure.access, print) };
       await body(procedure);
     } catch (error) {
       const isExpected =
@@ -123,6 +135,8 @@ export function withLocalMember(
       const checked = (await procedure?.checked?.(named)) ?? named;
       printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : checked, { print, record });
       throw new SilentExit(Exit.Error);
+    } finally {
+      await procedure?.turn?.release();
     }
   });
 }
@@ -139,6 +153,10 @@ function memberJson(local: LocalMember) {
     dataDirectory,
     runBy: service?.description ?? null,
   };
+}
+
+export function acceptsOutage({ flags }: Invocation): boolean {
+  return flags.lookup(ACCEPT_OUTAGE.name) !== undefined && flags.bool(ACCEPT_OUTAGE.name);
 }
 
 /** Takes the arguments of `cairn`. */
@@ -333,72 +351,4 @@ export function initialMembers({ settings }: LocalMember): Listed[] {
       clientUrls: [],
     }),
   );
-}
-
-/**
- * Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. `isDataKept` means that the
- * caller has called `keepNewestData` itself.
- */
-export async function stopSteps(procedure: Procedure, { isDataKept = false } = {}): Promise<Step[]> {
-  const { local, here, again } = procedure;
-  if (!isDataKept) await keepNewestData(procedure, [again()]);
-  const { service, name, dataDirectory } = local;
-  if (service !== undefined) return [{ text: `Stop ${name}.`, run: (report) => service.stop(report) }];
-  if (!(await isRunning(local))) return [];
-  throw new Refusal(
-    `${dataDirectory} is in use, and neither the kubelet nor systemd runs ${name}: stop this member first, or specify --stop-command and --start-command`,
-    here(sh`member stop --apply`),
-    again(),
-  );
-}
-
-/** An import of 8 GB, or a snapshot from the leader, takes minutes. */
-export const START_SECONDS = 1800;
-/** A member that is not running this long after its start has exited. */
-const EXITED_MILLIS = 20_000;
-
-/**
- * Returns the step that starts the member and waits until `obstacle` returns undefined; by default, until the member
- * serves. Returns no step for a bare member: its plan ends with `startByHand`.
- */
-export function startSteps(
-  { local, access, again }: Reach & Pick<Run, "again">,
-  until = "it serves",
-  obstacle = async (peer: Peer): Promise<string | undefined> =>
-    peer.state === "serving" ? undefined : `${peer.name} does not serve: ${peer.failure?.text}`,
-): Step[] {
-  const { service, name } = local;
-  if (service === undefined) return [];
-  const run: Step["run"] = async (report) => {
-    await service.start(report);
-    let [stoppedMillis, last] = [0, 0];
-    await waitUntil(
-      async (waited) => {
-        const peer = await probe(listedOf(local), access);
-        // A member that its supervisor keeps restarting runs only now and then, so the times are added up.
-        if (peer.status === undefined && !(await isRunning(local))) stoppedMillis += waited - last;
-        last = waited;
-        if (stoppedMillis > EXITED_MILLIS)
-          throw new Refusal(
-            `${name} exits after its start. Once the cause is resolved, repeat "${again().command}"`,
-            doctorOn(name),
-          );
-        return await obstacle(peer);
-      },
-      START_SECONDS,
-      report,
-    );
-  };
-  return [{ text: `Start ${name}, and wait until ${until}.`, run }];
-}
-
-/** What the operator of a bare member does after its data was changed. */
-export function startByHand({ name, service }: LocalMember): Next[] {
-  return service === undefined ? [{ on: name, command: sh`start the member with its usual flags` }] : [];
-}
-
-/** The `shortfall` of a command whose whole job is to start the member. Undefined if it is able to. */
-export function cannotStart({ name, service }: LocalMember, outcome: string): string | undefined {
-  if (service !== undefined) return undefined;
-  return `${name} was not ${outcome}, because neither the kubelet nor systemd runs it. Do it yourself, or specify --stop-command and --start-command`;
 }

@@ -15,7 +15,8 @@ import { lossOfPlan, printWayBack } from "./given-up.ts";
 import { inspectLocal, isUsable, withLocalCopy } from "./local-data.ts";
 import { keepNewestData } from "./newest-data.ts";
 import type { Refusal } from "./plan.ts";
-import { type Procedure, startSteps } from "./procedure.ts";
+import type { Procedure } from "./procedure.ts";
+import { startSteps } from "./stop-and-start.ts";
 import { A, caller, entry, peer } from "./testing/surveys.ts";
 
 const HEALTHY = {

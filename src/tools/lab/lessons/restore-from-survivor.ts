@@ -8,7 +8,7 @@ export const restoreFromSurvivor: Lesson = {
   see: "The cluster is unavailable, and two members cannot be started: their data directories are empty.",
   diagnose: ["cairn doctor", "On each node: ls /var/lib/etcd/default   # missing on two of them"],
   fix: [
-    "Do not restore the backup: member m1 has newer data. On m2 and m3: cairn member stop --apply",
+    "Do not restore the backup: member m1 has newer data. On m2 and m3: cairn member stop --accept-outage --apply",
     "On m1: cairn restore --from-member --apply",
     "On m2, then on m3: cairn member join --apply",
   ],

@@ -15,7 +15,7 @@ export const wrongRestore: Lesson = {
     "etcdctl endpoint status -w json   # the revision is lower than what clients have seen",
   ],
   fix: [
-    "Give the current data a higher revision. On m2 and m3: cairn member stop --apply",
+    "Give the current data a higher revision. On m2 and m3: cairn member stop --accept-outage --apply",
     "On m1: cairn restore --from-member --apply",
     "On m2, then on m3: cairn member join --apply",
   ],

@@ -219,8 +219,8 @@ testFinding("data.emptied", [
 test("the restore of an emptied cluster stops its other members first", () => {
   const steps = repairOf("data.emptied", beside(withoutObjects(WELL), EARLIER)).split("\n");
   assert.deepEqual(steps.slice(2), [
-    "b: cairn member stop --apply",
-    "c: cairn member stop --apply",
+    "b: cairn member stop --accept-outage --apply",
+    "c: cairn member stop --accept-outage --apply",
     "a: cairn restore /backup/old.db",
   ]);
 });
