@@ -12,7 +12,8 @@ type Value = (string & { readonly __brand?: never }) | number | bigint | undefin
 /** What is open at some point of a command. */
 type Opening = "'" | '"' | "(" | "#";
 
-const PLAIN = /^[\w@%+=:,./-]+$/;
+/** zsh replaces a word that begins with `=` with the path of a program. */
+const PLAIN = /^(?!=)[\w@%+=:,./-]+$/;
 
 /**
  * Quotes each value as its place requires: in a word, between quotes, or in a comment. An array holds parts of a command,

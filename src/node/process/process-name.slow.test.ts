@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { moduleUrl } from "./module-url.ts";
+import { wordsOfTitle } from "./title.ts";
 
 const MODULE = moduleUrl("./process-name.ts", import.meta.url).href;
 
@@ -16,11 +17,13 @@ test("a process has the name of its command, and ps shows its whole command line
   const directory = temporaryDirectory();
   writeFileSync(
     join(directory, "etcd.mjs"),
-    `import { readFileSync } from "node:fs";
+    `import { spawnSync } from "node:child_process";
+     import { readFileSync } from "node:fs";
      import { nameProcess } from ${JSON.stringify(MODULE)};
      nameProcess(process.argv.slice(1));
      const read = (name) => readFileSync("/proc/self/" + name, "latin1").replace(/[\\0\\n]+$/, "");
-     console.log(JSON.stringify([read("comm"), read("cmdline")]));`,
+     const ps = spawnSync("ps", ["-ww", "-o", "args=", "-p", process.pid], { encoding: "utf8" });
+     console.log(JSON.stringify([read("comm"), read("cmdline"), ps.stdout]));`,
   );
   symlinkSync("etcd.mjs", join(directory, "etcd"));
   const flags = ["--name", "a b", "--initial-advertise-peer-urls", "http://127.0.0.1:2380"];
@@ -29,9 +32,8 @@ test("a process has the name of its command, and ps shows its whole command line
       cwd: directory,
       encoding: "utf8",
     });
-    assert.deepEqual(JSON.parse(run.stdout || JSON.stringify(run.stderr)), [
-      "etcd",
-      `./etcd ${flags.join(" ")}`,
-    ]);
+    const [name, title, shown] = JSON.parse(run.stdout || JSON.stringify(run.stderr));
+    assert.deepEqual([name, wordsOfTitle(title)], ["etcd", ["./etcd", ...flags]]);
+    if (shown !== null) assert.equal(shown.trim(), `./etcd ${flags.join(" ")}`);
   }
 });

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { hidePasswords } from "./hidden-passwords.ts";
 import { IS_EXECUTABLE } from "./own-files.ts";
+import { titleOf } from "./title.ts";
 
 /** `args` is the program followed by its arguments. */
 export function nameProcess(args: readonly string[]): void {
@@ -11,7 +12,7 @@ export function nameProcess(args: readonly string[]): void {
   const name = basename(command, ".js");
   // The long name (/proc/PID/cmdline). It must not be longer than the original command line, so the script's
   // path is used as typed.
-  process.title = [command.replace(/\.js$/, ""), ...hidePasswords(args.slice(1))].join(" ");
+  process.title = titleOf([command.replace(/\.js$/, ""), ...hidePasswords(args.slice(1))]);
   if (process.platform !== "linux") return;
   try {
     // The short name, which `ps -C` and `pgrep` compare. Node has just set it to the start of the long name.

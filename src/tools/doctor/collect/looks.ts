@@ -124,7 +124,8 @@ function processes(): number[] {
 
 /** The kernel's own name for a process is cut off after 15 bytes, and its threads have no command line. */
 function nameOf(pid: number): string {
-  const name = basename(readText(`/proc/${pid}/cmdline`).split(/[\0 ]/)[0]!) || readText(`/proc/${pid}/comm`);
+  const name =
+    basename(readText(`/proc/${pid}/cmdline`).split(/[\0\n ]/)[0]!) || readText(`/proc/${pid}/comm`);
   return `${name.replace(/\p{Cc}/gu, "")} (pid ${pid})`;
 }
 

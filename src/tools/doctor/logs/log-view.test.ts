@@ -54,7 +54,6 @@ test("servers are distinguished from other processes", () => {
   const flags = ["--name", "a", "--client-cert-auth", "--data-dir=/d"];
   for (const words of [["/bin/etcd"], ["node", "/x/bin/etcd"], ["/bin/cairn", "serve"]])
     assert.deepEqual(serverArgs([...words, ...flags]), flags);
-  assert.deepEqual(serverArgs([`/bin/etcd ${flags.join(" ")}`]), flags);
   assert.equal(serverArgs(["/bin/cairn", "doctor"]), undefined);
   assert.equal(serverArgs(["vi", "etcd"]), undefined);
   assert.equal(serverArgs(["node", "deploy.js", "--server", "etcd"]), undefined);

@@ -15,6 +15,7 @@ import {
 import { filesOpenForWriting, isOnOurMount, unverifiedProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { wordsOfTitle } from "../../../node/process/title.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import { serverArgs } from "./flags.ts";
 import { MachineFiles } from "./machine-files.ts";
@@ -38,7 +39,8 @@ export function memberProcesses(
   const others: MemberProcess[] = [];
   const ignored: IgnoredProcess[] = [];
   for (const { pid, words } of unverifiedProcesses()) {
-    const args = serverArgs(words);
+    // Cairn sets its process title to the command line, which makes it a single argument.
+    const args = serverArgs(words.length === 1 ? wordsOfTitle(words[0]!) : words);
     const evidence = args && evidenceOf(pid);
     if (args === undefined || evidence === undefined) continue;
     const why = whyForeign(evidence, expected);
