@@ -30,7 +30,7 @@ const MACHINES: Record<string, Record<string, string>> = {
   "kubeadm /d manifest-twice": { [`${PODS}/etcd.yaml`]: ETCD, [`${PODS}/etcd.yaml.bak`]: ETCD },
   "kubeadm /d manifest-invalid": { [`${PODS}/etcd.yaml`]: ETCD.slice(0, -3) },
   "systemd /d mount program": {
-    "/etc/systemd/system/e.service": "ExecStart=/bin/etcd --data-dir /d",
+    "/etc/systemd/system/e.service": "[Service]\nExecStart=/bin/etcd --data-dir /d",
     "/etc/fstab": "/dev/sdb /d xfs",
     "/d/x": "",
   },

@@ -3,7 +3,7 @@
 
 import type { FlagName } from "../../config/flag-table.ts";
 import { flagsOfVariables } from "../host/settings/flags.ts";
-import { variablesIn } from "../host/settings/units.ts";
+import { variablesIn } from "../host/settings/systemd/syntax.ts";
 import type { MemberPlan } from "./layout.ts";
 
 export type Flags = Readonly<Partial<Record<FlagName, string>>>;

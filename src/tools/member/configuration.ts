@@ -25,7 +25,8 @@ export function editFile(given: string, edit: (text: string) => string, report: 
     fs.rmSync(temporary, { force: true });
     const fd = fs.openSync(temporary, "wx", 0o600);
     try {
-      fs.writeFileSync(fd, text);
+      // systemd ignores the first line of an environment file with a byte order mark, and must go on doing so.
+      fs.writeFileSync(fd, old?.bytes.toString().startsWith("\ufeff") ? `\ufeff${text}` : text);
       if (old !== undefined) fs.fchownSync(fd, old.status.uid, old.status.gid);
       fs.fchmodSync(fd, (old?.status.mode ?? 0o644) & 0o777);
       fs.fsyncSync(fd);

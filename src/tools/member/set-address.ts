@@ -7,7 +7,6 @@ import { networkInterfaces } from "node:os";
 import { basename } from "node:path";
 import { sh } from "../../base/shell.ts";
 import { nodeProcesses } from "../../node/host/processes.ts";
-import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { declared, requireOwnFiles, withFiles } from "../cert/local-member.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
@@ -26,6 +25,7 @@ import { isRunning } from "../host/procedure/service.ts";
 import { startByHand, stopSteps } from "../host/procedure/stop-and-start.ts";
 import { waysToQuorum } from "../host/procedure/surroundings.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
+import { MachineFiles } from "../host/settings/machine-files.ts";
 import { change, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
@@ -75,7 +75,7 @@ export async function setAddress(given: Procedure): Promise<void> {
     isMoving &&
     files.length > 0 &&
     !files.some((path) =>
-      readText(path)
+      (new MachineFiles("").text(path) ?? "")
         .match(HOST_AND_PORT)
         ?.some((found) => hostOf(`http:${found}`) === old),
     )

@@ -291,7 +291,7 @@ test("a unit gets only a program of the right server, after the member has stopp
     ["etcd", "/other/etcd", /Stop .*Let a\.service run \/other\/etcd\..*Start /s],
   ] as const) {
     const local = new LocalNode(HEALTHY);
-    local.settings = { unit: "a.service", launcher: { program: "/cairn/etcd", line: "/cairn/etcd" } };
+    local.settings = { unit: "a.service", launcher: { program: "/cairn/etcd", around: ["", ""] } };
     const { refusal, text } = await local.run(switchServer, {
       args: [server],
       flags: { program },

@@ -34,6 +34,7 @@ import { editStep, settingsFiles } from "./configuration.ts";
 import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
+import { programDropIn } from "./program-drop-in.ts";
 import { requireRunsUnderUnit } from "./sandbox/check.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import {
@@ -317,7 +318,7 @@ async function executableOf(
   given: string,
 ): Promise<Program> {
   const { unit, launcher } = local.settings;
-  const { program: current, line } = launcher!;
+  const current = launcher!.program;
   const program = given || current;
   if (given !== "" && (!/^\/[\w./+-]+$/.test(given) || serverArgs([given]) === undefined))
     throw new Refusal("--program must be the absolute path of a file named etcd or etcd-VERSION");
@@ -333,13 +334,12 @@ async function executableOf(
     print(
       `Warning: a package or playbook that installs etcd will overwrite ${program}, and ${local.name} will then not start. Install Cairn as docs/install.md describes, and use --program=${CAIRN_PROGRAM}.`,
     );
-  const isManaged = server === "cairn" && managedUnitOf(local.settings, new MachineFiles("")) !== undefined;
+  const isManaged =
+    server === "cairn" &&
+    launcher!.around !== undefined &&
+    managedUnitOf(local.settings, new MachineFiles("")) !== undefined;
   if (program === current && !isManaged) return { version, preparation: [], installation: [] };
-  // A drop-in survives an upgrade of the package that owns the unit.
-  const path = `/etc/systemd/system/${unit}.d/zz-program.conf`;
-  // Debian's unit has Type=notify, and Cairn notifies systemd from a child process.
-  const notify = server === "cairn" ? "NotifyAccess=all\n" : "";
-  const text = `# Written by cairn member switch.\n[Service]\n${notify}ExecStart=\nExecStart=${line.replace(current, () => program).replaceAll("%", "%%")}\n`;
+  const { path, text } = programDropIn(local.settings, program, server === "cairn");
   return {
     version,
     preparation: [],

@@ -26,7 +26,10 @@ test("the flags that kubeadm writes for one version of etcd are refused for a ve
   );
   refuseUnknownFlags({ flags: of35, nextFlags: of36, pod }, 7);
 
-  const unit = (line: string) => ({ flags: of36, launcher: { program: "etcd", line } });
+  const unit = (line: string) => ({
+    flags: of36,
+    launcher: { program: "etcd", around: ["", line] as const },
+  });
   refuseUnknownFlags(unit("etcd"), 5);
   assert.throws(
     () => refuseUnknownFlags(unit("etcd --feature-gates=InitialCorruptCheck=true"), 5),
@@ -58,7 +61,7 @@ test("an image of etcd is refused unless its name shows its version", () => {
 
 test("a switch to etcd is refused while the member has a feature gate that only Cairn knows", () => {
   const flags = { "feature-gates": "InitialCorruptCheck=true, EarlyCommit=false" };
-  const launcher = { program: "etcd", line: "etcd" };
+  const launcher = { program: "etcd" };
   for (const minor of [6, 7, undefined])
     assert.throws(() => refuseUnknownFlags({ flags, launcher }, minor), /no feature gate EarlyCommit/);
   refuseUnknownFlags({ flags, launcher }, 5);

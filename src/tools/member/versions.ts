@@ -141,7 +141,7 @@ export function refuseUnknownFlags(
       : minor !== undefined && minor >= 7 && experimentalFlag(name) !== undefined;
   // etcd ignores an unknown variable, and an unknown key of its configuration file.
   const unknown = Object.keys(nextFlags).filter(
-    (name) => isUnknown(name) && (pod !== undefined || launcher?.line.includes(`--${name}`)),
+    (name) => isUnknown(name) && (pod !== undefined || launcher?.around?.[1].includes(`--${name}`)),
   );
   if (unknown.length > 0)
     throw new Refusal(

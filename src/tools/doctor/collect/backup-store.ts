@@ -11,7 +11,7 @@ import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
 import { STORE_FLAGS } from "../../backup/store/flags.ts";
 import { USUAL_PLACES } from "../../host/copies/search.ts";
-import { variablesIn } from "../../host/settings/units.ts";
+import { variablesIn } from "../../host/settings/systemd/syntax.ts";
 import type { BackupStoreView, Observation } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
 

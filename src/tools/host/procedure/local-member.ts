@@ -17,8 +17,8 @@ import { inspectDirectory } from "../data-directory/inspect.ts";
 import { dialable, urlsOf } from "../settings/client-access.ts";
 import { findMembers, merged, settingsOfCommand } from "../settings/discovery.ts";
 import type { Flags, MemberSettings } from "../settings/member-settings.ts";
+import { variablesIn } from "../settings/systemd/syntax.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../settings/trust.ts";
-import { variablesIn } from "../settings/units.ts";
 import { Refusal } from "./plan.ts";
 import { commandService, type Service, serviceOf } from "./service.ts";
 
@@ -122,7 +122,7 @@ async function select(
   isOptional: boolean,
   root: string,
 ): Promise<MemberSettings> {
-  const { members, problems, ignored } = await findMembers(
+  const { members, problems, unread, ignored } = await findMembers(
     root,
     namesDirectory(described) ? [described] : [],
   );
@@ -146,15 +146,27 @@ async function select(
       `this node has several members. Select one with --data-dir or --config-file:${list.join("")}`,
     );
   }
+  // A stopped member that was found may not be the one that is meant.
+  if (
+    unread.length > 0 &&
+    found?.pid === undefined &&
+    !namesDirectory(described) &&
+    !(found && name) &&
+    !isOptional
+  )
+    throw new Refusal(
+      `the member's settings are not understood: ${unread.join("; ")}. Correct that, or describe the member with --config-file, ` +
+        "or with --name, --data-dir and --initial-advertise-peer-urls",
+    );
   if (found !== undefined) return refuseContradiction(found, described, flags);
   if (namesDirectory(described) || isOptional) return refuseUnknownDirectory(described);
   const foreign =
     ignored.length === 0
       ? "Run"
       : `A process that any user could have started is ignored: ${ignoredText(ignored)}. If that is your member, add its --data-dir. Otherwise run`;
-  const unread = problems.length === 0 ? "" : ` These files could not be read: ${problems.join("; ")}.`;
+  const unreadable = problems.length === 0 ? "" : ` These files could not be read: ${problems.join("; ")}.`;
   throw new Refusal(
-    `no member${name && ` named ${name}`} was found on this node.${unread} ${foreign} this command with sudo on a member's node, or describe ` +
+    `no member${name && ` named ${name}`} was found on this node.${unreadable} ${foreign} this command with sudo on a member's node, or describe ` +
       "the member with --config-file, or with --name, --data-dir and --initial-advertise-peer-urls",
   );
 }

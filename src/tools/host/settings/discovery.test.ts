@@ -9,7 +9,7 @@ import { locate } from "../data-directory/guards.ts";
 import { findMembers, settingsOf } from "./discovery.ts";
 import { MachineFiles } from "./machine-files.ts";
 import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "./static-pods.ts";
-import { restartDelayOf, unitLaunches } from "./units.ts";
+import { restartDelayOf } from "./units.ts";
 
 test("a unit with drop-ins and an environment file", async () => {
   const root = temporaryDirectory({
@@ -38,7 +38,7 @@ test("Debian's alias etcd2.service is not taken for the unit", posixOnly("symbol
   symlinkSync(`${root}/lib/systemd/system/etcd.service`, `${root}/etc/systemd/system/etcd2.service`);
   const settings = await settingsOf(`${root}/var/lib/etcd/default`, root);
   assert.deepEqual([settings?.unit, settings?.flags["name"], settings?.user], ["etcd.service", "a", "kv"]);
-  assert.equal(unitLaunches(new MachineFiles(root)).length, 1);
+  assert.equal((await findMembers(root)).members.filter(({ kind }) => kind === "unit").length, 1);
 });
 
 test("a unit's delay before a restart is read as systemd reads it", () => {
@@ -58,7 +58,7 @@ test("a unit's delay before a restart is read as systemd reads it", () => {
 test("a configuration file replaces the flags, and a broken manifest is reported in one line", async () => {
   const root = temporaryDirectory({
     "/etc/systemd/system/etcd.service":
-      'ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /bin/etcd --wal-dir=/no --config-file=\\"/etc/e.yml\\""',
+      '[Service]\nExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /bin/etcd --wal-dir=/no --config-file=\\"/etc/e.yml\\""',
     "/etc/e.yml":
       "data-dir: /data\nwal-dir:\nforce-new-cluster: n\npeer-transport-security:\n  cert-file: /p.crt",
     [KUBEADM_MANIFEST]: "spec: [",

@@ -17,6 +17,7 @@ import { flagNames, flagsIn, flagsOfConfiguration, flagsOfVariables, type Launch
 import { MachineFiles } from "./machine-files.ts";
 import type { Flags, FoundMembers, LogSource, MemberFlags, MemberSettings } from "./member-settings.ts";
 import { KUBEADM_MANIFEST, podLaunches } from "./static-pods.ts";
+import { UnitFiles } from "./systemd/unit-files.ts";
 import { type Known, type MemberProcess, memberProcesses, withWriters } from "./trust.ts";
 import { unitLaunches } from "./units.ts";
 
@@ -26,18 +27,21 @@ import { unitLaunches } from "./units.ts";
  */
 export async function findMembers(root = "", named: readonly Known[] = []): Promise<FoundMembers> {
   const [here, files] = [new MachineFiles(""), new MachineFiles(root)];
+  const unitFiles = new UnitFiles(files);
   const pods = await podLaunches(files);
   const kubernetes = [
-    ...(pods.length > 0 ? pods : await rancherLaunches("rke2", files)),
-    ...(await rancherLaunches("k3s", files)),
+    ...(pods.length > 0 ? pods : await rancherLaunches("rke2", unitFiles)),
+    ...(await rancherLaunches("k3s", unitFiles)),
     ...microk8sLaunches(files),
-    ...k0sLaunches(files),
+    ...k0sLaunches(unitFiles),
   ];
-  const units = unitLaunches(files).filter(
+  const units = (await unitLaunches(unitFiles)).filter(
     ({ origin }) => !kubernetes.some((one) => one.origin.unit === origin.unit),
   );
-  const configured = [...kubernetes, ...(units.length > 0 ? units : serviceLaunches(files))];
-  if (configured.length === 0) configured.push(...kubeadmRemains(files));
+  const { unread } = files;
+  // The usual files say nothing about a member whose own unit or manifest is not understood.
+  const configured = [...kubernetes, ...(units.length + unread.length > 0 ? units : serviceLaunches(files))];
+  if (configured.length + unread.length === 0) configured.push(...kubeadmRemains(files));
   const declared = await Promise.all(
     configured.map(async (launch) => withWriters(await settingsFrom(launch, files), files, named)),
   );
@@ -52,7 +56,7 @@ export async function findMembers(root = "", named: readonly Known[] = []): Prom
     ...running.map((member) => withoutForeignFiles(member, "", declared)),
     ...declared.map((member) => withoutForeignFiles(member, root, [])),
   ];
-  return { members, ignored, problems: [...here.problems, ...files.problems] };
+  return { members, ignored, unread, problems: [...here.problems, ...files.problems] };
 }
 
 /** The members of this host that are running now, for a command that works on the member at `known`. */

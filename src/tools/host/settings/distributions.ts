@@ -5,8 +5,11 @@ import { nodeProcesses } from "../../../node/host/processes.ts";
 import type { Launch } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Distribution, Flags } from "./member-settings.ts";
+import { shellWordsIn } from "./shell-script.ts";
 import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "./static-pods.ts";
-import { commandArgs, unitDataDirectory, variablesIn } from "./units.ts";
+import { variablesIn } from "./systemd/syntax.ts";
+import type { UnitFiles } from "./systemd/unit-files.ts";
+import { unitDataDirectory } from "./units.ts";
 
 /** Where packages and installers configure etcd. */
 const SERVICE_FILES = [
@@ -36,7 +39,10 @@ export function serviceLaunches(files: MachineFiles): Launch[] {
   return SERVICE_FILES.flatMap((path) => {
     const text = files.text(path);
     if (text === undefined) return [];
-    const variables = path.endsWith(".yml") ? { ETCD_CONFIG_FILE: path } : variablesIn(text);
+    // Without a unit, an init script probably gives this file to a shell.
+    const variables = path.endsWith(".yml")
+      ? { ETCD_CONFIG_FILE: path }
+      : variablesIn(text.replace(/^[ \t]*export +/gm, ""));
     return {
       ...launch("systemd", path, "etcd.service", [], {
         file: { path, form: "environment" },
@@ -51,10 +57,11 @@ export function serviceLaunches(files: MachineFiles): Launch[] {
  * k3s and RKE2 both write etcd's configuration at each start. k3s runs etcd inside its own process, RKE2 as a static
  * pod.
  */
-export async function rancherLaunches(name: "k3s" | "rke2", files: MachineFiles): Promise<Launch[]> {
+export async function rancherLaunches(name: "k3s" | "rke2", units: UnitFiles): Promise<Launch[]> {
+  const { files } = units;
   const unit = name === "k3s" ? "k3s.service" : "rke2-server.service";
   const top =
-    unitDataDirectory(unit, files) ??
+    unitDataDirectory(unit, units) ??
     (await files.yaml(`/etc/rancher/${name}/config.yaml`, (config: Flags | null) => config?.["data-dir"])) ??
     `/var/lib/rancher/${name}`;
   const source = `${top}/server/db/etcd/config`;
@@ -70,7 +77,7 @@ export function microk8sLaunches(files: MachineFiles): Launch[] {
   // The file also exists if MicroK8s uses dqlite.
   const isOff = ["no-etcd", "ha-cluster"].some((lock) => files.exists(`${SNAP}/current/var/lock/${lock}`));
   if (text === undefined || isOff) return [];
-  const args = commandArgs(text.replace(/^[ \t]*#.*/gm, ""), {
+  const args = shellWordsIn(text.replace(/^[ \t]*#.*/gm, "").replace(/\s/g, " "), {
     SNAP_DATA: `${SNAP}/current`,
     SNAP_COMMON: `${SNAP}/common`,
     DEFAULT_INTERFACE_IP_ADDR: "127.0.0.1",
@@ -84,9 +91,10 @@ export function microk8sLaunches(files: MachineFiles): Launch[] {
 }
 
 /** k0s computes etcd's flags at each start and does not store them. */
-export function k0sLaunches(files: MachineFiles): Launch[] {
+export function k0sLaunches(units: UnitFiles): Launch[] {
+  const { files } = units;
   const unit = "k0scontroller.service";
-  const top = unitDataDirectory(unit, files) ?? "/var/lib/k0s";
+  const top = unitDataDirectory(unit, units) ?? "/var/lib/k0s";
   if (!files.exists(`${top}/pki/etcd/server.crt`) && !files.exists(`${top}/etcd/member`)) return [];
   return [launch("k0s", top, unit, usualArgs(`${top}/etcd`, `${top}/pki/etcd`), { isAssumed: true })];
 }

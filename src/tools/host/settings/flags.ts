@@ -1,7 +1,8 @@
 // Reads a member's flags from a command line, variables or a configuration file. It checks nothing: the member may be
 // of any version, and invalid settings must be visible too.
-import { basename } from "node:path";
+import { basename, join, relative, resolve } from "node:path";
 import { NOT_IN_FILE } from "../../../config/config-file.ts";
+import { FLAG_BY_NAME } from "../../../config/flag-table.ts";
 import type { Flags, MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 /** The command line and environment with which a member is started. */
@@ -13,6 +14,21 @@ export type Launch = {
   readonly hostPath: (path: string) => string;
 };
 
+/** The `hostPath` of a member that runs in `directory`, and sees some directories of the host elsewhere. */
+export function hostPathOf(
+  directory: string,
+  mounts: readonly { readonly inside: string; readonly host: string }[],
+): Launch["hostPath"] {
+  const innermostFirst = mounts
+    .map(({ inside, host }) => ({ inside: resolve("/", inside), host }))
+    .sort((a, b) => b.inside.length - a.inside.length);
+  return (given) => {
+    const path = resolve("/", directory, given);
+    const mount = innermostFirst.find(({ inside }) => `${path}/`.startsWith(`${inside}/`));
+    return mount === undefined ? path : join(mount.host, relative(mount.inside, path));
+  };
+}
+
 const TOOL =
   /^(audit|backup|cert|completion|dashboard|doctor|entry|export|inspect|journal|lab|member|restore(-keys)?|version)$/;
 
@@ -20,9 +36,7 @@ const TOOL =
  * The arguments of a server's command line: `etcd …`, `cairn …`, `node …/bin/etcd …`. Undefined for
  * everything else.
  */
-export function serverArgs(args: readonly string[]): readonly string[] | undefined {
-  // Cairn sets its process title to the command line, which makes it a single argument.
-  const all = args.length === 1 ? args[0]!.split(" ") : args;
+export function serverArgs(all: readonly string[]): readonly string[] | undefined {
   const isServer = (word: string | undefined): boolean =>
     /^(etcd|cairn|cairnd)(-\d[\w.]*)?(\.js)?$/.test(basename(word ?? ""));
   // Only Node's script counts: the word "etcd" may also be an argument of another script.
@@ -41,12 +55,15 @@ export function serverArgs(args: readonly string[]): readonly string[] | undefin
 /** `--name=a`, `--name a`, `-name a`, and `--client-cert-auth` alone. */
 export function flagsIn(args: readonly string[]): Record<string, string> {
   const flags: Record<string, string> = {};
-  args.forEach((word, at) => {
-    const match = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(word);
-    if (match === null) return;
-    const next = args[at + 1];
-    flags[match[1]!] = match[2] ?? (next === undefined || next.startsWith("-") ? "true" : next);
-  });
+  for (let at = 0; at < args.length; at++) {
+    const [, name, value] = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(args[at]!) ?? [];
+    if (name === undefined) continue;
+    const [next, kind] = [args[at + 1], FLAG_BY_NAME.get(name)?.kind];
+    // As in Go, the value of a flag may begin with a dash. That is not known of another program's flags.
+    const takesNext =
+      next !== undefined && (!next.startsWith("-") || (kind !== undefined && kind !== "bool"));
+    flags[name] = value ?? (takesNext ? args[++at]! : "true");
+  }
   return flags;
 }
 

@@ -11,24 +11,48 @@ export class MachineFiles {
   /** The directory in which the machine's file system is mounted; "" for this host. */
   readonly root: string;
   readonly problems: string[] = [];
+  /** Those of `problems` that hide the settings of a member. */
+  readonly unread: string[] = [];
 
   constructor(root: string) {
     this.root = root;
   }
 
   text(path: string): string | undefined {
+    const bytes = this.#bytes(path);
+    return bytes && decodeText(bytes);
+  }
+
+  /** For systemd's files: it knows no other encoding, and takes a byte order mark for a part of a variable's name. */
+  utf8(path: string): string | undefined {
+    return this.#bytes(path)?.toString();
+  }
+
+  #bytes(path: string): Buffer | undefined {
     // A link to /dev/null is systemd's way to switch a file off.
-    if (isSamePath(this.root + path, "/dev/null")) return "";
-    return this.attempt(path, () => decodeText(readRegularFile(this.root + path).bytes));
+    if (isSamePath(this.root + path, "/dev/null")) return Buffer.alloc(0);
+    return this.attempt(path, () => readRegularFile(this.root + path).bytes);
+  }
+
+  refuse(problem: string): void {
+    this.problems.push(problem);
+    this.unread.push(problem);
+  }
+
+  /** A local user, who is given by name or number. */
+  account(user: string): { readonly name: string; readonly id: number; readonly home: string } | undefined {
+    const [name, , id, , , home = ""] =
+      readText(`${this.root}/etc/passwd`)
+        .split("\n")
+        .map((line) => line.split(":"))
+        .find((fields) => fields.length > 2 && (fields[0] === user || fields[2] === user)) ?? [];
+    return name === undefined ? undefined : { name, id: Number(id), home };
   }
 
   /** The id of a local user, who is given by name or number. Empty if there is none. */
   userIds(user = ""): number[] {
-    if (/^\d+$/.test(user)) return [Number(user)];
-    return readText(`${this.root}/etc/passwd`)
-      .split("\n")
-      .filter((line) => line.startsWith(`${user}:`))
-      .map((line) => Number(line.split(":")[2]));
+    const id = /^\d+$/.test(user) ? Number(user) : this.account(user)?.id;
+    return id === undefined ? [] : [id];
   }
 
   /** Also returns true if that is unknown, because of a missing permission or an I/O error. */
@@ -61,8 +85,8 @@ export class MachineFiles {
     try {
       return read();
     } catch (error) {
-      if (!isDiskErrorCode(error, "ENOENT"))
-        this.problems.push(`${path}: ${errorText(error).split("\n")[0]}`);
+      const problem = `${path}: ${errorText(error).split("\n")[0]}`;
+      if (!isDiskErrorCode(error, "ENOENT") && !this.problems.includes(problem)) this.problems.push(problem);
       return undefined;
     }
   }

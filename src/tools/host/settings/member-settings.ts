@@ -90,8 +90,8 @@ export type MemberSettings = {
   readonly memoryLimitBytes?: number | undefined;
   /** The image of a static pod. */
   readonly image?: string | undefined;
-  /** The ExecStart= line of a unit, and the server's executable in it. */
-  readonly launcher?: { readonly line: string; readonly program: string };
+  /** The server's executable, and the unit's ExecStart= line as it is written before and after it, if it is in that line. */
+  readonly launcher?: { readonly program: string; readonly around?: readonly [string, string] };
   /** The file to edit in order to change the flags. */
   readonly file?: {
     readonly path: string;
@@ -131,4 +131,6 @@ export type FoundMembers = {
   readonly members: readonly MemberSettings[];
   /** One line for each file that exists but could not be read or parsed. */
   readonly problems: readonly string[];
+  /** Those of `problems` that hide a member. Each begins with the file and the line that was not understood. */
+  readonly unread: readonly string[];
 };

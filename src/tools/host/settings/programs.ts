@@ -8,7 +8,8 @@ import { keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
 import { KUBEADM_MANIFEST, readStaticPod } from "./static-pods.ts";
-import { isEnabled, readUnit, type Unit, unitDefects } from "./units.ts";
+import { UnitFiles } from "./systemd/unit-files.ts";
+import { readUnit, type Unit } from "./units.ts";
 
 /** A "kubelet" starts the static pods, through a "runtime". */
 export type Role = "runtime" | "kubelet" | "apiserver" | "balancer";
@@ -75,14 +76,16 @@ export type Program = {
 
 /** Empty unless the machine is set up to run an API server, or etcd as a static pod. */
 export async function findPrograms(files: MachineFiles): Promise<Program[]> {
-  const found = (await Promise.all(PROGRAMS.map((row) => programOf(row, files)))).flat();
+  const units = new UnitFiles(files);
+  const found = (await Promise.all(PROGRAMS.map((row) => programOf(row, units)))).flat();
   const hasPods = found.some(({ manifest }) => manifest !== undefined) || files.exists(KUBEADM_MANIFEST);
   const hasKubelet = hasPods && found.some(({ name }) => name === "kubelet");
   if (!hasKubelet && !found.some(({ name, role }) => role === "apiserver" || name === "rke2")) return [];
   return found.filter(({ name, role }) => hasKubelet || (role !== "runtime" && name !== "kubelet"));
 }
 
-async function programOf(row: Row, files: MachineFiles): Promise<Program[]> {
+async function programOf(row: Row, units: UnitFiles): Promise<Program[]> {
+  const { files } = units;
   const { name, role, command } = row;
   const unitName = `${row.unit ?? name}.service`;
   const pidOf = (executable = name, user?: string): number | undefined =>
@@ -96,19 +99,17 @@ async function programOf(row: Row, files: MachineFiles): Promise<Program[]> {
     )[0];
   const pod = role === "apiserver" || role === "balancer" ? await staticPodOf(name, files) : undefined;
   if (pod !== undefined) return [{ name, role, ...pod, settings: pod.manifest, pid: pidOf("\0") }];
-  const unit = readUnit(unitName, files);
+  const unit = readUnit(unitName, units);
   if (unit === undefined || command?.test(unit.words.join(" ")) === false) return [];
-  const pid = pidOf(unit.words[0], unit.list("User").at(-1));
+  const pid = pidOf(unit.words[0], unit.user);
   // kubeadm works with a kubelet that was started and never enabled, until the next reboot.
-  const isMeant =
-    pid !== undefined || isEnabled(unitName, files) || !["balancer", "apiserver"].includes(role);
-  if (!isUsed(row, files) || !(isMeant || (role === "apiserver" && isSoleCluster(files)))) return [];
+  const isMeant = pid !== undefined || units.isEnabled(unitName) || !["balancer", "apiserver"].includes(role);
+  if (!isUsed(row, units) || !(isMeant || (role === "apiserver" && isSoleCluster(files)))) return [];
   const settings = row.settings ?? unit.paths[0]!;
   const flags =
     role !== "apiserver" ? undefined : name === "k3s" ? await k3sFlags(unit, files) : flagsIn(unit.words);
-  const limit = ["MemoryLimit", "MemoryMax"].flatMap((key) => unit.list(key)).at(-1);
-  const memoryLimit = limit === "infinity" ? undefined : limit;
-  const defects = unitDefects(unitName, unit, files);
+  const memoryLimit = unit.memoryLimit === "infinity" ? undefined : unit.memoryLimit;
+  const defects = [...unit.defects];
   if (name === "k3s") defects.push(...k3sKeyDefects(flags!, files));
   return [{ name, role, unit: unitName, settings, flags, memoryLimit, defects, pid }];
 }
@@ -141,13 +142,14 @@ async function staticPodOf(name: string, files: MachineFiles) {
   };
 }
 
-function isUsed({ role, mark, settings }: Row, files: MachineFiles): boolean {
+function isUsed({ role, mark, settings }: Row, units: UnitFiles): boolean {
+  const { files } = units;
   if (mark === undefined) return true;
   if (role === "balancer") return mark.test(files.text(settings!) ?? "");
   const texts = ["kubeadm-flags.env", "instance-config.yaml", "config.yaml"].map(
     (name) => files.text(`/var/lib/kubelet/${name}`) ?? "",
   );
-  const all = [...texts, ...(readUnit("kubelet.service", files)?.words ?? [])].join("\n");
+  const all = [...texts, ...(readUnit("kubelet.service", units)?.words ?? [])].join("\n");
   return mark.test(/(?:runtime-endpoint=|RuntimeEndpoint: )"?([^\s"]+)/.exec(all)?.[1] ?? "");
 }
 

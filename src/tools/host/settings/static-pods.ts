@@ -1,14 +1,14 @@
 // Finds the static pods that start a member, and where their volumes lie on the host.
 
-import { basename, dirname, join, relative, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { sh } from "../../../base/shell.ts";
 import { isOnRemoteMount } from "../../../node/host/mounts.ts";
-import { flagsIn, type Launch, serverArgs } from "./flags.ts";
+import { flagsIn, flagsOfVariables, hostPathOf, type Launch, serverArgs } from "./flags.ts";
 import { KUBEADM_PKI, keyFileDefects } from "./key-files.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberFlags } from "./member-settings.ts";
 import { describeProbe, misdirectedAtApiServer, type ProbedContainer, probesOf } from "./probes.ts";
-import { commandArgs } from "./units.ts";
+import { shellWordsIn } from "./shell-script.ts";
 
 export const KUBEADM_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 /** A static pod is stopped by moving its manifest away, usually one directory up. */
@@ -25,8 +25,14 @@ type Container = ProbedContainer & {
   readonly resources?: { limits?: { memory?: string } };
   readonly command?: readonly string[];
   readonly args?: readonly string[];
-  readonly env?: readonly { name: string; value?: string }[];
-  readonly volumeMounts?: readonly { name: string; mountPath: string; subPath?: string }[];
+  readonly env?: readonly { name: string; value?: string; valueFrom?: unknown }[];
+  readonly volumeMounts?: readonly {
+    name: string;
+    mountPath: string;
+    subPath?: string;
+    subPathExpr?: string;
+  }[];
+  readonly workingDir?: string;
 };
 type Volume = { readonly name: string; readonly hostPath?: { path: string; type?: string } };
 type Pod = {
@@ -160,8 +166,8 @@ async function launchesIn(source: string, files: MachineFiles): Promise<PodLaunc
 function scriptArgs(script: string, variables: Record<string, string>): string[] {
   const text = script.replaceAll("\\\n", " ");
   for (const [, name, value] of text.matchAll(/^[ \t]*export (\w+)=(\S+)/gm))
-    variables[name!] = commandArgs(value!, variables)[0] ?? "";
-  return commandArgs(text.split("\n").map(etcdCommand).find(Boolean) ?? "", variables);
+    variables[name!] = shellWordsIn(`: ${value}`, variables)[1] ?? "";
+  return shellWordsIn(text.split("\n").map(etcdCommand).find(Boolean) ?? "", variables);
 }
 
 /** The command that runs etcd, if it begins the line or follows `exec`. */
@@ -170,31 +176,34 @@ function etcdCommand(line: string): string | undefined {
   return /^\s*(\S*\betcd\s+-[^|&;]*)/.exec(line)?.[1] ?? /(?<!\S)\S*\betcd\s+-[^|&;]*/.exec(afterExec)?.[0];
 }
 
+/** Kubernetes replaces `$(NAME)` if the variable is defined, and `$$` with `$`. */
+function withReferences(text: string, variables: Flags): string {
+  return text.replace(/\$(?:\$|\(([\w.-]+)\))/g, (all, name?: string) =>
+    name === undefined ? "$" : Object.hasOwn(variables, name) ? variables[name]! : all,
+  );
+}
+
 function launchOf(
   source: string,
   container: Container,
   { containers, volumes = [] }: Pod["spec"],
   files: MachineFiles,
 ): Launch | undefined {
-  const variables = Object.fromEntries(
-    (container.env ?? []).map(({ name, value }) => [name, String(value ?? "")]),
-  );
+  const variables: Record<string, string> = {};
+  // The kubelet fills in a variable with `valueFrom`, so a reference to it stays as it is written.
+  for (const { name, value, valueFrom } of container.env ?? [])
+    if (valueFrom === undefined) variables[name] = withReferences(String(value ?? ""), variables);
   const typed = [...(container.command ?? [container.name ?? "etcd"]), ...(container.args ?? [])].map(
-    (word) => wordOf(word).replace(/\$\((\w+)\)/g, (all, name: string) => variables[name] || all),
+    (word) => withReferences(wordOf(word), variables),
   );
   const args = serverArgs(/^-\w*c$/.test(typed[1] ?? "") ? scriptArgs(typed[2] ?? "", variables) : typed);
   if (args === undefined) return undefined;
-  const mounts = (container.volumeMounts ?? [])
-    .flatMap(({ name, mountPath, subPath }) => {
-      const host = volumes.find((volume) => volume.name === name)?.hostPath?.path;
-      return host === undefined ? [] : [{ inside: resolve("/", mountPath), host: join(host, subPath ?? "") }];
-    })
-    .sort((a, b) => b.inside.length - a.inside.length);
-  const hostPath = (given: string): string => {
-    const path = resolve("/", given);
-    const mount = mounts.find(({ inside }) => `${path}/`.startsWith(`${inside}/`));
-    return mount === undefined ? path : join(mount.host, relative(mount.inside, path));
-  };
+  const mounts = (container.volumeMounts ?? []).flatMap(({ name, mountPath, subPath, subPathExpr }) => {
+    const host = volumes.find((volume) => volume.name === name)?.hostPath?.path;
+    const below = subPath ?? withReferences(subPathExpr ?? "", variables);
+    return host === undefined ? [] : [{ inside: mountPath, host: join(host, below) }];
+  });
+  const hostPath = hostPathOf(container.workingDir ?? "/", mounts);
   const defects = volumeDefects(source, { container, volumes, flags: flagsIn(args) }, files);
   const isAside = ASIDE.includes(source);
   const manifest = isAside ? join(DIRECTORIES[0]!, basename(source)) : source;
@@ -215,6 +224,18 @@ function launchOf(
     definitions: [source],
     defects,
   };
+  const flags = { ...flagsOfVariables(variables), ...flagsIn(args) };
+  const unknown = ["data-dir", "wal-dir", "config-file"].find((flag) =>
+    /\$\(|`/.test(hostPath(flags[flag] ?? "/")),
+  );
+  if (unknown !== undefined) {
+    const lines = files.text(source)!.split("\n");
+    const reference = /\$\([^)]*|`/.exec(hostPath(flags[unknown]!))![0];
+    files.refuse(
+      `${source}:${lines.findIndex((line) => line.includes(reference)) + 1}: the path of --${unknown} is known only when the pod starts`,
+    );
+    return undefined;
+  }
   return { origin, args, variables, hostPath };
 }
 

@@ -1,62 +1,211 @@
-// Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5) and
-// systemd.exec(5) describe them. It reads files and never queries systemd, which may not be running.
-
-import { existsSync, lstatSync, readlinkSync, statSync } from "node:fs";
-import { hostname, totalmem } from "node:os";
-import { basename, resolve } from "node:path";
+// Finds the systemd units that start a member. A unit that cannot be read with certainty gives no member, but a line in
+// `MachineFiles.unread`: a guess would end in etcd's defaults, and so in the wrong data directory.
+import { totalmem } from "node:os";
 import { sh } from "../../../base/shell.ts";
-import { flagsIn, type Launch, serverArgs } from "./flags.ts";
+import { NotUnderstood } from "./doubts.ts";
+import { flagsIn, hostPathOf, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
-import type { Defect, Flags } from "./member-settings.ts";
+import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
+import { type Answers, askSystemd, NO_ANSWERS } from "./systemd/ask.ts";
+import { Service } from "./systemd/service.ts";
+import { nameSpecifiers, withSpecifiers } from "./systemd/specifiers.ts";
+import { UnitFiles } from "./systemd/unit-files.ts";
+import { Wrappers } from "./wrappers.ts";
 
-/** A file overrides files of the same name in later directories. */
-const DIRECTORIES = [
-  ...["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"].map((top) => `${top}/systemd/system`),
-  // These have only the drop-ins of `systemctl set-property`.
-  ...["/etc", "/run"].map((top) => `${top}/systemd/system.control`),
-];
+/** A unit of this name is meant to run a member, whatever its command is. */
+const MEMBER_UNIT = /^(etcd|cairn)(\d*|-member|-server|@.*)\.service$/;
+const SERVER_CALL = /(?:^|[\s"'/])etcd["']?\s+--(?:name|data-dir|config-file|listen-|initial-|advertise-)/;
 
-export function unitLaunches(files: MachineFiles): Launch[] {
-  const enabled = files.names(`${DIRECTORIES[0]}/multi-user.target.wants`);
-  const names = new Set([...DIRECTORIES.flatMap((folder) => files.names(folder)), ...enabled]);
-  return (
-    [...names]
-      .filter((name) => /[^@]\.service$/.test(name))
+/** Asks systemd, if the machine is this host. */
+export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {
+  const names = candidatesOf(units);
+  const answers = units.files.root === "" ? await askSystemd(names) : NO_ANSWERS;
+  return names.flatMap((name) => launchOfUnit(name, units, answers) ?? []);
+}
+
+function candidatesOf(units: UnitFiles): string[] {
+  return units.services().filter(
+    (name) =>
       // The temporary units of `cairn member switch` are no members.
-      .filter((name) => !name.startsWith("cairn-trial-"))
-      .filter((name) => !names.has(aliasTarget(name, files) ?? ""))
-      .flatMap((name) => launchOf(name, files) ?? [])
+      !name.startsWith("cairn-trial-") &&
+      /etcd|cairn/i.test(name + new Service(name, units).list("ExecStart").at(-1)?.value),
   );
 }
 
-/**
- * Returns the unit for which `name` is an alias, as Debian's etcd2.service is for etcd.service. systemd loads that unit
- * once, and expands specifiers such as %p from its real name.
- */
-function aliasTarget(name: string, files: MachineFiles): string | undefined {
+/** Undefined if the unit starts no member, or is not understood. */
+export function launchOfUnit(
+  name: string,
+  units: UnitFiles,
+  answers: Answers = NO_ANSWERS,
+): Launch | undefined {
+  const service = new Service(name, units, answers);
+  const line = service.list("ExecStart").at(-1);
+  const isMeant =
+    service.value("Type") !== "oneshot" && (MEMBER_UNIT.test(name) || SERVER_CALL.test(line?.value ?? ""));
+  let isServer = false;
   try {
-    const paths = DIRECTORIES.map((folder) => `${files.root}${folder}/${name}`);
-    const path = paths.find((each) => lstatSync(each, { throwIfNoEntry: false }) !== undefined);
-    if (path === undefined) return undefined;
-    const target = basename(readlinkSync(path));
-    // A link from an instance to its template is no alias.
-    return target === name || target.endsWith("@.service") ? undefined : target;
-  } catch {
-    // The file is not a link.
+    const launch = launchOf(service, units, () => {
+      isServer = true;
+    });
+    if (launch === undefined && isMeant && line !== undefined)
+      throw new NotUnderstood(line.place, "it is not known with which flags this command starts the member");
+    return launch;
+  } catch (error) {
+    if (!(error instanceof NotUnderstood)) throw error;
+    if (isMeant || isServer || /^\S*\/etcd(\s+[-$]|$)/.test(line?.value ?? ""))
+      units.files.refuse(error.message);
+    return undefined;
+  }
+}
+
+function launchOf(service: Service, units: UnitFiles, foundServer: () => void): Launch | undefined {
+  const { name, paths, doubts } = service;
+  const { files } = units;
+  const environment = service.environment();
+  const words = service.command(environment);
+  const line = service.list("ExecStart").at(-1);
+  if (line === undefined) return undefined;
+  const wrappers = new Wrappers(files, doubts, (variable, place) => service.variable(variable, {}, place));
+  const start = wrappers.serverOf({
+    words,
+    variables: environment,
+    directory: service.workingDirectory(),
+    place: line.place,
+  });
+  if (start === undefined) return undefined;
+  foundServer();
+  const user = service.value("User");
+  const settings = Object.entries(start.variables).flatMap(([key, value]) =>
+    key.startsWith("ETCD_") ? value : [],
+  );
+  const doubt = doubts.firstIn([...start.words, ...settings, start.directory, user ?? ""]);
+  if (doubt !== undefined) throw doubt;
+  const environmentFiles = service.environmentFiles();
+  const flagFiles = [...environmentFiles.map(({ path }) => path), ...wrappers.scripts];
+  const edited = flagFiles.findLast((path) => files.exists(path));
+  const hasFlags = / --(name|initial-cluster)[= ][^$\\"]/.test(line.value);
+  // The variables of such a file could replace any of the others.
+  const isAssumed = environmentFiles.some(
+    ({ path, isOptional }) => files.utf8(path) === undefined && (!isOptional || files.exists(path)),
+  );
+  const program = start.words.find((word) => serverArgs([word]) !== undefined) ?? start.words[0]!;
+  return {
+    origin: {
+      kind: "unit",
+      source: paths[0]!,
+      user,
+      log: { kind: "unit", name },
+      distribution: "systemd",
+      unit: name,
+      launcher: launcherOf(service, program),
+      file:
+        edited === undefined || hasFlags
+          ? { path: line.path, form: "unit" }
+          : { path: edited, form: "environment" },
+      definitions: paths,
+      flagFiles,
+      memoryLimitBytes: memoryLimitOf(service),
+      defects: defectsOf(service, words[0]!, units),
+      ...(isAssumed && { isAssumed }),
+    },
+    args: serverArgs(start.words)!,
+    variables: Object.fromEntries(
+      Object.entries(start.variables).map(([key, value]) => [key, doubts.asWritten(value)]),
+    ),
+    hostPath: hostPathOf(start.directory, service.mounts()),
+  };
+}
+
+function launcherOf(service: Service, program: string): NonNullable<MemberSettings["launcher"]> {
+  const { value: line, place } = service.list("ExecStart").at(-1)!;
+  const found = [...line.matchAll(/[^\s"';@:+!-][^\s"';]*/g)].find(
+    ([word]) => service.expanded(word, place) === program,
+  );
+  if (found === undefined) return { program };
+  return { program, around: [line.slice(0, found.index), line.slice(found.index + found[0].length)] };
+}
+
+/** The reasons for which systemd cannot start the unit. */
+function defectsOf(service: Service, program: string, units: UnitFiles): Defect[] {
+  const { name } = service;
+  const needed = service.environmentFiles().flatMap(({ path, isOptional }) => (isOptional ? [] : path));
+  // systemd creates the directories that the unit declares.
+  const isCreated = service.settings.some(({ key }) => /^(State|Runtime)Directory$/.test(key));
+  const defects = [program, ...needed, (!isCreated && service.value("WorkingDirectory")) || ""]
+    .filter((path) => /^\/[^\0$]*$/.test(path) && !units.files.exists(path))
+    .map(
+      (path): Defect => ({
+        reason: path === program ? "program" : "file",
+        text: `${path}, which ${name} refers to, does not exist`,
+      }),
+    );
+  if (units.isMasked(name))
+    defects.push({ reason: "masked", text: name, command: sh`systemctl unmask ${name}` });
+  return defects;
+}
+
+/** systemd's sizes are powers of 1024, or a percentage of the host's memory. MemoryLimit= is the old name of MemoryMax=. */
+function memoryLimitOf(service: Service): number | undefined {
+  const limits = [
+    service.value("MemoryMax") ?? service.value("MemoryLimit"),
+    service.value("MemoryHigh"),
+  ].flatMap((text) => {
+    const [, number, unit] = /^([\d.]+)([KMGT%]?)$/.exec(text ?? "") ?? [];
+    if (unit === undefined) return [];
+    return Number(number) * (unit === "%" ? totalmem() / 100 : 1024 ** ["", ..."KMGT"].indexOf(unit));
+  });
+  return limits.length === 0 ? undefined : Math.min(...limits);
+}
+
+export type Unit = {
+  /** The unit's file, then its drop-ins. */
+  readonly paths: readonly string[];
+  readonly words: readonly string[];
+  readonly variables: Flags;
+  readonly user: string | undefined;
+  readonly memoryLimit: string | undefined;
+  readonly defects: readonly Defect[];
+};
+
+/**
+ * Reads the files of a unit that need not be a member's. What is not known stays as it is written. Undefined if the unit
+ * does not exist, or is not understood, which `MachineFiles.problems` then says.
+ */
+export function readUnit(name: string, units: UnitFiles): Unit | undefined {
+  const service = new Service(name, units);
+  const { paths, doubts } = service;
+  try {
+    const variables = service.environment();
+    const words = service.command(variables).map((word) => doubts.asWritten(word));
+    if (words.length === 0) return undefined;
+    return {
+      paths,
+      words,
+      variables: Object.fromEntries(
+        Object.entries(variables).map(([key, value]) => [key, doubts.asWritten(value)]),
+      ),
+      user: service.value("User"),
+      memoryLimit: service.value("MemoryMax") ?? service.value("MemoryLimit"),
+      defects: defectsOf(service, words[0]!, units),
+    };
+  } catch (error) {
+    if (!(error instanceof NotUnderstood)) throw error;
+    if (paths.length > 0) units.files.problems.push(error.message);
     return undefined;
   }
 }
 
 /** The --data-dir in the unit of a distribution. */
-export function unitDataDirectory(name: string, files: MachineFiles): string | undefined {
-  const args = splitArgs(lastSettings(name, files)["ExecStart"] ?? "");
-  return serverArgs(args) === undefined ? flagsIn(args)["data-dir"] : undefined;
+export function unitDataDirectory(name: string, units: UnitFiles): string | undefined {
+  const words = readUnit(name, units)?.words ?? [];
+  return serverArgs(words) === undefined ? flagsIn(words)["data-dir"] : undefined;
 }
 
 /** The milliseconds that systemd waits before it restarts the unit; 0 if it does not, or uses its short default. */
 export function restartDelayOf(name: string, files: MachineFiles): number {
-  const { Restart: policy = "no", RestartSec: span = "" } = lastSettings(name, files);
-  if (policy === "no") return 0;
+  const service = new Service(name, new UnitFiles(files));
+  if ((service.value("Restart") ?? "no") === "no") return 0;
+  const span = service.value("RestartSec") ?? "";
   const millisOf = (unit: string): number => TIME_UNITS.find(([pattern]) => pattern.test(unit))?.[1] ?? 1000;
   return [...span.matchAll(/([\d.]+) ?([a-z]*)/g)].reduce(
     (sum, [, count, unit]) => sum + (Number(count) || 0) * millisOf(unit!),
@@ -72,216 +221,13 @@ const TIME_UNITS: readonly (readonly [RegExp, number])[] = [
   [/^h/, 3_600_000],
 ];
 
-function lastSettings(name: string, files: MachineFiles): Flags {
-  const texts = unitFiles(name, files).map((path) => files.text(path) ?? "");
-  return Object.fromEntries(assignments(texts.join("\n")));
-}
-
-export type Unit = {
-  /** The unit's file, then its drop-ins. */
-  readonly paths: readonly string[];
-  /** The ExecStart= line, and its words with the variables expanded. */
-  readonly command: string;
-  readonly words: readonly string[];
-  readonly variables: Flags;
-  /** The values of a setting, such as EnvironmentFile. */
-  readonly list: (key: string) => string[];
-};
-
-/** True if systemd starts the unit at boot. */
-export function isEnabled(name: string, files: MachineFiles): boolean {
-  return files.names(`${DIRECTORIES[0]}/multi-user.target.wants`).includes(name);
-}
-
-/** Undefined if the unit does not exist, or if `isWanted` rejects its ExecStart= line. */
-export function readUnit(
-  name: string,
-  files: MachineFiles,
-  isWanted: (command: string) => boolean = Boolean,
-): Unit | undefined {
-  const paths = unitFiles(name, files);
-  const text = paths.map((path) => files.text(path) ?? "").join("\n");
-  const settings = assignments(expanded(text, name, "%"));
-  // An empty assignment resets a list.
-  const list = (key: string): string[] => {
-    const values = settings.filter(([each]) => each === key).map(([, value]) => value);
-    return values.slice(values.lastIndexOf("") + 1);
-  };
-  const command =
-    list("ExecStart")
-      .at(-1)
-      ?.replace(/^[-+!:]+/, "") ?? "";
-  if (!isWanted(command)) return undefined;
-  const variables = Object.fromEntries(list("Environment").flatMap(splitArgs).flatMap(assignments));
-  for (const path of list("EnvironmentFile"))
-    Object.assign(variables, variablesIn(files.text(path.replace(/^-/, "")) ?? ""));
-  return { paths, command, words: commandArgs(command, variables), variables, list };
-}
-
 export type Setting = readonly [key: string, value: string];
 
 /** The [Service] sections of a unit and its drop-ins, in order, in a form that means the same in a unit of another name. */
 export function serviceSettings(name: string, files: MachineFiles): Setting[] {
-  return unitFiles(name, files)
-    .flatMap((path) => (files.text(path) ?? "").split(/^[ \t]*(?=\[[\w-]+\]\s*$)/m))
-    .filter((section) => section.startsWith("[Service]"))
-    .flatMap((section) => assignments(expanded(section, name, "%%")));
-}
-
-/** Replaces the specifiers that it knows, and %% with `percent`. */
-function expanded(text: string, name: string, percent: string): string {
-  const host = hostname();
-  const instance = /^[^@]*@(.*)\.service$/.exec(name)?.[1] ?? "";
-  const specifiers: Flags = {
-    i: instance,
-    H: host,
-    l: host.split(".")[0]!,
-    S: "/var/lib",
-    E: "/etc",
-    p: name.replace(/@.*|\.service$/, ""),
-    I: instance.replaceAll("-", "/"),
-    n: name,
-    N: name.replace(/\.service$/, ""),
-    "%": percent,
-  };
-  return text.replace(/%(.)/g, (all, letter: string) => specifiers[letter] ?? all);
-}
-
-/** The reasons for which systemd cannot start the unit. */
-export function unitDefects(name: string, { command, list }: Unit, files: MachineFiles): Defect[] {
-  const program = splitArgs(command)[0]!;
-  const defects = [program, ...list("EnvironmentFile"), ...list("WorkingDirectory")]
-    .filter((path) => /^\/[^*%$]*$/.test(path) && !files.exists(path))
-    .map(
-      (path): Defect => ({
-        reason: path === program ? "program" : "file",
-        text: `${path}, which ${name} refers to, does not exist`,
-      }),
-    );
-  if (isMask(`${DIRECTORIES[0]}/${name}`, files))
-    defects.push({ reason: "masked", text: name, command: sh`systemctl unmask ${name}` });
-  return defects;
-}
-
-function launchOf(name: string, files: MachineFiles): Launch | undefined {
-  const unit = readUnit(name, files, (line) => /etcd|cairn/i.test(line));
-  const args = unit && serverArgs(unit.words);
-  if (unit === undefined || args === undefined) return undefined;
-  const { paths, command, variables, list } = unit;
-  const directory = list("WorkingDirectory").at(-1)?.replace(/^-/, "") ?? "/";
-  const program = splitArgs(command)[0]!;
-  const flagFiles = list("EnvironmentFile").map((path) => path.replace(/^-/, ""));
-  const environment = flagFiles.findLast((path) => files.exists(path));
-  const file =
-    environment === undefined || / --(name|initial-cluster)[= ][^$\\"]/.test(command)
-      ? ({
-          path: paths.findLast((path) => /^ExecStart=./m.test(files.text(path) ?? "")) ?? paths[0]!,
-          form: "unit",
-        } as const)
-      : ({ path: environment, form: "environment" } as const);
-  return {
-    origin: {
-      kind: "unit",
-      source: paths[0]!,
-      user: list("User").at(-1),
-      log: { kind: "unit", name },
-      distribution: "systemd",
-      unit: name,
-      launcher: {
-        line: command,
-        program: command.split(/[\s"']+/).find((word) => serverArgs([word]) !== undefined) ?? program,
-      },
-      file,
-      definitions: paths,
-      flagFiles,
-      memoryLimitBytes: memoryLimitOf(unit),
-      defects: unitDefects(name, unit, files),
-    },
-    args,
-    variables,
-    hostPath: (path) => resolve(directory, path),
-  };
-}
-
-/** systemd's sizes are powers of 1024, or a percentage of the host's memory. MemoryLimit= is the old name of MemoryMax=. */
-function memoryLimitOf({ list }: Unit): number | undefined {
-  const limits = [list("MemoryMax").at(-1) ?? list("MemoryLimit").at(-1), list("MemoryHigh").at(-1)].flatMap(
-    (text) => {
-      const [, number, unit] = /^([\d.]+)([KMGT%]?)$/.exec(text ?? "") ?? [];
-      if (unit === undefined) return [];
-      return Number(number) * (unit === "%" ? totalmem() / 100 : 1024 ** ["", ..."KMGT"].indexOf(unit));
-    },
-  );
-  return limits.length === 0 ? undefined : Math.min(...limits);
-}
-
-/** systemctl masks a unit with a link to /dev/null. */
-function isMask(path: string, files: MachineFiles): boolean {
-  return files.attempt(path, () => statSync(files.root + path).isCharacterDevice()) === true;
-}
-
-/** The unit's file or its template, then the drop-ins by name. */
-function unitFiles(name: string, files: MachineFiles): string[] {
-  const paths = [...new Set([name, name.replace(/@.*/, "@.service")])].flatMap((each) =>
-    DIRECTORIES.map((folder) => `${folder}/${each}`),
-  );
-  const exists = (path: string): boolean => existsSync(files.root + path);
-  // The drop-ins of an alias apply to the unit too.
-  const aliases = files
-    .names(DIRECTORIES[0]!)
-    .filter((each) => each.endsWith(".service") && aliasTarget(each, files) === name)
-    .flatMap((each) => DIRECTORIES.map((folder) => `${folder}/${each}`));
-  // So do those of each prefix that ends with a dash, and those of all services.
-  const prefixes = [...name.replace(/@.*/, "").matchAll(/-/g)].map(
-    ({ index }) => `${name.slice(0, index)}-.service`,
-  );
-  const shared = [...prefixes.reverse(), "service"].flatMap((each) =>
-    DIRECTORIES.map((folder) => `${folder}/${each}`),
-  );
-  const dropIns = new Map<string, string>();
-  for (const folder of [...paths, ...aliases, ...shared]
-    .map((path) => `${path}.d`)
-    .filter(exists)
-    .reverse())
-    for (const file of files.names(folder))
-      if (file.endsWith(".conf")) dropIns.set(file, `${folder}/${file}`);
-  return [
-    ...paths.filter((path) => exists(path) && !isMask(path, files)).slice(0, 1),
-    ...[...dropIns.keys()].sort().map((file) => dropIns.get(file)!),
-  ];
-}
-
-export function commandArgs(command: string, variables: Flags): string[] {
-  const args = splitArgs(command);
-  // Red Hat's unit: bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd …"
-  if (args[1] === "-c") return commandArgs((args[2] ?? "").replace(/^(\w+=\S*\s+|exec\s+)*/, ""), variables);
-  return args.flatMap((word) =>
-    /^\$\w+$/.test(word)
-      ? splitArgs(variables[word.slice(1)] ?? "")
-      : word.replace(/\$\{(\w+)\}/g, (_, key: string) => variables[key] ?? ""),
-  );
-}
-
-/** The variables of an environment file. */
-export function variablesIn(text: string): Flags {
-  return Object.fromEntries(
-    assignments(text).map(([name, value]) => [name, value.replace(/^(["'])(.*)\1$/, "$2")]),
-  );
-}
-
-function assignments(text: string): [string, string][] {
-  const joined = text.replace(/^[ \t]*[#;].*\n?/gm, "").replaceAll("\\\n", " ");
-  return [...joined.matchAll(/^[ \t]*(?:export +)?(\w+) *=(.*)$/gm)].map(([, name, value]) => [
-    name!,
-    value!.trim(),
+  const { settings, paths } = new Service(name, new UnitFiles(files));
+  return settings.map(({ key, value }) => [
+    key,
+    withSpecifiers(value, nameSpecifiers(name, paths[0]!), String),
   ]);
-}
-
-function splitArgs(line: string): string[] {
-  return (line.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) =>
-    word.replace(
-      /(?<!\\)"((?:\\.|[^"\\])*)"|'([^']*)'/g,
-      (_, double?: string, single?: string) => double?.replace(/\\(.)/g, "$1") ?? single ?? "",
-    ),
-  );
 }

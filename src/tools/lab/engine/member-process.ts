@@ -6,7 +6,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { family } from "../../../node/host/socket-owner.ts";
 import { markOf, type ProcessMark, signalGroup } from "../../../node/process/process-mark.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
-import { unitLaunches } from "../../host/settings/units.ts";
+import { UnitFiles } from "../../host/settings/systemd/unit-files.ts";
+import { launchOfUnit } from "../../host/settings/units.ts";
 import { type MemberPlan, NODE_PATHS, type NodePaths } from "../../lab-state/layout.ts";
 import { onNode } from "./namespaces.ts";
 
@@ -47,7 +48,7 @@ export class MemberProcess {
   }
 
   start(ended: () => void): void {
-    const [unit] = unitLaunches(new MachineFiles(this.#files.root));
+    const unit = launchOfUnit("etcd.service", new UnitFiles(new MachineFiles(this.#files.root)));
     if (unit === undefined)
       throw new Error(`the unit of ${this.plan.name} does not start etcd; correct its ExecStart`);
     const { bin, log } = this.#node === undefined ? this.#files : NODE_PATHS;

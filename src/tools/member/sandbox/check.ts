@@ -8,6 +8,7 @@ import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
 import { managedUnitOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
+import { UnitFiles } from "../../host/settings/systemd/unit-files.ts";
 import { readUnit, type Setting, serviceSettings } from "../../host/settings/units.ts";
 import { neededRelaxations, type Relaxation, relaxationsOf } from "./relaxations.ts";
 import { RUNTIME_UNITS, removeAbandonedTrials, runTrial } from "./trial.ts";
@@ -24,7 +25,7 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
   const { unit: name, launcher, flags } = local.settings;
   if (name === undefined || launcher === undefined) return;
   const files = new MachineFiles("");
-  const unit = readUnit(name, files);
+  const unit = readUnit(name, new UnitFiles(files));
   if (unit === undefined || !existsSync(RUNTIME_UNITS))
     return print(`Cairn could not be tried under ${name}, because systemd does not run that unit here.`);
   if (process.getuid?.() !== 0)
@@ -57,7 +58,7 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
   );
   if (needed === undefined)
     throw new Refusal(
-      `Cairn does not run under ${name}, even with its sandbox and limits lifted (${failure}). Check that the user ${unit.list("User").at(-1) ?? "of the unit"} may run ${program}, and that no root directory or security policy hides it. "journalctl -u 'cairn-trial-*'" shows what systemd reported`,
+      `Cairn does not run under ${name}, even with its sandbox and limits lifted (${failure}). Check that the user ${unit.user ?? "of the unit"} may run ${program}, and that no root directory or security policy hides it. "journalctl -u 'cairn-trial-*'" shows what systemd reported`,
       again(),
     );
   // The search assumes that the first failure was caused by the unit, and not by a moment of overload.

@@ -9,7 +9,7 @@ import { errorText } from "../../../base/error-text.ts";
 import { fileCall } from "../../../cli/exit.ts";
 import { readText } from "../../../node/read-text.ts";
 import { runProgram, tryProgram } from "../../host/procedure/programs.ts";
-import { variablesIn } from "../../host/settings/units.ts";
+import { variablesIn } from "../../host/settings/systemd/syntax.ts";
 import { failureText } from "./failure.ts";
 import { type Subject, trialUnit } from "./trial-unit.ts";
 
