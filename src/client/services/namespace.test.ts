@@ -1,12 +1,10 @@
 // Goal: no key in a message escapes the namespace. Method: a transaction and its response with a key in every position,
-// and the messages of watches, leases, locks and elections.
+// and the messages of watches and leases.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import { createKeyValue, type KeyValue } from "../../wire/generated/mvccpb.ts";
-import * as election from "../../wire/generated/v3electionpb.ts";
-import * as lock from "../../wire/generated/v3lockpb.ts";
 import { isRefused, Namespace, type Rewrite } from "./namespace.ts";
 
 const rewrites = new Namespace(utf8ToBytes("t/")).rewrites();
@@ -86,25 +84,11 @@ test("a lease lists only the keys inside the namespace", () => {
   assert.deepEqual(pb.decodeLeaseTimeToLiveResponse(changed).keys.map(utf8FromBytes), ["a", "b"]);
 });
 
-test("locks and elections are confined to the namespace", () => {
-  const named = lock.encodeLockRequest({ name: key, lease: 1n });
-  assert.equal(utf8FromBytes(lock.decodeLockRequest(requested("/v3lockpb.Lock/Lock", named)).name), "t/k");
-  const locked = lock.encodeLockResponse({ header: undefined, key: utf8ToBytes("t/k/1") });
-  const answer = lock.decodeLockResponse(rewriteOf("/v3lockpb.Lock/Lock").response(locked));
-  assert.equal(utf8FromBytes(answer.key), "k/1");
-  const leader = { name: key, key: utf8ToBytes("k/1"), rev: 2, lease: 1n };
-  const resigned = requested("/v3electionpb.Election/Resign", election.encodeResignRequest({ leader }));
-  const inside = election.decodeResignRequest(resigned).leader!;
-  assert.deepEqual([inside.name, inside.key].map(utf8FromBytes), ["t/k", "t/k/1"]);
-  const path = "/v3electionpb.Election/Campaign";
-  const won = rewriteOf(path).response(
-    election.encodeCampaignResponse({ header: undefined, leader: inside }),
+test("the Lock and Election services stay outside the namespace, as with etcd's proxy", () => {
+  assert.deepEqual(
+    [...new Namespace(key).rewrites().keys()].filter((path) => path.startsWith("/v3")),
+    [],
   );
-  assert.deepEqual(election.decodeCampaignResponse(won).leader, {
-    ...leader,
-    name: new Uint8Array(key),
-    key: utf8ToBytes("k/1"),
-  });
 });
 
 test("a watch stays inside the namespace, and both keys of its events lose the prefix", () => {
@@ -136,40 +120,13 @@ test("a watch stays inside the namespace, and both keys of its events lose the p
   assert.deepEqual([kv.key, prevKv.key].map(utf8FromBytes), ["k", "k"]);
 });
 
-test("the prefix is added to the requests of streams and recipes, and removed from their responses", () => {
-  const leader = { name: key, key, rev: 2, lease: 1n };
-  const stored = { header: undefined, kv: storedKv() };
+test("the prefix is added to the request of a range stream, and removed from its responses", () => {
+  const path = "/etcdserverpb.KV/RangeStream";
   const rangeResponse = { ...pb.createRangeResponse(), kvs: [storedKv()] };
-  const prefixes = (bytes: Uint8Array): number =>
-    Buffer.from(bytes).toString("latin1").split("t/k").length - 1;
-  for (const [path, request, keys, response] of [
-    [
-      "/etcdserverpb.KV/RangeStream",
-      pb.encodeRangeRequest(range),
-      1,
-      pb.encodeRangeStreamResponse({ rangeResponse }),
-    ],
-    ["/v3lockpb.Lock/Unlock", lock.encodeUnlockRequest({ key }), 1],
-    [
-      "/v3electionpb.Election/Campaign",
-      election.encodeCampaignRequest({ name: key, lease: 1n, value: key }),
-      1,
-    ],
-    ["/v3electionpb.Election/Proclaim", election.encodeProclaimRequest({ leader, value: key }), 2],
-    [
-      "/v3electionpb.Election/Leader",
-      election.encodeLeaderRequest({ name: key }),
-      1,
-      election.encodeLeaderResponse(stored),
-    ],
-    [
-      "/v3electionpb.Election/Observe",
-      election.encodeLeaderRequest({ name: key }),
-      1,
-      election.encodeLeaderResponse(stored),
-    ],
-  ] as const) {
-    assert.equal(prefixes(requested(path, request)), keys, path);
-    if (response !== undefined) assert.equal(prefixes(rewriteOf(path).response(response)), 0, path);
-  }
+  assert.equal(
+    utf8FromBytes(pb.decodeRangeRequest(requested(path, pb.encodeRangeRequest(range))).key),
+    "t/k",
+  );
+  const response = rewriteOf(path).response(pb.encodeRangeStreamResponse({ rangeResponse }));
+  assert.equal(utf8FromBytes(pb.decodeRangeStreamResponse(response).rangeResponse!.kvs[0]!.key), "k");
 });

@@ -5,8 +5,6 @@ import { type EtcdError, errors } from "../../base/errors.ts";
 import { prefixEnd } from "../../base/key-range.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
-import * as election from "../../wire/generated/v3electionpb.ts";
-import * as lock from "../../wire/generated/v3lockpb.ts";
 
 /** Rewrites the requests and responses of one RPC method for a namespace. */
 export type Rewrite = {
@@ -48,9 +46,12 @@ export class Namespace {
     this.#prefix = prefix;
   }
 
-  /** The methods whose messages hold keys, by path. */
+  /**
+   * The methods whose messages hold keys, by path. As in etcd's proxy, the Lock and Election services stay outside the
+   * namespace. Otherwise clients of the two proxies could hold one lock at the same time.
+   */
   rewrites(): ReadonlyMap<string, Rewrite> {
-    return new Map([...this.#keyValues(), ...this.#locks(), ...this.#elections()]);
+    return new Map(this.#keyValues());
   }
 
   /** Adds the prefix to the range of a watch. A watch without a key starts at the first key, as in etcd. */
@@ -182,86 +183,5 @@ export class Namespace {
     const isInside = (key: Uint8Array): boolean => prefix.every((byte, at) => key[at] === byte);
     response.keys = response.keys.filter(isInside).map((key) => this.#bare(key));
     return pb.encodeLeaseTimeToLiveResponse(response);
-  }
-
-  /** A lock is stored as keys under the lock's name, so lock names get the prefix too. */
-  #locks(): [string, Rewrite][] {
-    const request = {
-      decode: lock.decodeLockRequest,
-      encode: lock.encodeLockRequest,
-      change: (message: lock.LockRequest) => this.#named(message),
-    };
-    const response = {
-      decode: lock.decodeLockResponse,
-      encode: lock.encodeLockResponse,
-      change: (message: lock.LockResponse): undefined => {
-        message.key = this.#bare(message.key);
-      },
-    };
-    const release = {
-      decode: lock.decodeUnlockRequest,
-      encode: lock.encodeUnlockRequest,
-      change: (message: lock.UnlockRequest): undefined => {
-        message.key = this.key(message.key);
-      },
-    };
-    return [
-      ["/v3lockpb.Lock/Lock", both(request, response)],
-      ["/v3lockpb.Lock/Unlock", { request: changed(release), response: asIs }],
-    ];
-  }
-
-  #named(message: { name: Uint8Array }): undefined {
-    message.name = this.key(message.name);
-  }
-
-  #led({ leader }: { leader: election.LeaderKey | undefined }): undefined {
-    if (leader === undefined) return;
-    leader.name = this.key(leader.name);
-    leader.key = this.key(leader.key);
-  }
-
-  #elections(): [string, Rewrite][] {
-    const campaign = {
-      decode: election.decodeCampaignRequest,
-      encode: election.encodeCampaignRequest,
-      change: (message: election.CampaignRequest) => this.#named(message),
-    };
-    const elected = {
-      decode: election.decodeCampaignResponse,
-      encode: election.encodeCampaignResponse,
-      change: ({ leader }: election.CampaignResponse): undefined => {
-        if (leader === undefined) return;
-        leader.name = this.#bare(leader.name);
-        leader.key = this.#bare(leader.key);
-      },
-    };
-    const question = {
-      decode: election.decodeLeaderRequest,
-      encode: election.encodeLeaderRequest,
-      change: (message: election.LeaderRequest) => this.#named(message),
-    };
-    const leader = {
-      decode: election.decodeLeaderResponse,
-      encode: election.encodeLeaderResponse,
-      change: ({ kv }: election.LeaderResponse): undefined => this.#strip(kv) as undefined,
-    };
-    const proclaim = {
-      decode: election.decodeProclaimRequest,
-      encode: election.encodeProclaimRequest,
-      change: (message: election.ProclaimRequest) => this.#led(message),
-    };
-    const resign = {
-      decode: election.decodeResignRequest,
-      encode: election.encodeResignRequest,
-      change: (message: election.ResignRequest) => this.#led(message),
-    };
-    return [
-      ["/v3electionpb.Election/Campaign", both(campaign, elected)],
-      ["/v3electionpb.Election/Leader", both(question, leader)],
-      ["/v3electionpb.Election/Observe", both(question, leader)],
-      ["/v3electionpb.Election/Proclaim", { request: changed(proclaim), response: asIs }],
-      ["/v3electionpb.Election/Resign", { request: changed(resign), response: asIs }],
-    ];
   }
 }
