@@ -4,7 +4,7 @@ import { concatBytes, EMPTY, equalBytes } from "../base/bytes.ts";
 import { knownOptions, type OptionNames } from "./arguments.ts";
 import { Resources } from "./background.ts";
 import { Election } from "./concurrency/election.ts";
-import { acquire, type Lock, type LockOptions } from "./concurrency/lock.ts";
+import { acquire, type Lock, type MutexOptions } from "./concurrency/lock.ts";
 import { checkedSessionOptions, Session, type SessionOptions } from "./concurrency/session.ts";
 import { runStm, type Stm, type StmOptions } from "./concurrency/stm.ts";
 import {
@@ -18,7 +18,7 @@ import {
 } from "./entry.ts";
 import type { FollowOptions } from "./follow/follower.ts";
 import { Informer } from "./follow/informer.ts";
-import { Mirror } from "./follow/mirror.ts";
+import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
 import { type Bytes, RANGE_OPTIONS, type RangeOptions, toBytes } from "./keys.ts";
 import {
   AUTH_OPTIONS,
@@ -26,8 +26,8 @@ import {
   CLUSTER_OPTIONS,
   KV_OPTIONS,
   LEASE_OPTIONS,
-  LOCK_OPTIONS,
   MAINTENANCE_OPTIONS,
+  MUTEX_OPTIONS,
   withKnownOptions,
 } from "./option-names.ts";
 import { type ClientOptions, transportOptions } from "./options.ts";
@@ -305,9 +305,10 @@ export class Client {
    * }
    * ```
    */
-  async lock(name: string, options?: LockOptions): Promise<Lock> {
+  async lock(name: string, options?: MutexOptions): Promise<Lock> {
     return (await acquire(this.#services, this.#resources, {
-      ...checkedSessionOptions(knownOptions("lock", options, LOCK_OPTIONS)),
+      ...checkedSessionOptions(knownOptions("lock", options, MUTEX_OPTIONS)),
+      etcd3: options?.excludeEtcd3 === true ? "exclude" : "wait",
       name,
       value: "",
       waits: true,
@@ -315,9 +316,10 @@ export class Client {
   }
 
   /** Takes a lock if it is free. Resolves with undefined if it is not. */
-  async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+  async tryLock(name: string, options?: MutexOptions): Promise<Lock | undefined> {
     return await acquire(this.#services, this.#resources, {
-      ...checkedSessionOptions(knownOptions("tryLock", options, LOCK_OPTIONS)),
+      ...checkedSessionOptions(knownOptions("tryLock", options, MUTEX_OPTIONS)),
+      etcd3: options?.excludeEtcd3 === true ? "exclude" : "wait",
       name,
       value: "",
       waits: false,
@@ -365,8 +367,8 @@ export class Client {
    * await mirror.close();
    * ```
    */
-  async mirror(prefix: Bytes, destination: Client, options: FollowOptions = {}): Promise<Mirror> {
-    knownOptions("mirror", options, FOLLOW_OPTIONS);
+  async mirror(prefix: Bytes, destination: Client, options: MirrorOptions = {}): Promise<Mirror> {
+    knownOptions("mirror", options, { ...FOLLOW_OPTIONS, followRestores: true });
     const from = concatBytes([this.#prefix, toBytes(prefix)]);
     const to = concatBytes([destination.#prefix, toBytes(prefix)]);
     if (destination.#rpc === this.#rpc && equalBytes(to.subarray(0, from.length), from))

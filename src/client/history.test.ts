@@ -51,7 +51,10 @@ for (const [what, lost, written] of [
     await write(client, lost);
     const late = await client.informer("k/");
     const copy = old.client().namespace("copy/");
-    const mirror = await client.mirror("k/", copy);
+    const mirror = await client.mirror("k/", copy, { followRestores: true });
+    const kept = old.client().namespace("kept/");
+    const stopped = assert.rejects((await client.mirror("k/", kept)).done, /source was restored or replaced/);
+    const before = shown(await client.list("k/"));
     await early.sync();
     await write(restored, `${written} x=3 x=4 x=5`);
     restore();
@@ -60,8 +63,35 @@ for (const [what, lost, written] of [
     for (const listing of [early.list(), late.list(), await copy.list()])
       assert.deepEqual(shown(listing), expected);
     await assert.rejects(take(watcher, 9), { name: "CompactedError", message: /history has changed/ });
+    await stopped;
+    assert.deepEqual(shown(await kept.list()), before);
   });
 }
+
+test("an informer notices a difference that is older than the newest changes", async (t) => {
+  const { client, restored, restore } = await clusters(t);
+  const informer = await client.informer("k/");
+  const same = Array.from({ length: 12 }, (_, n) => `k/${n}=1`).join(" ");
+  await write(client, `k/a=lost ${same}`);
+  await write(restored, `k/a=other ${same}`);
+  await informer.sync();
+  const changed = new Promise((resolve) => informer.on("put", resolve));
+  restore();
+  await changed;
+  assert.equal(informer.get("k/a")?.text(), "other");
+});
+
+test("a mirror notices a restore whose history is compacted", async (t) => {
+  const { old, client, restored, restore } = await clusters(t);
+  await write(client, "k/a=2");
+  const copy = old.client().namespace("copy/");
+  const mirror = await client.mirror("k/", copy);
+  await write(restored, "x=1 x=2 x=3");
+  await restored.kv.compact(6);
+  restore();
+  await assert.rejects(mirror.done, /source was restored or replaced/);
+  assert.deepEqual(shown(await copy.list()), ["k/a=2", "k/b=1"]);
+});
 
 test("a watch continues on a cluster with the same history", async (t) => {
   const { client, restored, restore } = await clusters(t);

@@ -4,7 +4,7 @@ import { latin1FromBytes, latin1ToBytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { errors } from "../base/errors.ts";
 import type { ResponseHeader } from "../wire/generated/etcdserverpb.ts";
-import { type Entry, entryOf, type WatchEvent } from "./entry.ts";
+import { type Entry, entriesOf, entryOf, type WatchEvent } from "./entry.ts";
 import { CompactedError, RpcError } from "./errors.ts";
 import type { Kv } from "./services/kv.ts";
 import type { CallOptions } from "./transport/rpc.ts";
@@ -24,6 +24,14 @@ export function fingerprint(entry: Entry | undefined): string {
   return `${entry.modRevision} ${entry.createRevision} ${entry.version} ${entry.lease} ${crc32c(entry.value)}`;
 }
 
+/** Like `fingerprint`, as a small integer, so that a million of them cost little memory. */
+function checksum({ modRevision, createRevision, version, lease, value }: Entry): number {
+  let sum = crc32c(value);
+  for (const field of [modRevision, createRevision, version, Number(BigInt.asUintN(32, lease))])
+    sum = Math.imul(sum, 0x01000193) ^ field;
+  return sum & 0x3fff_ffff;
+}
+
 export class History {
   /** All changes up to this revision have arrived. */
   revision = 0;
@@ -35,8 +43,10 @@ export class History {
   #highest = 0;
   /** Oldest first. */
   #samples: Sample[] = [];
-  /** The number of keys at `revision`. Known only after a listing. */
-  #size: number | undefined;
+  /** The checksum of each key's state at `revision`, by its name in latin1. Known only after a listing. */
+  #states: Map<string, number> | undefined;
+  /** What has proved that the cluster has another history, once anything has. */
+  sign: string | undefined;
 
   /** `isFiltered` is true if the watch does not receive every event in its range. */
   constructor(kv: Kv, range: KeyRange, isFiltered = false) {
@@ -46,7 +56,7 @@ export class History {
   }
 
   get isListed(): boolean {
-    return this.#size !== undefined;
+    return this.#states !== undefined;
   }
 
   addHeader({ clusterId, revision }: ResponseHeader): void {
@@ -57,17 +67,25 @@ export class History {
   addPage(puts: readonly WatchEvent[], revision: number): void {
     this.revision = revision;
     this.#highest = revision;
-    this.#size = (this.#size ?? 0) + puts.length;
+    this.#states ??= new Map();
+    this.#record(puts);
     this.#sample([...puts].sort(byRevision));
   }
 
   addEvents(events: readonly WatchEvent[]): void {
     this.revision = events.at(-1)!.revision;
-    if (this.#size !== undefined)
-      for (const { entry } of events) this.#size += entry === undefined ? -1 : Number(entry.version === 1);
+    this.#record(events);
     // Discard the older samples, because the events that are not sampled may have changed the same keys.
     if (events.length > SAMPLES_MAX) this.#samples = [];
     this.#sample(events);
+  }
+
+  #record(events: readonly WatchEvent[]): void {
+    if (this.#states === undefined) return;
+    for (const { keyBytes, entry } of events) {
+      if (entry === undefined) this.#states.delete(latin1FromBytes(keyBytes));
+      else this.#states.set(latin1FromBytes(keyBytes), checksum(entry));
+    }
   }
 
   #sample(events: readonly WatchEvent[]): void {
@@ -88,19 +106,55 @@ export class History {
     const { clusterId, revision } =
       reported !== undefined && reported.revision >= highest ? reported : await this.readHeader(options);
     if (revision < highest)
-      throw historyLost(revision, `the cluster's revision fell from ${highest} to ${revision}`);
+      throw this.lost(revision, `the cluster's revision fell from ${highest} to ${revision}`);
     // A proxy may omit the cluster id.
     if (clusterId !== this.#clusterId && clusterId !== 0n && this.#clusterId !== 0n) {
       const ids = `from ${this.#clusterId.toString(16)} to ${clusterId.toString(16)}`;
-      throw historyLost(revision, `the cluster's id changed ${ids}`);
+      throw this.lost(revision, `the cluster's id changed ${ids}`);
     }
     const comparisons = [
       this.#hasSize(options),
       ...this.#samples.map((sample) => this.#has(sample, options)),
     ];
     const results = await Promise.all(comparisons.map((comparison) => comparison.catch(verdictOfError)));
-    if (results.includes(false)) throw historyLost(revision);
+    if (results.includes(false)) throw this.lost(revision);
     return !results.includes(undefined);
+  }
+
+  /** Like `verify`, but after a listing it compares every key. Only that is conclusive after an interruption. */
+  async verifyAll(options: CallOptions, reported?: ResponseHeader): Promise<boolean> {
+    if (!(await this.verify(options, reported))) return false;
+    const sampled = this.#samples.filter(({ state }) => state !== "").length;
+    if (this.#states === undefined || this.#states.size === sampled) return true;
+    const { key, rangeEnd } = this.#range;
+    const { revision } = this;
+    try {
+      for await (const { kvs } of this.#kv.pages(key, { ...options, rangeEnd, revision }))
+        this.compareListed(entriesOf(kvs), revision);
+      return true;
+    } catch (error) {
+      if (this.sign !== undefined || verdictOfError(error) === false) throw this.lost(revision);
+      return false;
+    }
+  }
+
+  /**
+   * Throws if a listing at `revision` has a key that has not changed since what this history has seen, but differs from
+   * it. Unlike `verify`, this works after a compaction.
+   */
+  compareListed(entries: readonly Entry[], revision: number): void {
+    for (const entry of entries) {
+      const known = this.#states?.get(latin1FromBytes(entry.keyBytes));
+      // While a watch runs, `this.revision` may pass the listing's.
+      if (this.revision <= revision && entry.modRevision <= this.revision && known !== checksum(entry))
+        throw this.lost(revision);
+    }
+  }
+
+  /** Records that the cluster has another history, and returns the error for it. */
+  lost(revision: number, sign = "the cluster's history has changed"): CompactedError {
+    this.sign ??= sign;
+    return new CompactedError(revision, `${sign}: it was restored or replaced; list the keys again`);
   }
 
   async readHeader(options: CallOptions): Promise<ResponseHeader> {
@@ -108,7 +162,7 @@ export class History {
   }
 
   async #hasSize(options: CallOptions): Promise<boolean> {
-    const size = this.#size;
+    const size = this.#states?.size;
     if (size === undefined) return true;
     const { key, rangeEnd } = this.#range;
     const { count } = await this.#kv.get(key, {
@@ -126,10 +180,6 @@ export class History {
     const { kvs } = await this.#kv.get(latin1ToBytes(sample.key), { ...options, revision });
     return fingerprint(entryOf(kvs[0])) === sample.state;
   }
-}
-
-export function historyLost(revision: number, sign = "the cluster's history has changed"): CompactedError {
-  return new CompactedError(revision, `${sign}: it was restored or replaced; list the keys again`);
 }
 
 function byRevision(a: { revision: number }, b: { revision: number }): number {

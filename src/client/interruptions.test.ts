@@ -161,3 +161,20 @@ test("a holder keeps its lock through an interruption, and notices a deletion th
   await cairn.simulate(500);
   assert.deepEqual([kept.held, lost.held], [true, false]);
 });
+
+test("a lock waits for a holder that uses the package etcd3, and on request keeps such holders out", async (t) => {
+  const { cairn, client } = await started(t);
+  const { id } = await client.lease.grant(3600);
+  await client.put("old", "", { lease: id });
+  await client.put("data", "1", { lease: id });
+  assert.equal(await client.tryLock("old"), undefined);
+  assert.equal(await client.tryLock("old", { excludeEtcd3: true }), undefined);
+  await (await client.lock("data")).release();
+  const waiting = client.lock("old", { excludeEtcd3: true });
+  await cairn.simulate(100);
+  await client.lease.revoke(id);
+  const lock = await finish(cairn, waiting);
+  assert.equal((await client.get("old"))?.lease, lock.lease);
+  await lock.release();
+  assert.equal(await client.get("old"), undefined);
+});

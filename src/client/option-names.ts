@@ -1,7 +1,7 @@
 // The options that the calls of the public client accept. They are checked where a user's call enters, because the
 // client's own layers pass one object on to several calls, each of which takes its part.
 import { knownOptions, type NotInferred, type OptionNames } from "./arguments.ts";
-import type { LockOptions } from "./concurrency/lock.ts";
+import type { LockOptions, MutexOptions } from "./concurrency/lock.ts";
 import type { Auth } from "./services/auth.ts";
 import type { Cluster } from "./services/cluster.ts";
 import { DELETE_OPTIONS, GET_OPTIONS, type Kv, PUT_OPTIONS } from "./services/kv.ts";
@@ -18,6 +18,7 @@ export const CALL_OPTIONS: OptionNames<CallOptions> = {
   reuseToken: true,
 };
 export const LOCK_OPTIONS: OptionNames<LockOptions> = { ttlSeconds: true, signal: true, timeoutMillis: true };
+export const MUTEX_OPTIONS: OptionNames<MutexOptions> = { ...LOCK_OPTIONS, excludeEtcd3: true };
 
 type Method = (...args: unknown[]) => unknown;
 

@@ -8,7 +8,7 @@ import { wholeNumber, wrongArgument } from "./arguments.ts";
 import { backoffMillis, Condition, notify, pause, timeoutError, whenAborted } from "./background.ts";
 import { eventOf, type WatchEvent } from "./entry.ts";
 import { CompactedError, RpcError } from "./errors.ts";
-import { History, historyLost } from "./history.ts";
+import { History } from "./history.ts";
 import { type Bytes, type RangeOptions, rangeOf } from "./keys.ts";
 import type { KeyServices } from "./services/key-services.ts";
 
@@ -213,7 +213,8 @@ export class Watcher implements AsyncIterable<WatchEvent> {
   }
 
   async #confirm(header: ResponseHeader): Promise<void> {
-    const isVerified = await this.#history.verify({ signal: this.#stop.signal }, header);
+    const check = this.#failures === 0 ? "verify" : "verifyAll";
+    const isVerified = await this.#history[check]({ signal: this.#stop.signal }, header);
     // An informer or mirror can recover from an unverifiable history by listing again.
     if (!isVerified && this.#history.isListed) throw new CompactedError(header.revision);
     this.#failures = 0;
@@ -224,7 +225,7 @@ export class Watcher implements AsyncIterable<WatchEvent> {
 
   #take(response: WatchResponse): void {
     const events = response.events.map(eventOf);
-    if (events[0]!.revision <= this.#history.revision) throw historyLost(response.header!.revision);
+    if (events[0]!.revision <= this.#history.revision) throw this.#history.lost(response.header!.revision);
     this.#history.addEvents(events);
     this.#start = this.#history.revision + 1;
     let ofRevision: WatchEvent[] = [];

@@ -14,6 +14,14 @@ export type LockOptions = SessionOptions & {
   readonly timeoutMillis?: number;
 };
 
+export type MutexOptions = LockOptions & {
+  /**
+   * Also writes the key `name` while the lock is held, which keeps out programs that lock with the package `etcd3`. Nothing
+   * else may use that key.
+   */
+  readonly excludeEtcd3?: boolean;
+};
+
 /** A held lock. Any process can be paused for longer than its lease, so protect writes with `fencingToken` or `isOwner`. */
 export type Lock = {
   /** The key that represents this holder. */
@@ -40,6 +48,8 @@ export type LockRequest = LockOptions & {
   readonly value: Bytes;
   /** If false, the attempt fails when the lock is already held. */
   readonly waits: boolean;
+  /** How to treat the locks of the package `etcd3`. Its elections use the queue, like ours. */
+  readonly etcd3?: "wait" | "exclude";
 };
 
 /** Returns undefined only if `waits` is false and the lock is held. After any failure, no key remains in the queue. */
@@ -61,9 +71,16 @@ export async function acquire(
     whenAborted(session.signal, abort);
     const queue = new Queue(services, name);
     const ticket = await queue.join(session.lease, value, signal);
-    const ahead = await queue.ahead(ticket, signal);
+    const lease = request.etcd3 === "exclude" ? session.lease : undefined;
+    const [ahead, firstLook] = await Promise.all([
+      queue.ahead(ticket, signal),
+      request.etcd3 === "wait" ? queue.etcd3Holder(undefined, signal) : undefined,
+    ]);
     if (ahead.key !== undefined && !waits) return void (await session.close());
     const revision = ahead.key === undefined ? ahead.revision : await queue.waitForTurn(ticket, signal);
+    const isFree = request.etcd3 === "wait" && ahead.key === undefined && firstLook === undefined;
+    if (request.etcd3 !== undefined && !isFree && !(await queue.passEtcd3(lease, waits, signal)))
+      return void (await session.close());
     signal.throwIfAborted();
     return heldLock(session, ticket, queue.waitForRemoval(ticket, revision, session.signal));
   } catch (error) {

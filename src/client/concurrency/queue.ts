@@ -1,6 +1,7 @@
 // The queue behind locks and elections: each session writes one key under the lock's name, and the oldest key is first.
 // The key format matches clientv3's concurrency package, so all clients compete for the same locks.
 import { latin1FromBytes } from "../../base/bytes.ts";
+import { errors } from "../../base/errors.ts";
 import {
   type Compare,
   type RangeResponse,
@@ -11,7 +12,7 @@ import {
 import { wrongArgument } from "../arguments.ts";
 import { pause, retrying } from "../background.ts";
 import { type Entry, entryOf } from "../entry.ts";
-import { CompactedError } from "../errors.ts";
+import { CompactedError, RpcError } from "../errors.ts";
 import { ListWatch } from "../follow/list-watch.ts";
 import { fingerprint } from "../history.ts";
 import type { Bytes } from "../keys.ts";
@@ -88,6 +89,42 @@ export class Queue {
     }
   }
 
+  /**
+   * The package `etcd3` locks by writing an empty key with a lease under the lock's own name. Returns the revision at
+   * which such a holder was seen. With `lease`, it takes that key if it is free.
+   */
+  async etcd3Holder(lease: bigint | undefined, signal: AbortSignal): Promise<number | undefined> {
+    const key = this.#prefix.slice(0, -1);
+    if (key === "") return undefined;
+    if (lease !== undefined) {
+      const { header, responses } = await this.#txn(signal, {
+        compare: [compare.createRevision(key, "=", 0)],
+        success: [op.put(key, "", { lease }), op.get(key)],
+        failure: [op.get(key)],
+      });
+      return lastRange({ responses }).kvs[0]!.lease === lease ? undefined : header!.revision;
+    }
+    try {
+      // A program may keep its data under the lock's name, so the server compares the value.
+      const held = [compare.value(key, "=", ""), compare.lease(key, "!=", 0n)];
+      const { succeeded, header } = await this.#txn(signal, { compare: held });
+      return succeeded ? header!.revision : undefined;
+    } catch (error) {
+      // A role may cover only the keys below the name.
+      if (error instanceof RpcError && error.is(errors.permissionDenied)) return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns true once `etcd3Holder` finds no holder, or false if there is one and `waits` is false. */
+  async passEtcd3(lease: bigint | undefined, waits: boolean, signal: AbortSignal): Promise<boolean> {
+    for (;;) {
+      const heldAt = await this.etcd3Holder(lease, signal);
+      if (heldAt === undefined || !waits) return heldAt === undefined;
+      await this.#sawDeletion(this.#prefix.slice(0, -1), heldAt, signal);
+    }
+  }
+
   async first(options?: CallOptions): Promise<Entry | undefined> {
     const oldest = { ...options, ...BY_AGE, sortOrder: SortOrder.ASCEND };
     return entryOf((await this.#services.kv.get(this.#prefix, oldest)).kvs[0]);
@@ -137,6 +174,6 @@ export class Queue {
   }
 }
 
-function lastRange({ responses }: TxnResponse): RangeResponse {
+function lastRange({ responses }: Pick<TxnResponse, "responses">): RangeResponse {
   return responses.at(-1)!.response!.value as RangeResponse;
 }

@@ -2,8 +2,10 @@
 // a manual clock, and a client that is cut off while the keys change.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Code } from "../../base/errors.ts";
 import { started } from "../../testkit/testing/started.ts";
-import { op } from "../index.ts";
+import { op, RpcError } from "../index.ts";
+import { Kv } from "../services/kv.ts";
 import { shown, shownEvent } from "../testing/behaviours.ts";
 import { finish } from "../testing/chaos.ts";
 
@@ -62,3 +64,33 @@ test("a mirror writes at most 128 keys or 1 MiB at once, and its sync fails whil
   await assert.rejects(finish(cairn, mirror.done), /space exceeded/);
   await assert.rejects(mirror.sync(), /space exceeded/);
 });
+
+for (const [late, later, expected] of [
+  ["a=one", "a=two", "a=two b=zero"],
+  ["new=one", "new", "a=zero b=zero"],
+  ["a", "a=two", "a=two b=zero"],
+  ["a=one", "a b", ""],
+] as const)
+  test(`a mirror's late first attempt at "${late}" does not undo "${later}"`, async (t) => {
+    const { cairn, client } = await started(t);
+    const from = client.namespace("from/");
+    const to = cairn.client().namespace("to/");
+    const write = async (changes: string): Promise<void> => {
+      for (const [key, value] of changes.split(" ").map((change) => change.split("=")))
+        await (value === undefined ? from.delete(key!) : from.put(key!, value));
+    };
+    await write("a=zero b=zero");
+    const mirror = await from.mirror("", to);
+    const { txn } = Kv.prototype;
+    let deliver: (() => Promise<unknown>) | undefined;
+    t.mock.method(Kv.prototype, "txn", function (this: Kv, ...args: Parameters<Kv["txn"]>) {
+      if (deliver !== undefined) return txn.apply(this, args);
+      deliver = () => txn.apply(this, args);
+      return Promise.reject(new RpcError(Code.Unavailable, "the connection was reset"));
+    });
+    await write(`${late} ${later} c=1 c`);
+    await finish(cairn, mirror.sync());
+    await cairn.simulate(1000);
+    await deliver!();
+    assert.equal(shown(await to.list()).join(" "), expected);
+  });

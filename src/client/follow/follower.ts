@@ -7,7 +7,7 @@ import type { RpcError } from "../errors.ts";
 import type { History } from "../history.ts";
 import { type Bytes, toBytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
-import { ListWatch, type Update } from "./list-watch.ts";
+import { ListWatch, type ListWatchOptions, type Update } from "./list-watch.ts";
 
 export type FollowOptions = {
   /** Called with the reason whenever the watch is interrupted. It resumes automatically. */
@@ -19,6 +19,7 @@ const SYNC_MILLIS = 10_000;
 type Copy = {
   /** For error messages. */
   readonly name: string;
+  readonly onRestored?: ListWatchOptions["onRestored"];
   apply(update: Update, signal: AbortSignal): void | Promise<void>;
 };
 
@@ -42,7 +43,10 @@ export class Follower {
     this.#services = services;
     this.#prefix = copyBytes(toBytes(prefix));
     this.#copy = copy;
-    this.#source = new ListWatch(services, this.#prefix, this.#stop.signal, options.onInterrupted);
+    this.#source = new ListWatch(services, this.#prefix, this.#stop.signal, {
+      onInterrupted: options.onInterrupted,
+      onRestored: copy.onRestored,
+    });
     this.done = this.#run();
   }
 

@@ -20,11 +20,18 @@ export type Update = {
   readonly revision: number | undefined;
 };
 
+export type ListWatchOptions = {
+  readonly onInterrupted?: ((error: RpcError) => void) | undefined;
+  /** If set, no key of another history is reported: the updates end with the error that this returns. */
+  readonly onRestored?: ((sign: string) => Error) | undefined;
+};
+
 export class ListWatch {
   readonly #services: KeyServices;
   readonly #prefix: Bytes;
   readonly #signal: AbortSignal;
   readonly #onInterrupted: (error: RpcError) => void;
+  readonly #onRestored: ListWatchOptions["onRestored"];
   /** The keys that were reported and not deleted, in latin1. */
   readonly #keys = new Set<string>();
   #watcher: Watcher | undefined;
@@ -35,8 +42,9 @@ export class ListWatch {
     services: KeyServices,
     prefix: Bytes,
     signal: AbortSignal,
-    onInterrupted: (error: RpcError) => void = () => {},
+    { onInterrupted = () => {}, onRestored }: ListWatchOptions = {},
   ) {
+    this.#onRestored = onRestored;
     this.#services = services;
     this.#prefix = prefix;
     this.#signal = signal;
@@ -58,7 +66,8 @@ export class ListWatch {
     try {
       // Ignore an inconclusive check if the watch is running: it was verified at its start, and compaction does not
       // affect it.
-      if ((await history.verify({ timeoutMillis })) || (this.connected && history === this.history))
+      const isRunning = (): boolean => this.connected && history === this.history;
+      if ((await history[isRunning() ? "verify" : "verifyAll"]({ timeoutMillis })) || isRunning())
         return true;
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
@@ -80,6 +89,8 @@ export class ListWatch {
       } catch (error) {
         if (this.#signal.aborted) return;
         if (!(error instanceof RpcError)) throw error;
+        const sign = this.history?.sign;
+        if (sign !== undefined && this.#onRestored !== undefined) throw this.#onRestored(sign);
         const isGone = error.is(errors.compacted) || error.is(errors.futureRevision);
         if (!isGone && !(hasListed && error.temporary)) throw error;
         notify(this.#onInterrupted, error);
@@ -91,11 +102,16 @@ export class ListWatch {
   async *#list(): AsyncGenerator<Update, number, undefined> {
     const gone = new Set(this.#keys);
     const history = new History(this.#services.kv, rangeOf(this.#prefix, { prefix: true }));
+    const required = this.#onRestored === undefined ? undefined : this.history;
     let revision = 0;
     for await (const page of this.#services.kv.pages(this.#prefix, { prefix: true, signal: this.#signal })) {
+      const entries = entriesOf(page.kvs);
+      // The later pages have the revision of the first, and so its history.
+      if (revision === 0) await required?.verify({ signal: this.#signal });
       revision = page.revision;
+      required?.compareListed(entries, revision);
       for (const { key } of page.kvs) gone.delete(latin1FromBytes(key));
-      const puts = entriesOf(page.kvs).map((entry) => putEvent(entry));
+      const puts = entries.map((entry) => putEvent(entry));
       history.addPage(puts, revision);
       yield this.#update(puts, undefined);
     }

@@ -1,14 +1,15 @@
 // Copies a prefix to another cluster or namespace, and keeps it current. It must never delete a key that it has not
-// written.
+// written, and a request that arrives late must never undo a later one.
 
-import type { RequestOp } from "../../wire/generated/etcdserverpb.ts";
+import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
+import type { RangeResponse, RequestOp } from "../../wire/generated/etcdserverpb.ts";
 import { knownOptions } from "../arguments.ts";
 import { notify, retrying } from "../background.ts";
 import type { WatchEvent } from "../entry.ts";
 import { RpcError } from "../errors.ts";
 import type { Bytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
-import { op } from "../services/kv.ts";
+import { compare, op } from "../services/kv.ts";
 import { Follower, type FollowOptions } from "./follower.ts";
 import type { Update } from "./list-watch.ts";
 
@@ -17,23 +18,35 @@ const TXN_OPS_MAX = 128;
 /** Below etcd's default --max-request-bytes. */
 const TXN_BYTES_MAX = 1 << 20;
 
+export type MirrorOptions = FollowOptions & {
+  /**
+   * Continues after the source was restored or replaced, and so deletes or rolls back whatever the source has lost. By
+   * default `done` rejects instead, and the copy stays as it is.
+   */
+  readonly followRestores?: boolean;
+};
+
 /**
  * A running copy of a prefix. Each revision of the source becomes one transaction in the destination, or several if it
  * has more than 128 keys or 1 MiB. Leases are not copied, but an expiry is mirrored as a deletion.
  */
 export class Mirror {
-  /** Resolves after `close`. Rejects if the mirror cannot continue, for example without permission. */
+  /** Resolves after `close`. Rejects if the mirror cannot continue, as without permission or after a restore of the source. */
   readonly done: Promise<void>;
   readonly #follower: Follower;
   readonly #destination: KeyServices;
   readonly #options: FollowOptions;
+  /** The mod revision in the destination of each key that this mirror has written and not deleted, by its name in latin1. */
+  readonly #written = new Map<string, number>();
+  #lastWritten = "";
 
   /** @internal */
-  constructor(source: KeyServices, prefix: Bytes, destination: KeyServices, options: FollowOptions) {
+  constructor(source: KeyServices, prefix: Bytes, destination: KeyServices, options: MirrorOptions) {
     this.#destination = destination;
     this.#options = options;
     const apply = (update: Update, signal: AbortSignal): Promise<void> => this.#apply(update, signal);
-    this.#follower = new Follower(source, prefix, { name: "mirror", apply }, options);
+    const onRestored = options.followRestores === true ? undefined : restoredError;
+    this.#follower = new Follower(source, prefix, { name: "mirror", apply, onRestored }, options);
     this.done = this.#follower.done;
   }
 
@@ -65,32 +78,92 @@ export class Mirror {
   }
 
   async #apply({ events }: Update, signal: AbortSignal): Promise<void> {
-    const { kv, clock } = this.#destination;
     const report = (error: unknown): never => {
       if (error instanceof RpcError && error.temporary) notify(this.#options.onInterrupted, error);
       throw error;
     };
-    for (const success of transactions(events)) {
-      const write = (): Promise<unknown> => kv.txn({ success }, { signal });
+    for (const batch of transactions(events)) {
+      let attempts = 0;
+      const write = (): Promise<void> => this.#write(batch, attempts++ > 0, signal);
       // Do not retry during the initial copy: the caller is waiting for it, and must learn of an unreachable
       // destination.
-      await (this.revision === 0 ? write() : retrying(clock, signal, () => write().catch(report)));
+      await (this.revision === 0
+        ? write()
+        : retrying(this.#destination.clock, signal, () => write().catch(report)));
     }
+  }
+
+  /**
+   * Each attempt applies only while one key, its guard, has a known mod revision. A retry changes that key, so an
+   * earlier attempt that is still on its way fails.
+   */
+  async #write(batch: readonly WatchEvent[], isRetry: boolean, signal: AbortSignal): Promise<void> {
+    const keys = batch.map(({ keyBytes }) => latin1FromBytes(keyBytes));
+    const operations = batch.map(({ keyBytes, entry }) =>
+      entry === undefined ? op.delete(keyBytes) : op.put(keyBytes, entry.value),
+    );
+    for (;;) {
+      const guard = this.#guardFor(keys);
+      if (isRetry && !keys.includes(guard)) {
+        const rewrite = op.put(latin1ToBytes(guard), "", { ignoreValue: true });
+        const rewritten = await this.#guarded(guard, [rewrite], signal);
+        if (rewritten === undefined) continue;
+        this.#written.set(guard, rewritten);
+      }
+      const revision = await this.#guarded(guard, operations, signal);
+      if (revision === undefined) continue;
+      for (const [at, key] of keys.entries()) {
+        if (batch[at]!.entry === undefined) this.#written.delete(key);
+        else {
+          this.#written.set(key, revision);
+          this.#lastWritten = key;
+        }
+      }
+      return;
+    }
+  }
+
+  /** Prefers a key that exists, because a missing one looks the same after it was written and deleted again. */
+  #guardFor(keys: readonly string[]): string {
+    const existing = [...keys, this.#lastWritten].find((key) => key !== "" && this.#written.has(key));
+    return existing ?? this.#written.keys().next().value ?? keys[0]!;
+  }
+
+  /** Returns the transaction's revision. If the guard has changed, it records the guard's state and returns undefined. */
+  async #guarded(guard: string, success: RequestOp[], signal: AbortSignal): Promise<number | undefined> {
+    const key = latin1ToBytes(guard);
+    const unchanged = compare.modRevision(key, "=", this.#written.get(guard) ?? 0);
+    const { succeeded, header, responses } = await this.#destination.kv.txn(
+      { compare: [unchanged], success, failure: [op.get(key, { keysOnly: true })] },
+      { signal },
+    );
+    if (succeeded) return header!.revision;
+    const [found] = (responses[0]!.response!.value as RangeResponse).kvs;
+    if (found === undefined) this.#written.delete(guard);
+    else this.#written.set(guard, found.modRevision);
+    return undefined;
   }
 }
 
-function* transactions(events: readonly WatchEvent[]): Generator<RequestOp[]> {
-  let operations: RequestOp[] = [];
+function restoredError(sign: string): Error {
+  return new Error(
+    `the mirror has stopped, because its source was restored or replaced (${sign}). The copy may have keys that the ` +
+      "source has lost: save them, and then start a new mirror. The option followRestores discards them instead",
+  );
+}
+
+function* transactions(events: readonly WatchEvent[]): Generator<WatchEvent[]> {
+  let batch: WatchEvent[] = [];
   let bytes = 0;
-  for (const { keyBytes, entry } of events) {
-    const size = keyBytes.length + (entry?.value.length ?? 0);
-    if (operations.length === TXN_OPS_MAX || (operations.length > 0 && bytes + size > TXN_BYTES_MAX)) {
-      yield operations;
-      operations = [];
+  for (const event of events) {
+    const size = event.keyBytes.length + (event.entry?.value.length ?? 0);
+    if (batch.length === TXN_OPS_MAX || (batch.length > 0 && bytes + size > TXN_BYTES_MAX)) {
+      yield batch;
+      batch = [];
       bytes = 0;
     }
-    operations.push(entry === undefined ? op.delete(keyBytes) : op.put(keyBytes, entry.value));
+    batch.push(event);
     bytes += size;
   }
-  if (operations.length > 0) yield operations;
+  if (batch.length > 0) yield batch;
 }
