@@ -185,7 +185,7 @@ export class Host {
     run.member = member;
     member.departure.announced.add(() => void this.kill());
     registerMember(metrics, member, world.clientMemory);
-    world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access, false));
+    world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access));
     const intercept = { methods: this.#around.methods, connection: this.#remember };
     const parts = { config, member, metrics, processMetrics, intercept, logger: run.logger };
     const edge = new ClientEdge({

@@ -132,9 +132,8 @@ async function startParts(
   removal.watch(member);
   warnOfLowMemory(member.replica);
   registerMember(metrics, member, world.clientMemory);
-  const hasMetricsPort = config.listenMetricsUrls.length > 0;
-  registerPrefixes(metrics, member.replica, member.alarms.growth, hasMetricsPort);
-  world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access, hasMetricsPort));
+  registerPrefixes(metrics, member.replica, member.alarms.growth);
+  world.shedCounts.register(metrics, publicNames(member.replica.applyContext.access));
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);
   const { engine } = member.replica;

@@ -1,5 +1,4 @@
-// The sizes of the largest prefixes, and of those in --prefix-quota-bytes. /metrics needs no user, so a label must never
-// show a name from the keys to somebody who may not read them (docs/monitoring.md).
+// The sizes of the largest prefixes, and of those in --prefix-quota-bytes. Their labels follow key-labels.ts.
 import { escapeKey } from "../../base/key-escape.ts";
 import { memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
 import type { PrefixSize } from "../../core/mvcc/prefix-sizes.ts";
@@ -16,20 +15,18 @@ const NAMES_MAX = 128;
 type Parts = Pick<Replica, "store" | "options" | "applyContext">;
 type Read = (size: PrefixSize, at: number) => number;
 
-/** With `hasOwnPort`, a client that reaches the metrics may be unable to reach the keys. */
 export function registerPrefixes(
   metrics: MetricsRegistry,
   parts: Parts,
   growth: Pick<GrowthTracker, "report">,
-  hasOwnPort: boolean,
 ): void {
   const { quotaBytes, memory, prefixQuotas = [] } = parts.options;
-  const publicName = publicNames(parts.applyContext.access, hasOwnPort);
+  const publicName = publicNames(parts.applyContext.access);
   const names = new Set<string>();
   const shareOf = ({ bytes, memoryBytes }: PrefixSize): number =>
     Math.max(bytes / quotaBytes, memory ? memoryBytes / memoryQuotaBytes(memory.limitBytes) : 0);
   const nameOf = (prefix: string, isNotable: boolean): string => {
-    const name = publicName(prefix || "(none)");
+    const name = publicName(prefix);
     if (name === undefined) return HIDDEN;
     if (names.size < (isNotable ? NAMES_MAX : NAMES_MAX / 2)) names.add(name);
     return names.has(name) ? name : HIDDEN;

@@ -6,9 +6,9 @@ import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { publicNames } from "./key-labels.ts";
 import { ShedCounts } from "./shed.ts";
 
-function start(hasOwnPort: boolean) {
+function start() {
   const [metrics, shed, access] = [new MetricsRegistry(), new ShedCounts(), { enabled: false }];
-  shed.register(metrics, publicNames(access, hasOwnPort));
+  shed.register(metrics, publicNames(access));
   const scrape = (): Record<string, number> => {
     const lines = metrics.text().matchAll(/^cairn_requests_shed_total\{client="(.*)",flow="(.*)"\} (\d+)$/gm);
     return Object.fromEntries(
@@ -19,12 +19,12 @@ function start(hasOwnPort: boolean) {
 }
 
 test("shed requests are all counted, in a bounded number of printable series", () => {
-  const { shed, scrape } = start(false);
+  const { shed, scrape } = start();
   for (let client = 0; client < 50; client++)
-    for (let flow = 0; flow < 20; flow++) shed.add({ client: `c${client}`, flow: `write "\x1b\xff${flow}` });
+    for (let flow = 0; flow < 20; flow++) shed.add({ client: `c${client}`, flow: `grant "\x1b\xff${flow}` });
   const counts = scrape();
   assert.equal(Object.keys(counts).length, 33 * 9);
-  assert.equal(counts["c31|write ???7"], 1);
+  assert.equal(counts["c31|grant ???7"], 1);
   assert.equal(counts["c31|other"], 12);
   assert.equal(
     Object.values(counts).reduce((a, b) => a + b),
@@ -32,8 +32,8 @@ test("shed requests are all counted, in a bounded number of printable series", (
   );
 });
 
-test("a metrics port names only resource types, and no prefix once there are users, even of earlier requests", () => {
-  const { shed, access, scrape } = start(true);
+test("a label names only resource types, and no prefix once there are users, even of earlier requests", () => {
+  const { shed, access, scrape } = start();
   for (const flow of [
     "write /tenant/registry/pods",
     "write /users/ada",
