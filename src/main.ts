@@ -7,6 +7,8 @@ import { readProcessMemory } from "./node/host/memory-limit.ts";
 import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { openSink } from "./node/logger/sinks.ts";
+import { keepMemoryOutOfCores } from "./node/process/core-dumps.ts";
+import { byteProblem, givenArguments, givenVariable } from "./node/process/given-bytes.ts";
 import { writeHeapSnapshot } from "./node/process/heap-snapshot.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
@@ -27,11 +29,25 @@ async function main(): Promise<void> {
   tuneEngine(readProcessMemory().limitBytes);
   reportUnexpected("etcd");
   const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];
+  keepMemoryOutOfCores();
+  refuseUndecoded(args);
   if (args[1] !== "gateway" && args[1] !== "grpc-proxy") return await serve(args);
   // The proxy code is loaded only for the proxy commands, because a member does not need it.
   const { runProxyCommand } = await import("./server/proxy/command.ts");
   nameProcess(args);
   await runProxyCommand(args.slice(1));
+}
+
+/** With replaced bytes, --data-dir would name another directory than it does for etcd, and a new cluster would start there. */
+function refuseUndecoded(args: readonly string[]): void {
+  const variables = Object.keys(process.env).filter((name) => name.startsWith("ETCD_"));
+  const problem = [
+    ...givenArguments(args.slice(1)).map((arg, at) => byteProblem(`argument ${at + 1}`, arg)),
+    ...variables.map((name) => byteProblem(name, givenVariable(name))),
+  ].find((each) => each !== undefined);
+  if (problem === undefined) return;
+  process.stderr.write(`${problem}\n`);
+  process.exit(2);
 }
 
 async function serve(args: readonly string[]): Promise<void> {

@@ -49,6 +49,11 @@ export type CommandSpec = {
   readonly flagsInUseLine?: boolean;
   /** Everything after this many arguments is an argument too, because the flags there belong to another program. */
   readonly flagsEndAfter?: number;
+  /**
+   * The arguments from this position on, and these flags, may have bytes that are not UTF-8: the command reads them with
+   * `rawBytesOf`. Such bytes are refused everywhere else.
+   */
+  readonly takesBytes?: { readonly from?: number; readonly flags?: readonly string[] };
   readonly commands?: readonly CommandSpec[];
   readonly run?: (invocation: Invocation) => void | Promise<void>;
 };

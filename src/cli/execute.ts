@@ -2,6 +2,7 @@
 
 import { must } from "../base/assert.ts";
 import { indented } from "../base/printable.ts";
+import { byteProblem } from "../node/process/given-bytes.ts";
 import { hideInMessage } from "../node/process/hidden-passwords.ts";
 import { adviceFor, suggestionFor } from "./advice.ts";
 import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
@@ -35,6 +36,17 @@ function refusal(command: Command): string | undefined {
   const missing = command.flags.all().filter((flag) => flag.spec.required === true && !flag.changed);
   if (missing.length === 0) return undefined;
   return `required flag(s) "${missing.map((flag) => flag.spec.name).join('", "')}" not set`;
+}
+
+function encodingProblem({ spec, flags }: Command): string | undefined {
+  const { from = Number.POSITIVE_INFINITY, flags: byteFlags = [] } = spec.takesBytes ?? {};
+  return [
+    ...flags.args.map((arg, at) => byteProblem(`argument ${at + 1}`, arg, at >= from)),
+    ...flags
+      .all()
+      .filter(({ changed }) => changed)
+      .map(({ spec: { name }, value }) => byteProblem(`--${name}`, String(value), byteFlags.includes(name))),
+  ].find((problem) => problem !== undefined);
 }
 
 /**
@@ -97,6 +109,8 @@ export async function execute(root: Command, given: readonly string[], output: O
   }
   const refused = parseError ?? refusal(command);
   if (refused !== undefined) return usageError(refused, command, given, output);
+  const undecoded = encodingProblem(command);
+  if (undecoded !== undefined) return failed(new ExitError(Exit.BadArgs, undecoded), command, output);
   const masked = withoutUrlPasswords(output, hiddenArgs);
   try {
     await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output: masked });

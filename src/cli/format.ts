@@ -1,13 +1,15 @@
 // Formats values as Go prints them: %q of bytes, %x of ids, and integers. Also parses quoted strings
 // and numbers. Scripts parse etcdctl's output, so every character counts.
+
 import { parseInteger, strconvError } from "../base/go/values.ts";
+import { rawBytesOf } from "../base/raw-bytes.ts";
 import { hexId } from "../core/cluster/ids.ts";
 
 /** Part of the output. Strings are written as UTF-8, bytes unchanged. */
 export type Chunk = string | Uint8Array;
 
 export function joinChunks(chunks: readonly Chunk[]): Buffer {
-  return Buffer.concat(chunks.map((chunk) => (typeof chunk === "string" ? Buffer.from(chunk) : chunk)));
+  return Buffer.concat(chunks.map((chunk) => (typeof chunk === "string" ? rawBytesOf(chunk) : chunk)));
 }
 
 const SIMPLE_ESCAPES: Readonly<Record<string, number>> = {
@@ -27,16 +29,16 @@ export function scanQuoted(text: string, at: number): { value: Uint8Array; end: 
   const quote = text[at];
   if (quote === "`") {
     const end = text.indexOf("`", at + 1);
-    return end < 0 ? undefined : { value: Buffer.from(text.slice(at + 1, end)), end: end + 1 };
+    return end < 0 ? undefined : { value: rawBytesOf(text.slice(at + 1, end)), end: end + 1 };
   }
   if (quote !== '"') return undefined;
-  const parts: Buffer[] = [];
+  const parts: Uint8Array[] = [];
   for (let i = at + 1; i < text.length; i++) {
     const c = text[i]!;
     if (c === '"') return { value: Buffer.concat(parts), end: i + 1 };
     if (c !== "\\") {
       const rune = String.fromCodePoint(text.codePointAt(i)!);
-      parts.push(Buffer.from(rune));
+      parts.push(rawBytesOf(rune));
       i += rune.length - 1;
       continue;
     }

@@ -2,6 +2,9 @@
 // does, because a terminal or an open pipe never reaches EOF. All readers share one read-ahead buffer.
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
+import { textWithRawBytes } from "../base/raw-bytes.ts";
+import { byteProblem } from "../node/process/given-bytes.ts";
+import { Exit, fail } from "./exit.ts";
 
 const CHUNK_BYTES = 64 << 10;
 const NO_BYTES: Buffer = Buffer.alloc(0);
@@ -47,11 +50,11 @@ async function readUntil(delimiter: RegExp, source: Source): Promise<{ text: str
   const parts: Buffer[] = [];
   for (;;) {
     const bytes = readAhead.length > 0 ? readAhead : await source();
-    if (bytes.length === 0) return { text: Buffer.concat(parts).toString() };
+    if (bytes.length === 0) return { text: textWithRawBytes(Buffer.concat(parts)) };
     const found = delimiter.exec(bytes.toString("latin1"));
     parts.push(bytes.subarray(0, found?.index));
     readAhead = found === null ? NO_BYTES : bytes.subarray(found.index + 1);
-    if (found !== null) return { text: Buffer.concat(parts).toString(), end: found[0] };
+    if (found !== null) return { text: textWithRawBytes(Buffer.concat(parts)), end: found[0] };
   }
 }
 
@@ -61,12 +64,12 @@ export async function readLine(): Promise<string | undefined> {
   return end === undefined ? undefined : text;
 }
 
-/** The first word of the line, like Go's Scanf("%s"). */
+/** Reads a password: the first word of the line, like Go's Scanf("%s"). */
 export async function readWord(): Promise<string> {
   for (;;) {
     const { text, end = "\n" } = await readUntil(/[ \t-\r]/, nextBytes);
     const word = text.trim().split(/\s/, 1)[0]!;
-    if (word !== "" || end === "\n") return word;
+    if (word !== "" || end === "\n") return checkedPassword(word);
   }
 }
 
@@ -87,7 +90,13 @@ export async function readAllInput(): Promise<Buffer> {
 export async function askPassword(prompt: string): Promise<string> {
   const line = await (isatty(0) ? typedLine(prompt) : pipedLine(prompt));
   process.stdout.write("\n");
-  return line.trim();
+  return checkedPassword(line.trim());
+}
+
+/** etcd's API takes a password as text, so other bytes would be replaced, and different passwords would be equal. */
+function checkedPassword(text: string): string {
+  const problem = byteProblem("the password", text);
+  return problem === undefined ? text : fail(Exit.BadArgs, problem);
 }
 
 /**

@@ -14,8 +14,8 @@ export interface Difference {
 
 export const DIFFERENCES: readonly Difference[] = [
   {
-    row: "`SIGQUIT`",
-    trials: /: (ignored )?SIG(QUIT|ILL|TRAP|ABRT|BUS|FPE|SEGV|STKFLT|SYS)$/,
+    row: "The signals of a crash",
+    trials: /: (ignored )?SIG(ILL|TRAP|ABRT|BUS|FPE|SEGV|STKFLT|SYS)$/,
     ours: { status: "{signal}" },
   },
   {

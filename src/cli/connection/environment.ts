@@ -1,6 +1,7 @@
 // Reads ETCDCTL_* variables, which set global flags that the command line does not set. Setting both a flag
 // and its variable is a fatal error; an unknown variable causes a warning.
-import { SilentExit } from "../exit.ts";
+import { byteProblem, givenVariable } from "../../node/process/given-bytes.ts";
+import { Exit, fail, SilentExit } from "../exit.ts";
 import type { Flag } from "../flag.ts";
 import { setFlag } from "../flag.ts";
 import type { FlagSet } from "../flag-set.ts";
@@ -26,8 +27,10 @@ export function applyEnvironment(flags: FlagSet, globals: readonly Flag[], silen
       onCommandLine.add(name);
       continue;
     }
-    const value = process.env[name] ?? "";
+    const value = givenVariable(name);
     if (value === "") continue;
+    const problem = byteProblem(name, value);
+    if (problem !== undefined) fail(Exit.BadArgs, problem);
     used.add(name);
     setFlag(flag, value);
   }

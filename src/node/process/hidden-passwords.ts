@@ -18,7 +18,7 @@ const PARAMETER = /(?:password|passwd|pwd|%[0-7][\da-f][a-z]*)\s*=(?=.)/is;
 export function hidePassword(text: string, name = ""): string {
   const whole = name === "" ? text : `${name}=${text}`;
   const hidden = whole
-    .replace(/^([\w-]*password=).+/is, `$1${MARK}`)
+    .replace(/^([\w-]*(?:password|jwt[-_]token)=).+/is, `$1${MARK}`)
     .replace(/^([\w-]+[-_]user=[^:]*:).+/is, `$1${MARK}`);
   return hideInUrl(hidden).slice(whole.length - text.length);
 }

@@ -37,3 +37,26 @@ test("a process has the name of its command, and ps shows its whole command line
     if (shown !== null) assert.equal(shown.trim(), `./etcd ${flags.join(" ")}`);
   }
 });
+
+test("a tool shows no password in ps, and would dump no memory", {
+  skip: process.platform === "linux" ? false : "only Linux has /proc",
+}, () => {
+  const script = join(temporaryDirectory(), "cairn.mjs");
+  writeFileSync(
+    script,
+    `import { readFileSync } from "node:fs";
+     import { runCommands } from ${JSON.stringify(moduleUrl("../../cli/run-commands.ts", import.meta.url).href)};
+     await runCommands({ use: "cairn" }, []);
+     console.error(readFileSync("/proc/self/cmdline", "latin1"), readFileSync("/proc/self/coredump_filter", "latin1"));`,
+  );
+  const flags = [
+    "--user=root:secret",
+    "--user",
+    "root:secret",
+    "--password",
+    "secret",
+    "--auth-jwt-token=secret",
+  ];
+  const { stderr } = spawnSync(process.execPath, [script, ...flags], { encoding: "utf8" });
+  assert.match(stderr, /--user=root:\* --user root:\* --password \* --auth-jwt-token=\*\0* 0{8}\n/);
+});

@@ -22,6 +22,12 @@ export function nameProcess(args: readonly string[]): void {
   }
 }
 
+/** Keeps a password in a tool's arguments out of `ps`. Any other command line stays as it is. */
+export function hideOwnPasswords(): void {
+  const args = process.argv.slice(1);
+  if (hidePasswords(args).some((hidden, at) => hidden !== args[at])) nameProcess(args);
+}
+
 /**
  * True if started as `cairn`, as this package's `npm start` does too. Under any other name, such as `etcd` or a link to
  * it, the output must match etcd's, because tools parse it. That also applies to tools that use a pseudo-terminal or

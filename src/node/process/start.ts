@@ -21,6 +21,8 @@ export function start(run: () => unknown, { isServer = false } = {}): void {
     // Node's own handlers of these signals would reset the terminal.
     for (const [signal] of STOP_SIGNALS)
       if (process.listenerCount(signal) === 0) restoreDefaultAction(signal);
+    // Go exits with 2. The default action would dump core.
+    process.on("SIGQUIT", () => process.exit(2));
     ignoreInheritedSignals();
     keepTerminalModes();
   }

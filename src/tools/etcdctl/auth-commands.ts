@@ -77,6 +77,7 @@ export const role: CommandSpec = {
     { use: "list", short: "Lists all roles", run: lazily(roleModule, (m) => m.list) },
     {
       use: "grant-permission [options] <role name> <permission type> <key> [endkey]",
+      takesBytes: { from: 2 },
       short: "Grants a key to a role",
       flags: [
         bool("prefix", "grant a prefix permission"),
@@ -86,6 +87,7 @@ export const role: CommandSpec = {
     },
     {
       use: "revoke-permission <role name> <key> [endkey]",
+      takesBytes: { from: 1 },
       short: "Revokes a key from a role",
       flags: [
         bool("prefix", "revoke a prefix permission"),

@@ -27,6 +27,7 @@ import { check, completion, makeMirror } from "./utility-commands.ts";
 
 const get: CommandSpec = {
   use: GET_USE,
+  takesBytes: { from: 0 },
   short: "Gets the key or a range of keys",
   group: KV,
   flags: getFlags,
@@ -58,6 +59,7 @@ will store the content of the file to <key>.
 
 const put: CommandSpec = {
   use: PUT_USE,
+  takesBytes: { from: 0 },
   short: "Puts the given key into the store",
   long: PUT_LONG,
   group: KV,
@@ -70,6 +72,7 @@ const put: CommandSpec = {
 
 const del: CommandSpec = {
   use: DEL_USE,
+  takesBytes: { from: 0 },
   short: "Removes the specified key or range of keys [key, range_end)",
   group: KV,
   flags: delFlags,
@@ -128,6 +131,7 @@ const compaction: CommandSpec = {
 
 const watch: CommandSpec = {
   use: "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
+  takesBytes: { from: 0 },
   short: "Watches events stream on keys or prefixes",
   group: KV,
   flags: watchFlags,
@@ -335,6 +339,7 @@ const snapshot: CommandSpec = {
 const lockModule = () => import("./run/lock.ts");
 const lock: CommandSpec = {
   use: "lock <lockname> [exec-command arg1 arg2 ...]",
+  takesBytes: { from: 1 },
   short: "Acquires a named lock",
   group: CONCURRENCY,
   flags: [int("ttl", "timeout for session", 10)],
@@ -343,6 +348,7 @@ const lock: CommandSpec = {
 
 const elect: CommandSpec = {
   use: "elect <election-name> [proposal]",
+  takesBytes: { from: 1 },
   short: "Observes and participates in leader election",
   group: CONCURRENCY,
   flags: [{ ...bool("listen", "observation mode"), short: "l" }],

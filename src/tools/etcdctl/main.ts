@@ -3,6 +3,7 @@
 import type { Output } from "../../cli/command.ts";
 import { COMPLETE, complete } from "../../cli/completion.ts";
 import { commandTree, exitCodeOf } from "../../cli/execute.ts";
+import { givenArguments } from "../../node/process/given-bytes.ts";
 import { endByClosedPipe } from "../../node/process/inherited-signals.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { etcdctl } from "./commands.ts";
@@ -32,6 +33,8 @@ export async function main(args: readonly string[]): Promise<number> {
 export async function runProcess(): Promise<void> {
   reportUnexpected("etcdctl");
   process.stdout.on("error", ({ code }) => (code === "EPIPE" ? endByClosedPipe() : process.exit(1)));
+  // `watch` reads the arguments again, to find its "--".
+  process.argv = givenArguments(process.argv);
   const code = await main(process.argv.slice(2));
   // Writes to a pipe are asynchronous, and process.exit() would discard the rest of the output.
   await written(process.stdout);

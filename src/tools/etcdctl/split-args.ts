@@ -1,5 +1,6 @@
 // Splits a line of interactive input into arguments, as etcdctl does: quotes keep spaces, and an argument in double
 // quotes is a Go string literal.
+import { textWithRawBytes } from "../../base/raw-bytes.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import { scanQuoted } from "../../cli/format.ts";
 
@@ -11,6 +12,6 @@ export function splitArgs(line: string): string[] {
     if (!word.startsWith('"')) return word;
     const literal = scanQuoted(word, 0);
     if (literal === undefined) return fail(Exit.InvalidInput, "bad syntax");
-    return Buffer.from(literal.value).toString("utf8");
+    return textWithRawBytes(literal.value);
   });
 }

@@ -5,6 +5,7 @@ import { bool, choice, int64, lazily, string, UTILITY, uint } from "../../cli/sp
 
 export const makeMirror: CommandSpec = {
   use: "make-mirror [options] <destination>",
+  takesBytes: { flags: ["prefix", "dest-prefix"] },
   short: "Makes a mirror at the destination etcd cluster",
   group: UTILITY,
   flags: [

@@ -1,8 +1,10 @@
 // The entry of etcdutl: parses the command line, runs it, and returns etcdutl's exit code.
+
 import { writeSync } from "node:fs";
 import type { Outcome, Output } from "../../cli/command.ts";
 import { COMPLETE, complete } from "../../cli/completion.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
+import { givenArguments } from "../../node/process/given-bytes.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { ETCDUTL } from "./commands.ts";
 
@@ -33,7 +35,7 @@ function writeAll(fd: number, text: string | Uint8Array): void {
 
 export async function main(): Promise<void> {
   reportUnexpected("etcdutl");
-  const { code } = await runEtcdutl(process.argv.slice(2), {
+  const { code } = await runEtcdutl(givenArguments(process.argv.slice(2)), {
     out: (text) => writeAll(1, text),
     err: (text) => writeAll(2, text),
   });

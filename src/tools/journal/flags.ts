@@ -12,7 +12,6 @@ import { BadSnapshotError } from "../../member/journal/snapshot-transfer.ts";
 import { DURABILITIES } from "../../node/postgres/durability.ts";
 import type { PostgresJournal } from "../../node/postgres/journal.ts";
 import { openPostgresJournal } from "../../node/postgres/open.ts";
-import { nameProcess } from "../../node/process/process-name.ts";
 import { JournalError } from "../../ports/journal.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";
 import { isExpected } from "../backup/errors.ts";
@@ -85,8 +84,6 @@ export function withJournal(
 
 /** Runs a command line that may have a database's URL in it, and returns the exit code. */
 export async function runWithDatabaseUrl(root: CommandSpec, args: readonly string[]): Promise<number> {
-  // Hides a password from ps.
-  nameProcess(process.argv.slice(1));
   // Detect a misplaced URL first. Otherwise an "unknown command, flag or file" error would quote it with its password.
   const isMisplaced = (word: string, at: number): boolean =>
     word.includes("://") &&

@@ -1,6 +1,8 @@
 // The command del: deletes one key or a range.
+
 import { setTimeout as wait } from "node:timers/promises";
-import { goQuote } from "../../../base/go/quote.ts";
+import { goQuoteBytes } from "../../../base/go/quote.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
@@ -36,13 +38,16 @@ export async function deleteFromArguments(
     }
     if (!flags.bool("range")) {
       process.stderr.write(
-        `Warning: Keys between ${goQuote(args[0]!)} and ${goQuote(args[1]!)} will be deleted. Please interrupt the command ` +
+        `Warning: Keys between ${goQuoteBytes(rawBytesOf(args[0]!))} and ${goQuoteBytes(rawBytesOf(args[1]!))} will be deleted. Please interrupt the command ` +
           "within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n",
       );
       await wait(WARNING_MILLIS);
     }
   }
-  return deleteRequest(args[0]!, { ...rangeArguments(args, prefix, fromKey), prevKv: flags.bool("prev-kv") });
+  return deleteRequest(rawBytesOf(args[0]!), {
+    ...rangeArguments(args, prefix, fromKey),
+    prevKv: flags.bool("prev-kv"),
+  });
 }
 
 export function shownDelete(context: Context, response: DeleteRangeResponse): Shown {

@@ -1,6 +1,7 @@
 // The command get: reads one key or a range.
 
 import { goQuote } from "../../../base/go/quote.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
@@ -72,7 +73,7 @@ export function getRequest(flags: FlagSet, args: readonly string[]): RangeReques
     keysOnly: flags.bool("keys-only"),
     countOnly: flags.bool("count-only"),
   };
-  return rangeRequest(args[0]!, options);
+  return rangeRequest(rawBytesOf(args[0]!), options);
 }
 
 export function rangeArguments(
@@ -80,7 +81,7 @@ export function rangeArguments(
   prefix: boolean,
   fromKey: boolean,
 ): { prefix: boolean; fromKey: boolean; rangeEnd?: Bytes } {
-  return { prefix, fromKey, ...(args.length > 1 ? { rangeEnd: args[1]! } : {}) };
+  return { prefix, fromKey, ...(args.length > 1 ? { rangeEnd: rawBytesOf(args[1]!) } : {}) };
 }
 
 function sorting(flags: FlagSet): Pick<GetOptions, "sortOrder" | "sortTarget"> {

@@ -1,6 +1,8 @@
 // The commands lock and elect: hold a lock or the leadership until a signal, the exit of the child command, or the loss
 // of the session.
+
 import { goQuote } from "../../../base/go/quote.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import { integer } from "../../../cli/format.ts";
@@ -8,6 +10,7 @@ import type { Run } from "../../../cli/specs.ts";
 import { Queue } from "../../../client/concurrency/queue.ts";
 import { Session } from "../../../client/concurrency/session.ts";
 import { canceled, RpcError } from "../../../client/errors.ts";
+import type { Bytes } from "../../../client/keys.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { spawnUserCommand } from "../../../node/process/user-command.ts";
@@ -57,7 +60,7 @@ type Turn = { readonly key: string; readonly revision: number; leave(): Promise<
  */
 async function takeTurn(
   client: ServiceClient,
-  { name, value, lease }: { name: string; value: string; lease: bigint },
+  { name, value, lease }: { name: string; value: Bytes; lease: bigint },
   signal: AbortSignal,
 ): Promise<Turn> {
   const queue = new Queue(client, name);
@@ -149,7 +152,9 @@ async function campaign(
 ): Promise<void> {
   const session = await orExit(Session.open(client, { timeoutMillis: 0 }));
   const abort = onSignal();
-  const turn = await orExit(takeTurn(client, { name, value: proposal, lease: session.lease }, abort.signal));
+  const turn = await orExit(
+    takeTurn(client, { name, value: rawBytesOf(proposal), lease: session.lease }, abort.signal),
+  );
   await show(context, shownRange(context, await orExit(client.kv.get(turn.key))));
   const reason = await Promise.race([aborted(abort.signal), session.done]);
   if (reason !== "signal") fail(Exit.Error, "elect: session expired");

@@ -2,6 +2,7 @@
 // by revision.
 
 import { errors } from "../../../base/errors.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { connect, connectWith, credentialsOf, openContext, tlsOf } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { Run } from "../../../cli/specs.ts";
@@ -16,7 +17,7 @@ const REPORT_MILLIS = 30_000;
 type Plan = {
   readonly source: ServiceClient;
   readonly destination: ServiceClient;
-  readonly prefix: string;
+  readonly prefix: Uint8Array;
   /** Maps a source key to its key in the destination. */
   readonly rename: (key: Uint8Array) => Uint8Array;
   readonly opsMax: number;
@@ -25,7 +26,7 @@ type Plan = {
 
 /** Replaces only the first occurrence of the prefix, as etcdctl does. */
 function renamer(from: string, to: string): (key: Uint8Array) => Uint8Array {
-  const [old, fresh] = [Buffer.from(from), Buffer.from(to)];
+  const [old, fresh] = [rawBytesOf(from), rawBytesOf(to)];
   return (key) => {
     const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
     const at = bytes.indexOf(old);
@@ -109,7 +110,7 @@ export const run: Run = async (invocation) => {
   const plan: Plan = {
     source,
     destination,
-    prefix,
+    prefix: rawBytesOf(prefix),
     rename: renamer(prefix, target),
     opsMax: flags.number("max-txn-ops"),
     total: 0,

@@ -1,5 +1,6 @@
 // The command put: writes one key, with a value from the command line or from stdin.
 
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail, orFail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
@@ -29,7 +30,7 @@ export async function putFromArguments(
   }
   let value: Bytes = "";
   if (!ignoreValue) {
-    value = args[1] ?? (await input());
+    value = args[1] === undefined ? await input() : rawBytesOf(args[1]);
     if (args.length < 2 && value.length === 0) fail(Exit.BadArgs, USAGE);
   }
   const lease = orFail(
@@ -43,7 +44,7 @@ export async function putFromArguments(
     ignoreValue,
     ignoreLease: flags.bool("ignore-lease"),
   };
-  return putRequest(args[0]!, value, options);
+  return putRequest(rawBytesOf(args[0]!), value, options);
 }
 
 export function shownPut(context: Context, response: PutResponse): Shown {

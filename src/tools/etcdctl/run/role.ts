@@ -2,12 +2,12 @@
 
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import type { Chunk } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
-import { toBytes } from "../../../client/keys.ts";
 import { type Permission, PermissionType } from "../../../wire/generated/authpb.ts";
 import type { AuthRoleGetResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { fieldsHeader, type Shown, show, shownLine } from "../show.ts";
@@ -120,7 +120,7 @@ function permissionRange(flags: FlagSet, args: readonly string[]): KeyRange {
   const prefix = flags.bool("prefix");
   const fromKey = flags.bool("from-key");
   const both = (): never => fail(Exit.BadArgs, "--from-key and --prefix flags are mutually exclusive");
-  const key = toBytes(args[0]!);
+  const key = rawBytesOf(args[0]!);
   if (key.length === 0) {
     if (prefix && fromKey) both();
     return { key: ZERO_BYTE, rangeEnd: prefix || fromKey ? ZERO_BYTE : NONE };
@@ -131,7 +131,7 @@ function permissionRange(flags: FlagSet, args: readonly string[]): KeyRange {
   }
   if (prefix) fail(Exit.BadArgs, "unexpected endkey argument with --prefix flag");
   if (fromKey) fail(Exit.BadArgs, "unexpected endkey argument with --from-key flag");
-  return { key, rangeEnd: toBytes(args[1]!) };
+  return { key, rangeEnd: rawBytesOf(args[1]!) };
 }
 
 export const grantPermission: Run = async (invocation) => {

@@ -105,6 +105,7 @@ async function parseOperation(line: string): Promise<RequestOp> {
   const commands = [
     {
       use: PUT_USE,
+      takesBytes: { from: 0 },
       flags: putFlags,
       run: async ({ flags, args }: Invocation) => {
         const value = await putFromArguments(flags, args, () => Promise.resolve(new Uint8Array(0)));
@@ -113,6 +114,7 @@ async function parseOperation(line: string): Promise<RequestOp> {
     },
     {
       use: GET_USE,
+      takesBytes: { from: 0 },
       flags: getFlags,
       run: ({ flags, args }: Invocation) => {
         found = { request: { case: "requestRange", value: getRequest(flags, args) } };
@@ -120,6 +122,7 @@ async function parseOperation(line: string): Promise<RequestOp> {
     },
     {
       use: DEL_USE,
+      takesBytes: { from: 0 },
       flags: delFlags,
       run: async ({ flags, args }: Invocation) => {
         found = { request: { case: "requestDeleteRange", value: await deleteFromArguments(flags, args) } };

@@ -1,5 +1,7 @@
 // The command watch: prints events, or runs a command for each. With -i it reads watch requests from stdin.
+
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
+import { rawBytesOf } from "../../../base/raw-bytes.ts";
 import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import { FlagSet } from "../../../cli/flag-set.ts";
@@ -8,6 +10,7 @@ import { type Run, watchFlags } from "../../../cli/specs.ts";
 import { readLine } from "../../../cli/terminal.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Watcher, watchError } from "../../../client/services/watch.ts";
+import { byteProblem, givenVariable } from "../../../node/process/given-bytes.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { spawnUserCommand } from "../../../node/process/user-command.ts";
 import { createWatchResponse, type WatchResponse } from "../../../wire/generated/etcdserverpb.ts";
@@ -21,9 +24,9 @@ function startWatch(client: ServiceClient, parsed: WatchArguments, flags: FlagSe
   if (key === undefined) return "bad number of arguments";
   const prefix = flags.bool("prefix");
   if (parsed.keys.length === 2 && prefix) return "`range_end` and `--prefix` are mutually exclusive";
-  return client.watch(key, {
+  return client.watch(rawBytesOf(key), {
     prefix,
-    ...(parsed.keys.length === 2 ? { rangeEnd: rangeEnd! } : {}),
+    ...(parsed.keys.length === 2 ? { rangeEnd: rawBytesOf(rangeEnd!) } : {}),
     revision: flags.number("rev"),
     prevKv: flags.bool("prev-kv"),
     progressNotify: flags.bool("progress-notify"),
@@ -182,10 +185,16 @@ async function interactive(
   }
 }
 
+function keyVariable(name: string): string {
+  const value = givenVariable(name);
+  const problem = byteProblem(name, value, true);
+  return problem === undefined ? value : fail(Exit.BadArgs, problem);
+}
+
 export const run: Run = async (invocation) => {
   const { args, flags } = invocation;
-  const envKey = process.env["ETCDCTL_WATCH_KEY"] ?? "";
-  const envRange = process.env["ETCDCTL_WATCH_RANGE_END"] ?? "";
+  const envKey = keyVariable("ETCDCTL_WATCH_KEY");
+  const envRange = keyVariable("ETCDCTL_WATCH_RANGE_END");
   if (envKey === "" && envRange !== "") {
     fail(Exit.BadArgs, `ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(envRange)}`);
   }
