@@ -22,6 +22,21 @@ export function parseYaml(text: string): unknown {
   return read.content;
 }
 
+/** The line of the value at `path`, or of the nearest one above it that is written in place. Lines count from 1. */
+export function yamlLineOf(given: string, path: readonly (string | number)[]): number {
+  const { yaml, document, text } = firstDocument(given);
+  let node: unknown = document.contents;
+  let offset = document.contents?.range[0] ?? 0;
+  for (const step of path) {
+    // Of several equal keys, the last one counts.
+    const pair = yaml.isMap(node) ? node.items.findLast(({ key }) => String(key) === step) : undefined;
+    const found = yaml.isSeq(node) ? node.items[Number(step)] : pair?.key;
+    if (!yaml.isNode(found)) break;
+    [node, offset] = [pair ? pair.value : found, found.range![0]];
+  }
+  return text.slice(0, offset).split("\n").length;
+}
+
 function contentOf(given: string, integer: (value: bigint) => bigint | number): YamlText {
   const unreadable = characterProblem(given);
   if (unreadable !== undefined) return { problem: `yaml: ${unreadable}` };

@@ -24,7 +24,6 @@ import { explainText, listText } from "./explain.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { allFindings } from "./findings/all.ts";
 import { withKnownError, withKnownText } from "./known-text.ts";
-import { eksTarget } from "./kubernetes-target.ts";
 import { type LookOptions, look, withAttempt } from "./look.ts";
 import type { Look, Observation } from "./observation.ts";
 import { machinesOf } from "./planner/situation.ts";
@@ -188,22 +187,27 @@ async function withStore(looking: Promise<Observation>, flags: Flags, isHere: bo
 
 /** Determines the target only once, because this may ask for a password. */
 async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
-  const { name, region } = eksNamed(flags.string("eks"));
+  const eks = eksNamed(flags.string("eks"));
   const options = optionsOf(flags, request);
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
-  if (name === "") {
+  if (eks.name === "") {
     const { node } = options;
     const asked = await askedTarget(flags);
     const target = await withWatchdog(SLOW_MILLIS, HUNG, () => findOnMachine(asked, node.root, node));
     const attempt = attemptOf(request, options, target.auth.password);
     return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }
-  const { lookAtEks } = await import("./look-eks.ts");
-  const cluster = { name, ...options.aws, region: options.aws.region || region };
-  const found = eksTarget(cluster, options.kubernetes);
-  const scope = { etcd: false, ...(found.kubeconfig && { kubernetes: found.kubeconfig }) };
-  return () =>
-    withAttempt(attemptOf(request, options)(scope), lookAtEks(cluster, options.timeoutMillis, found));
+  const { findNamedEks, lookAtEks } = await import("./look-eks.ts");
+  const { aws, kubernetes, timeoutMillis } = options;
+  return async () => {
+    const named = { ...eks, ...aws, region: aws.region || eks.region };
+    const { asked, found, identified } = await findNamedEks(named, kubernetes, timeoutMillis);
+    const scope = { etcd: false, ...(found.kubeconfig && { kubernetes: found.kubeconfig }) };
+    return await withAttempt(
+      attemptOf(request, options)(scope),
+      lookAtEks(asked, timeoutMillis, found, identified),
+    );
+  };
 }
 
 function attemptOf(

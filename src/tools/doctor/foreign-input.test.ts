@@ -209,11 +209,13 @@ testAsRoot(
       const contexts = [{ name: "a", context: { cluster: "a", user: "a" } }];
       fs.writeFileSync(path, JSON.stringify({ clusters, contexts, users: [{ name: "a", user }] }));
       fs.chownSync(path, STRANGER, STRANGER);
-      return readKubeconfig({ paths: [path], foundBy, context: "", kubectlFlag: "" });
+      return readKubeconfig({ paths: [path], foundBy, context: "", kubectlFlag: "" }, {});
     };
-    assert.match(JSON.stringify(read({ tokenFile: "token" })), /token is not used, because user 61002/);
-    assert.match(JSON.stringify(read({ tokenFile: "token" }, "--kubeconfig")), /"token":"secret"/);
-    const found = read({ exec: { command: "true" } });
+    assert.match(JSON.stringify(await read({ tokenFile: "token" })), /token is not used, because user 61002/);
+    assert.match(JSON.stringify(await read({ tokenFile: "token" }, "--kubeconfig")), /"token":"secret"/);
+    const found = await read({
+      exec: { command: "true", apiVersion: "client.authentication.k8s.io/v1beta1" },
+    });
     assert.ok("access" in found);
     assert.match(JSON.stringify(await runExecPlugin(found.access.exec!, 60_000)), /was not run/);
   },

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
-import { eksTarget, type Scope, scopeOf } from "./kubernetes-target.ts";
+import { contextsFor, eksTarget, type Scope, scopeOf } from "./kubernetes-target.ts";
 import { type Found, findTarget } from "./target.ts";
 import { asking } from "./testing/defaults.ts";
 
@@ -20,7 +20,11 @@ const dir = temporaryDirectory();
 const REGIONS = ["eu-central-1", "us-east-1"];
 const others = Array.from({ length: 8 }, (_, at) => `other${at}`);
 const user = (region: string): object => ({
-  exec: { command: "aws", args: ["--region", region, "eks", "get-token", "--cluster-name", "shop"] },
+  exec: {
+    apiVersion: "client.authentication.k8s.io/v1beta1",
+    command: "aws",
+    args: ["--region", region, "eks", "get-token", "--cluster-name", "shop"],
+  },
 });
 const CONFIG = {
   "current-context": "other0",
@@ -67,27 +71,23 @@ test("without a kubeconfig, only etcd is left to look at", async () => {
 
 test("a kubeconfig that leads to EKS names cluster and region, and a broken one causes no error", async () => {
   const eks = await scopeOf(found("guess"), NOT_NAMED, environment({ "current-context": "us-east-1" }));
-  assert.deepEqual(eks.eks, { name: "shop", region: "us-east-1", profile: "" });
+  assert.deepEqual([eks.eks?.name, eks.eks?.region], ["shop", "us-east-1"]);
   const broken = await scopeOf(found("guess"), NOT_NAMED, environment({ "current-context": "gone" }));
   assert.deepEqual([broken.etcd, isEks(broken), broken.kubernetes?.foundBy], [false, false, "KUBECONFIG"]);
 });
 
-test("--eks finds the context of its cluster among ten", () => {
-  const context = (name: string, region: string): string | undefined =>
-    eksTarget({ name, region, profile: "" }, NOT_NAMED, environment()).kubeconfig?.context;
+test("--eks finds the context of its cluster among ten: by the endpoint, or by the name if AWS does not respond", async () => {
+  const contexts = await contextsFor(NOT_NAMED, environment());
+  const target = (name: string, region: string, endpoint?: string) =>
+    eksTarget({ name, region, profile: "" }, NOT_NAMED, contexts, endpoint ? { endpoint } : undefined);
+  const context = (...given: Parameters<typeof target>) => target(...given).kubeconfig?.context;
   assert.equal(context("shop", "us-east-1"), "us-east-1");
   assert.equal(context("shop", ""), "eu-central-1");
   assert.equal(context("shop", "eu-west-3"), undefined);
-  const named = eksTarget(
-    { name: "x", region: "", profile: "" },
-    { ...NOT_NAMED, context: "other5" },
-    environment(),
+  assert.equal(context("shop", "", "https://A1.gr7.us-east-1.eks.amazonaws.com"), "us-east-1");
+  assert.equal(context("shop", "us-east-1", "https://B2.gr7.us-east-1.eks.amazonaws.com"), undefined);
+  assert.match(
+    target("new", "eu-west-3").gaps![0]!.advice,
+    /aws eks update-kubeconfig --name new --region eu-west-3$/,
   );
-  assert.equal(named.kubeconfig?.context, "other5");
-  const { gaps = [] } = eksTarget(
-    { name: "new", region: "eu-west-3", profile: "" },
-    NOT_NAMED,
-    environment(),
-  );
-  assert.match(gaps[0]!.advice, /aws eks update-kubeconfig --name new --region eu-west-3$/);
 });

@@ -43,6 +43,7 @@ before(async () => {
     AWS_ENDPOINT_URL: aws.endpoint,
     AWS_ACCESS_KEY_ID: "planted-id",
     AWS_SECRET_ACCESS_KEY: "planted-secret",
+    AWS_EC2_METADATA_DISABLED: "true",
     AWS_CONFIG_FILE: "/nonexistent",
     AWS_SHARED_CREDENTIALS_FILE: "/nonexistent",
     PATH: `${join(api.directory, "bin")}${delimiter}${process.env["PATH"]}`,
@@ -64,7 +65,9 @@ function writeKubeconfig(plugin: string): string {
     "current-context": name,
     contexts: [{ name, context: { cluster: name, user: name } }],
     clusters: [{ name, cluster }],
-    users: [{ name, user: { exec: { command: "aws", args } } }],
+    users: [
+      { name, user: { exec: { apiVersion: "client.authentication.k8s.io/v1beta1", command: "aws", args } } },
+    ],
   };
   const kubeconfig = join(directory, "config");
   writeFileSync(kubeconfig, JSON.stringify(config));
@@ -131,6 +134,6 @@ test("the command of docs/kubernetes-api-is-down.md finds a full database", asyn
 test("--eks takes a name, or the name and the region from an ARN", () => {
   assert.deepEqual(["shop", "arn:aws-cn:eks:cn-north-1:111122223333:cluster/shop"].map(eksNamed), [
     { name: "shop", region: "" },
-    { name: "shop", region: "cn-north-1" },
+    { name: "shop", region: "cn-north-1", account: "111122223333" },
   ]);
 });

@@ -66,11 +66,13 @@ export async function withAttempt(
 }
 
 async function observe(found: Found, scope: Scope, options: LookOptions, cutoff: Cutoff) {
-  if (scope.eks !== undefined) return await lookAtAws(scope, options);
+  const ofEks = scope.eks && (await lookAtAws(scope, options));
+  if (ofEks !== undefined) return ofEks;
   const { root = "" } = options.node;
   const { prometheus } = options;
   const isLab = process.env["CAIRN_LAB_COMMAND"] !== undefined;
-  const isControlPlane = found.by === "machine" && !isLab && isOfThisMachine(scope, options.kubernetes);
+  const isControlPlane =
+    found.by === "machine" && !isLab && (await isOfThisMachine(scope, options.kubernetes));
   const followRoute = await routeOf(scope, root, options.timeoutMillis);
   const programs = isControlPlane ? await Processes.begin(root) : undefined;
   const machine = new Nodes(options.node);
@@ -160,13 +162,17 @@ async function observe(found: Found, scope: Scope, options: LookOptions, cutoff:
   return seen;
 }
 
-/** The kubeconfig leads to a cluster of EKS. */
-async function lookAtAws({ eks, kubernetes }: Scope, options: LookOptions): Promise<Observation> {
-  const { lookAtEks } = await import("./look-eks.ts");
-  const { aws, timeoutMillis } = options;
-  const { name, region, profile } = eks!;
-  const asked = { name, region: aws.region || region, profile: aws.profile || profile, logs: aws.logs };
-  return await lookAtEks(asked, timeoutMillis, { foundBy: kubernetes!.foundBy, kubeconfig: kubernetes! });
+/** Undefined if AWS does not run the kubeconfig's cluster after all. */
+async function lookAtAws({ eks, kubernetes }: Scope, options: LookOptions): Promise<Observation | undefined> {
+  const { lookAtKubeconfigsEks } = await import("./look-eks.ts");
+  const { region, profile, logs } = options.aws;
+  // --profile replaces the whole login of the kubeconfig.
+  const login = profile === "" ? eks! : { name: eks!.name, access: eks!.access!, profile };
+  return await lookAtKubeconfigsEks(
+    { ...login, region: region || eks!.region, logs },
+    options.timeoutMillis,
+    kubernetes!,
+  );
 }
 
 function clientCertificateOf({ tls }: Connection, { files }: Found): CertificateView | undefined {

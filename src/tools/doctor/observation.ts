@@ -668,6 +668,8 @@ export type ApiServerView = {
 export type EksView = {
   readonly name: string;
   readonly region: string;
+  /** The AWS profile, if a flag or the kubeconfig names one. */
+  readonly profile?: string;
   readonly answers: Readonly<Record<string, unknown>>;
 };
 

@@ -25,7 +25,7 @@ const KEY = "planted-key";
 
 function nodeFiles(url: string): Record<string, string> {
   const { key } = issue(makeCa("ca"), "client");
-  const user = `exec: {command: sh, args: ["-c", "echo token=planted-plugin >&2; exit 3"]}`;
+  const user = `exec: {apiVersion: client.authentication.k8s.io/v1beta1, command: sh, args: ["-c", "echo token=planted-plugin >&2; exit 3"]}`;
   return {
     "etc/kubernetes/manifests/etcd.yaml": `
 spec:

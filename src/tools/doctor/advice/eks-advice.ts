@@ -6,7 +6,15 @@ import { type Shell, sh } from "../../../base/shell.ts";
 import { percentText } from "../evidence.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { globalRegion } from "../facts/aws-services.ts";
-import { awsEks, eksAnswers, failedShare, isUnreachable, tierLimits } from "../facts/eks-facts.ts";
+import {
+  aws,
+  awsEks,
+  eksAnswers,
+  failedShare,
+  isIncomplete,
+  isUnreachable,
+  tierLimits,
+} from "../facts/eks-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 
@@ -119,8 +127,12 @@ function ruledOut(observation: Observation): string[] {
   const failed = failedShare(observation, 15);
   const facts = [
     cluster !== undefined && (cluster.health?.issues ?? []).length === 0 && "EKS lists no health issue",
-    updates?.every(({ status }) => status !== "InProgress") === true && "no update is running",
-    events?.length === 0 && "AWS Health has no open event for EKS in this region",
+    updates?.every(({ status }) => status !== "InProgress") === true &&
+      !isIncomplete(observation, "DescribeUpdate") &&
+      "no update is running",
+    events?.length === 0 &&
+      !isIncomplete(observation, "DescribeEvents") &&
+      "AWS Health has no open event that concerns this cluster",
     failed !== undefined && failed < 0.001 && `${percentText(failed)} of the API requests failed with 5xx`,
     observation.kubernetes !== undefined &&
       !isUnreachable(observation) &&
@@ -154,5 +166,5 @@ function caseCommand(
     "communication-body": text,
   };
   const words = Object.entries(flags).map(([name, value]) => sh`--${name} ${value}`);
-  return sh`aws support create-case --region ${globalRegion(observation.eks?.region ?? "")} ${words}`;
+  return sh`${[aws(observation)]} support create-case --region ${globalRegion(observation.eks?.region ?? "")} ${words}`;
 }

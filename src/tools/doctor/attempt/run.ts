@@ -5,14 +5,12 @@ import { delimiter, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import type { Attempt } from "../attempt.ts";
 import { type ChildOptions, runChild } from "../collect/child.ts";
+import { type Environment, trustedProgram } from "../collect/installed-program.ts";
 import { known } from "../collect/known.ts";
-import {
-  type Environment,
-  foreignWriter,
-  leadsElsewhere,
-  readKubeconfig,
-} from "../collect/kubernetes/kubeconfig.ts";
-import { findKubectl, ownKubeconfig, sudoCaller } from "../collect/kubernetes/own-kubeconfig.ts";
+import { providerToken } from "../collect/kubernetes/auth-provider.ts";
+import { foreignWriter, leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";
+import { WITHOUT_KUBERC } from "../collect/kubernetes/kubectl.ts";
+import { ownKubeconfig, sudoCaller } from "../collect/kubernetes/own-kubeconfig.ts";
 import type { Scope } from "../kubernetes-target.ts";
 import { type CommandLine, parseCommand } from "./command-line.ts";
 import { errorIn } from "./error-output.ts";
@@ -20,11 +18,8 @@ import { errorIn } from "./error-output.ts";
 /** How much longer than its time limit a command may take if it is short of CPU. */
 const STARVED_MILLIS = 15_000;
 const FINALIZERS_MAX = 10;
-/**
- * A kuberc file could add flags that were not checked. With `true` as its diff program, kubectl diff exits with 0 even
- * if objects differ.
- */
-const KUBECTL_VARIABLES = { KUBERC: "off", KUBECTL_KUBERC: "false", KUBECTL_EXTERNAL_DIFF: "true" };
+/** With `true` as its diff program, kubectl diff exits with 0 even if objects differ. */
+const KUBECTL_VARIABLES = { ...WITHOUT_KUBERC, KUBECTL_EXTERNAL_DIFF: "true" };
 
 export function notRun({ program, shown }: CommandLine, why: string): Attempt {
   const error = `${why}; run it yourself, and give its error to cairn doctor --error`;
@@ -124,18 +119,20 @@ export async function tryDefault(
   if (kubernetes === undefined) return undefined;
   // With --root the doctor runs in a container, whose user's kubeconfig is not that of a user of the machine.
   const own = isAdmin && root === "" ? ownKubeconfig(kubernetes.paths[0]!, environment) : {};
-  const source = own.source && !leadsElsewhere(own.source, kubernetes) ? own.source : kubernetes;
+  const source = own.source && !(await leadsElsewhere(own.source, kubernetes)) ? own.source : kubernetes;
   const flags = Object.entries({ kubeconfig: source.kubectlFlag, context: source.context }).flatMap(
     ([name, value]) => (value === "" ? [] : `--${name}=${value}`),
   );
-  const read = readKubeconfig(source);
+  const read = await readKubeconfig(source, environment);
   // A mistake in the doctor's flags, or a file that only root may read, is not a fault of the cluster.
   if ("problem" in read && flags.length > 0) return undefined;
+  // Shares the renewal of a token with the examination, because a refresh token may be valid only once.
+  if ("access" in read && read.access.provider) await providerToken(read.access, environment);
   const line = parseCommand(["kubectl", ...flags, "get", "nodes"]);
   const examined = { ...environment, KUBECONFIG: source.paths.join(delimiter) };
   // kubectl runs whatever plugin its kubeconfig names.
   const isSafe = foreignWriter(source, [kubectlUser(source.kubectlFlag, examined).uid ?? 0]) === undefined;
-  if (findKubectl(environment) !== undefined && isSafe)
+  if (trustedProgram("kubectl", environment) !== undefined && isSafe)
     return { ...(await tryCommand(line, waitMillis, examined)), source: "default" };
   if ("problem" in read || (read.access.exec && (!isSafe || (source === own.source && own.isAnotherUsers))))
     return undefined;

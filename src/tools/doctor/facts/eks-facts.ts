@@ -54,6 +54,7 @@ export type AwsEvent = {
   readonly arn?: string;
   readonly eventTypeCode?: string;
   readonly eventTypeCategory?: string;
+  readonly eventScopeCode?: string;
   readonly startTime?: string;
   readonly statusCode?: string;
   readonly actionability?: string;
@@ -89,9 +90,12 @@ export type EksAnswers = {
   readonly GetMetricData?: EksMetrics;
   /** Only with --logs. */
   readonly GetQueryResults?: EksLogs;
+  /** Only those that concern the region, the whole account or this cluster. */
   readonly DescribeEvents?: readonly AwsEvent[];
   readonly DescribeSeverityLevels?: readonly Coded[];
   readonly DescribeServices?: readonly (Coded & { readonly categories?: readonly Coded[] })[];
+  /** The responses above that lack some entries. What they do not contain may still exist. */
+  readonly Incomplete?: readonly string[];
 };
 
 const MINUTE = 60;
@@ -101,6 +105,10 @@ const STANDARD_DATABASE_BYTES = 8 * GIBIBYTE;
 
 export function eksAnswers({ eks }: Observation): EksAnswers {
   return (eks?.answers ?? {}) as EksAnswers;
+}
+
+export function isIncomplete(observation: Observation, operation: keyof EksAnswers): boolean {
+  return eksAnswers(observation).Incomplete?.includes(operation) ?? false;
 }
 
 /** Like `ofApi` (api-view.ts), for one response of AWS. */
@@ -116,7 +124,8 @@ export function ofEks<Operation extends keyof EksAnswers, T>(
     if (observation.eks === undefined) return ["no EKS cluster was examined"];
     const answer = eksAnswers(observation)[operation];
     if (answer === undefined || answer === null) return [absent];
-    return [read(answer, observation)].flat() as (T | string)[];
+    const cut = isIncomplete(observation, operation) ? [`AWS's response to ${operation} is incomplete`] : [];
+    return [read(answer, observation), cut].flat() as (T | string)[];
   };
 }
 
@@ -135,7 +144,12 @@ export function showCluster(observation: Observation, field: string): Shell {
 /** `aws eks COMMAND --name NAME --region REGION`, the form of most commands. */
 export function awsEks(observation: Observation, command: Shell): Shell {
   const { name = "NAME", region = "REGION" } = observation.eks ?? {};
-  return sh`aws eks ${[command]} --name ${name} --region ${region}`;
+  return sh`${[aws(observation)]} eks ${[command]} --name ${name} --region ${region}`;
+}
+
+/** The start of an `aws` command. With another profile, it could change a cluster of the same name in another account. */
+export function aws({ eks }: Observation): Shell {
+  return eks?.profile === undefined ? sh`aws` : sh`aws --profile ${eks.profile}`;
 }
 
 export function daysUntil({ takenAt }: Observation, time: string | undefined): number | undefined {

@@ -5,9 +5,9 @@ import { errorText } from "../../../../base/error-text.ts";
 import { sh } from "../../../../base/shell.ts";
 import type { ServiceName } from "../../facts/aws-services.ts";
 import type { Gap } from "../../observation.ts";
-import { MissingSdk, type ReadOperation } from "./aws-reader.ts";
+import { CutList, MissingSdk, type ReadOperation } from "./aws-reader.ts";
 
-export type AwsCause = (typeof SIGNS)[number][0] | "sdk" | "other";
+export type AwsCause = (typeof SIGNS)[number][0] | "sdk" | "cut" | "other";
 
 /** Causes that make all further calls fail as well. */
 export const PERMANENT_CAUSES: ReadonlySet<AwsCause> = new Set([
@@ -37,13 +37,14 @@ const SIGNS = [
   ["late", /TimeoutError|AbortError|no answer in time/],
   [
     "network",
-    /ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EPIPE|socket hang up|certificate/i,
+    /ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EPIPE|Could not connect to|socket hang up|certificate/i,
   ],
   ["service", /InternalServer|InternalFailure|ServerException|ServiceUnavailable|ServiceException/],
 ] as const;
 
 export function awsCause(error: unknown): AwsCause {
   if (error instanceof MissingSdk) return "sdk";
+  if (error instanceof CutList) return "cut";
   const { name = "", code = "" } = error as { readonly name?: string; readonly code?: string };
   const text = `${name} ${code} ${errorText(error)}`;
   return SIGNS.find(([, sign]) => sign.test(text))?.[0] ?? "other";
@@ -72,6 +73,7 @@ function adviceFor(cause: AwsCause, error: unknown, call: AwsCall): string {
     sdk: `install AWS's clients: ${error instanceof MissingSdk ? error.command : ""}`,
     credentials: `log in, or name a profile with --profile; this must work: ${sh`aws sts get-caller-identity${asProfile}`}`,
     expired: `log in again: ${sh`aws sso login${asProfile}`}, or renew the keys`,
+    cut: "look at the rest in the AWS console",
     region: "name the region with --region, or set AWS_REGION",
     denied: `allow the action ${service}:${operation} in the IAM policy of this user or role; docs/eks.md has the whole policy`,
     plan: PLAN_ADVICE[service] ?? "the account has not subscribed to this service",

@@ -10,7 +10,6 @@ import { lookAtEks } from "../../look-eks.ts";
 import type { Observation } from "../../observation.ts";
 import { terminalReport } from "../../report/terminal.ts";
 import { healthyAnswers, series } from "../../testing/observe-eks.ts";
-import { eksInKubeconfig } from "../kubernetes/eks-cluster.ts";
 import { type Fault, serveAws } from "./testing/aws-server.ts";
 
 /** Loading AWS's clients alone takes many seconds on a busy machine. */
@@ -19,6 +18,7 @@ const KEYS = { AWS_ACCESS_KEY_ID: "planted-id", AWS_SECRET_ACCESS_KEY: "planted-
 // The settings of the machine that runs the tests must not matter.
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 Object.assign(process.env, KEYS, {
+  PATH: "/nonexistent",
   AWS_EC2_METADATA_DISABLED: "true",
   AWS_CONFIG_FILE: "/nonexistent",
   AWS_SHARED_CREDENTIALS_FILE: "/nonexistent",
@@ -279,21 +279,45 @@ test("no cluster of this name, no network, no credentials: one gap each", async 
   assert.match(advice[2]!, /aws sts get-caller-identity/);
 });
 
-test("an EKS cluster in a kubeconfig", () => {
-  const server = "https://0123ABCD.gr7.eu-west-3.eks.amazonaws.com";
-  const exec = (command: string, args: string, env = {}) => ({ command, args: args.split(" "), env });
-  const token = exec("aws", "--region us-east-2 eks get-token --cluster-name shop --profile ops");
-  assert.deepEqual(eksInKubeconfig({ server, exec: token }), {
-    name: "shop",
-    region: "us-east-2",
-    profile: "ops",
+test("a running update is found anywhere in the list, and a list that was cut proves nothing", async () => {
+  const updates = (count: number, running: number) =>
+    Array.from({ length: count }, (_, at) => ({
+      id: `u${at}`,
+      status: at === running ? "InProgress" : "Successful",
+    }));
+  const stateOf = async (list: ReturnType<typeof updates>) => {
+    const { observation } = await look({ DescribeUpdate: list });
+    const { occurrences, missing } = allFindings()
+      .find(({ id }) => id === "eks.update-running")!
+      .check(observation);
+    return [occurrences.length, missing, observation.gaps.map(({ why }) => why)];
+  };
+  assert.deepEqual(await stateOf(updates(36, 18)), [1, undefined, []]);
+  assert.deepEqual(await stateOf(updates(44, 43)), [
+    0,
+    ["AWS's response to DescribeUpdate is incomplete"],
+    ["only the first 20 pages of ListUpdates were read"],
+  ]);
+});
+
+test("an event of AWS Health counts only if it concerns the region, the account or this cluster", async () => {
+  const cluster = "arn:aws:eks:eu-central-1:111122223333:cluster";
+  const event = (eventTypeCode: string, entity?: string) => ({
+    arn: `event ${entity}`,
+    eventTypeCode,
+    eventTypeCategory: "issue",
+    eventScopeCode: entity ? "ACCOUNT_SPECIFIC" : "PUBLIC",
   });
-  const old = exec("/usr/bin/aws-iam-authenticator", "token -i shop", { AWS_PROFILE: "ops" });
-  assert.deepEqual(eksInKubeconfig({ server, exec: old }), {
-    name: "shop",
-    region: "eu-west-3",
-    profile: "ops",
-  });
-  assert.equal(eksInKubeconfig({ server, exec: exec("gke-gcloud-auth-plugin", "") }), undefined);
-  assert.equal(eksInKubeconfig({ server }), undefined);
+  const DescribeEvents = [
+    event("REGION"),
+    event("ACCOUNT", "111122223333"),
+    event("OURS", `${cluster}/shop`),
+    event("OTHER", `${cluster}/shop-2`),
+  ];
+  const codes = async ({ observation }: Look) =>
+    (await found(observation)).map((text) => text.split(" ")[1]).sort();
+  assert.deepEqual(await codes(await look({ DescribeEvents })), ["ACCOUNT", "OURS", "REGION"]);
+  const denied = await look({ DescribeEvents }, { DescribeAffectedEntities: DENIED });
+  assert.deepEqual(await codes(denied), ["REGION"]);
+  assert.match(denied.observation.gaps[0]!.advice, /allow the action health:DescribeAffectedEntities /);
 });

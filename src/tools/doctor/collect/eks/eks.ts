@@ -4,33 +4,33 @@
 import { sh } from "../../../../base/shell.ts";
 
 import type { ServiceName } from "../../facts/aws-services.ts";
-import type { EksAnswers, EksCluster, EksUpdate } from "../../facts/eks-facts.ts";
+import type { AwsEvent, EksAnswers, EksUpdate } from "../../facts/eks-facts.ts";
 import type { EksView, Gap } from "../../observation.ts";
-import type { Deadline } from "../deadline.ts";
 import { known } from "../known.ts";
-import { awsCause, awsGap, PERMANENT_CAUSES } from "./aws-gap.ts";
-import { type AwsOptions, AwsReader, type ReadOperation } from "./aws-reader.ts";
+import type { EksAsked } from "../kubernetes/eks-cluster.ts";
+import { awsGap, PERMANENT_CAUSES } from "./aws-gap.ts";
+import { AwsReader, CutList, type ReadOperation } from "./aws-reader.ts";
+import type { Identified } from "./identify.ts";
 import { searchLogs } from "./logs.ts";
 import { readMetrics } from "./metrics.ts";
 
-export type EksAsked = AwsOptions & {
-  readonly name: string;
-  /** Search the control plane's logs, which costs money. */
-  readonly logs?: boolean;
-};
 export type EksSeen = { readonly eks?: EksView; readonly gaps: readonly Gap[] };
 
-/**
- * Details need one call each, and AWS throttles. Only the first and last entries of a list are read, because
- * its order is undefined.
- */
-const DETAILS_MAX = 20;
+/** Each update needs its own call, and the list has no order, so any of them may be the newest. */
+const UPDATES_MAX = 300;
 const AT_ONCE = 5;
+/** The limit of DescribeAffectedEntities. */
+const EVENTS_PER_CALL = 10;
 
-export async function collectEks(asked: EksAsked, deadline: Deadline): Promise<EksSeen> {
-  const reader = new AwsReader(asked, deadline);
+export async function collectEks(asked: EksAsked, identified: Identified): Promise<EksSeen> {
+  const { login, deadline, cluster } = identified;
+  // Metrics are found by the cluster's name alone, which proves nothing unless the operator has given it.
+  const isOnlyName = asked.account === undefined && (asked.access === undefined || asked.isNamed);
+  if (cluster === undefined && (PERMANENT_CAUSES.has(identified.cause) || !isOnlyName))
+    return { gaps: [identified.gap] };
+  const reader = new AwsReader(login, deadline);
   try {
-    return await new EksLook(asked, reader).run();
+    return await new EksLook({ ...asked, name: asked.name || cluster!.name! }, reader).run(identified);
   } finally {
     // Not awaited, because a client may still hang at its login.
     void reader.close();
@@ -41,6 +41,8 @@ type Answers = { -readonly [Operation in keyof EksAnswers]: EksAnswers[Operation
 
 /** Service, operation, and a description of its data for the report. */
 type Question = readonly [service: ServiceName, operation: ReadOperation, what: string];
+
+type Entity = { readonly eventArn?: string; readonly entityValue?: string; readonly statusCode?: string };
 
 class EksLook {
   readonly #asked: EksAsked;
@@ -53,47 +55,36 @@ class EksLook {
     this.#reader = reader;
   }
 
-  async run(): Promise<EksSeen> {
-    const { name } = this.#asked;
-    const isOpen = await this.#cluster();
-    if (isOpen)
-      await Promise.all([
-        this.#updates(),
-        this.#versions(),
-        this.#metrics(),
-        this.#events(),
-        this.#support(),
-        this.#logs(),
-      ]);
+  async run(identified: Identified): Promise<EksSeen> {
+    const { name, profile, env, command = [] } = this.#asked;
+    this.#answers.DescribeCluster = identified.cluster;
+    if (identified.cluster === undefined) this.#gaps.push(identified.gap);
+    const { role } = identified.login;
+    if (role !== undefined || command.length > 1)
+      this.#gaps.push({
+        what: "whether your own aws commands reach the cluster's account",
+        why: `the kubeconfig logs in ${role ? `with the role ${role}` : `through ${command[0]}`}`,
+        advice: "log in the same way before you run an aws command of this report",
+      });
+    await Promise.all([
+      this.#updates(),
+      this.#versions(),
+      this.#metrics(),
+      this.#events(),
+      this.#support(),
+      this.#logs(),
+    ]);
     const answers = known<EksAnswers>(this.#answers);
     if (Object.keys(answers).length === 0) return { gaps: this.#gaps };
-    return { eks: { name, region: this.#reader.region, answers }, gaps: this.#gaps };
-  }
-
-  /** Returns false if further calls are pointless. */
-  async #cluster(): Promise<boolean> {
-    const { name } = this.#asked;
-    try {
-      await this.#reader.findRegion();
-      const { cluster } = await this.#reader.ask<{ cluster: EksCluster & Record<string, unknown> }>(
-        "eks",
-        "DescribeCluster",
-        { name },
-      );
-      // Tags are free text and may contain secrets.
-      const { tags: _, clientRequestToken: __, ...rest } = cluster;
-      this.#answers.DescribeCluster = rest;
-      return true;
-    } catch (error) {
-      this.#addGap(["eks", "DescribeCluster", `cluster ${name}`], error);
-      return !PERMANENT_CAUSES.has(awsCause(error));
-    }
+    const { region } = this.#reader;
+    const chosen = profile || env?.["AWS_PROFILE"] || undefined;
+    return { eks: known<EksView>({ name, region, profile: chosen, answers }), gaps: this.#gaps };
   }
 
   async #updates(): Promise<void> {
     const { name } = this.#asked;
     const question: Question = ["eks", "ListUpdates", "updates of the cluster"];
-    const ids = await this.#pages<string>(question, { name }, "updateIds");
+    const ids = await this.#pages<string>(question, { name }, "updateIds", "DescribeUpdate");
     if (ids === undefined) return;
     const updates = await this.#details(ids);
     this.#answers.DescribeUpdate = updates?.sort((a, b) =>
@@ -140,7 +131,32 @@ class EksLook {
       eventStatusCodes: ["open", "upcoming"],
     };
     const question: Question = ["health", "DescribeEvents", "AWS's own events"];
-    this.#answers.DescribeEvents = await this.#pages(question, { filter }, "events");
+    const events = await this.#pages<AwsEvent>(question, { filter }, "events");
+    const specific = (events ?? []).filter(({ eventScopeCode }) => eventScopeCode === "ACCOUNT_SPECIFIC");
+    const foreign = new Set<AwsEvent>();
+    for (let at = 0; at < specific.length; at += EVENTS_PER_CALL)
+      for (const event of await this.#aboutOthers(specific.slice(at, at + EVENTS_PER_CALL)))
+        foreign.add(event);
+    this.#answers.DescribeEvents = events?.filter((event) => !foreign.has(event));
+  }
+
+  /** The events that are not known to concern this cluster or the whole account. */
+  async #aboutOthers(events: readonly AwsEvent[]): Promise<AwsEvent[]> {
+    const question: Question = ["health", "DescribeAffectedEntities", "which clusters AWS's events concern"];
+    const filter = { eventArns: events.map(({ arn }) => arn) };
+    const entities = (await this.#pages<Entity>(question, { filter }, "entities", "DescribeEvents")) ?? [];
+    const isWhole = !this.#answers.Incomplete?.includes("DescribeEvents");
+    const { name } = this.#asked;
+    // An entity is an ARN, which for an add-on or a node group also contains the cluster's name, or a bare name.
+    const isOurs = ({ entityValue: value = "", statusCode }: Entity): boolean =>
+      statusCode !== "RESOLVED" &&
+      (value === name ||
+        /^(\d{12}|AWS_ACCOUNT|UNKNOWN)$/.test(value) ||
+        /^arn:[^:]*:eks:[^/]*\/([^/]*)/.exec(value)?.[1] === name);
+    return events.filter(({ arn }) => {
+      const own = entities.filter(({ eventArn }) => eventArn === arn);
+      return !own.some(isOurs) && !(isWhole && own.length === 0);
+    });
   }
 
   async #support(): Promise<void> {
@@ -155,22 +171,28 @@ class EksLook {
     );
   }
 
-  /** Returns all pages of a list, or the pages before the first failure. */
-  async #pages<T>(question: Question, input: object, field: string): Promise<readonly T[] | undefined> {
+  /** Returns all pages of a list, or the pages before the first failure, which leaves the response `of` incomplete. */
+  async #pages<T>(
+    question: Question,
+    input: object,
+    field: string,
+    of: string = question[1],
+  ): Promise<readonly T[] | undefined> {
     const [service, operation] = question;
     const pages: (readonly T[])[] = [];
     try {
       for await (const page of this.#reader.pages<T>(service, operation, input, field)) pages.push(page);
     } catch (error) {
       this.#addGap(question, error);
+      if (pages.length > 0 || operation === "DescribeAffectedEntities") this.#markIncomplete(of);
     }
     return pages.length === 0 ? undefined : pages.flat();
   }
 
   /** Undefined if all calls failed. All failures together become one gap. */
   async #details(ids: readonly string[]): Promise<EksUpdate[] | undefined> {
-    const half = DETAILS_MAX / 2;
-    const chosen = ids.length > DETAILS_MAX ? [...ids.slice(0, half), ...ids.slice(-half)] : ids;
+    const question: Question = ["eks", "DescribeUpdate", "details of updates"];
+    const chosen = ids.slice(0, UPDATES_MAX);
     const describe = (updateId: string) =>
       this.#reader.ask<{ update?: EksUpdate }>("eks", "DescribeUpdate", { name: this.#asked.name, updateId });
     const details: EksUpdate[] = [];
@@ -180,10 +202,20 @@ class EksLook {
         if (answer.status === "fulfilled" && answer.value.update) details.push(answer.value.update);
       const failed = answers.find((answer) => answer.status === "rejected");
       if (failed === undefined) continue;
-      this.#addGap(["eks", "DescribeUpdate", "details of updates"], failed.reason);
-      return details.length === 0 ? undefined : details;
+      this.#addGap(question, failed.reason);
+      if (details.length === 0) return undefined;
+      this.#markIncomplete("DescribeUpdate");
+      return details;
+    }
+    if (ids.length > UPDATES_MAX) {
+      this.#addGap(question, new CutList(`only ${UPDATES_MAX} of ${ids.length} updates were read`));
+      this.#markIncomplete("DescribeUpdate");
     }
     return details;
+  }
+
+  #markIncomplete(operation: string): void {
+    this.#answers.Incomplete = [...new Set([...(this.#answers.Incomplete ?? []), operation])];
   }
 
   #addGap([service, first, what]: Question, error: unknown): undefined {

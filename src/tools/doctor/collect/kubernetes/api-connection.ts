@@ -14,7 +14,7 @@ import { failureOf } from "../../../host/cluster/failure.ts";
 import type { LookupView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import { ownClock, STRETCH_MAX } from "../own-delay.ts";
-import type { KubeTls } from "./kubeconfig.ts";
+import type { Headers, KubeTls } from "./kubeconfig-access.ts";
 
 export type ApiLogin = {
   readonly server: string;
@@ -22,6 +22,7 @@ export type ApiLogin = {
   /** False for a direct connection, whatever the environment says. */
   readonly proxy?: string | false;
   readonly token?: string;
+  readonly headers?: Headers;
   /** The result of an earlier DNS lookup, so that the name is not resolved again. */
   readonly resolved?: LookupView | undefined;
 };
@@ -84,6 +85,7 @@ export class ApiConnection {
   async #send(path: string, mostMillis: number, { accept, body: sent, onLine }: Sent): Promise<ApiAnswer> {
     const { server, token, resolved } = this.#login;
     const headers = {
+      ...this.#login.headers,
       accept,
       ...(sent === undefined ? {} : { "content-type": "application/json" }),
       "user-agent": "cairn-doctor",

@@ -10,7 +10,7 @@ import type { DirectView, Observation } from "../../observation.ts";
 import { Deadline } from "../deadline.ts";
 import { ownClock } from "../own-delay.ts";
 import { ApiConnection } from "./api-connection.ts";
-import type { KubeTls } from "./kubeconfig.ts";
+import type { KubeTls } from "./kubeconfig-access.ts";
 import { messageOf } from "./refusal.ts";
 
 const REQUEST_MILLIS = 3000;

@@ -5,9 +5,11 @@ import { errorText } from "../../../../base/error-text.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
 import type { Gap } from "../../observation.ts";
 import { runChild } from "../child.ts";
+import { lastLine } from "../installed-program.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
 import { asFields, fieldsIn } from "./fields.ts";
-import { type ExecPlugin, type KubeTls, problem } from "./kubeconfig.ts";
+import { problem } from "./kubeconfig.ts";
+import type { ExecPlugin, KubeTls } from "./kubeconfig-access.ts";
 
 export type Credentials = { readonly token?: string; readonly tls?: Pick<KubeTls, "cert" | "key"> };
 
@@ -24,7 +26,7 @@ export async function runExecPlugin(
     );
   if (plugin.isInteractive)
     return problem(`${command} wants to ask questions`, "use a kubeconfig with a token or certificate");
-  const spec = { interactive: false, cluster: cluster && clusterInfo(cluster) };
+  const spec = { interactive: false, cluster };
   const info = JSON.stringify({ apiVersion, kind: "ExecCredential", spec });
   try {
     const { code, exceeded, out, err, waitedMillis } = await runChild([command, ...args], {
@@ -44,11 +46,6 @@ export async function runExecPlugin(
   }
 }
 
-function clusterInfo(cluster: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  const names = ["server", "certificate-authority-data", "tls-server-name", "insecure-skip-tls-verify"];
-  return Object.fromEntries(names.map((name) => [name, cluster[name]]));
-}
-
 function credentialsIn(output: string): Credentials | undefined {
   const status = asFields(fieldsIn(output)?.["status"]);
   const { token, clientCertificateData: cert, clientKeyData: key } = status;
@@ -60,10 +57,4 @@ function credentialsIn(output: string): Credentials | undefined {
     ...(hasToken ? { token } : {}),
     ...(hasPair ? { tls: { cert: Buffer.from(cert), key: Buffer.from(key) } } : {}),
   };
-}
-
-/** The last line, without anything that could be a secret. */
-function lastLine(text: string): string {
-  const line = text.trim().split("\n").at(-1) ?? "";
-  return line.replace(/[\w+/=.~-]{32,}/g, "…").slice(0, 300);
 }

@@ -1,12 +1,14 @@
 // Goal: a kubeconfig is read like kubectl reads it, and each fault in it is reported with advice. Method:
-// real files and real plugins.
+// real files and real plugins. interop/cases/kubernetes/kubeconfig.ts compares the reading with that of a real kubectl.
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { test } from "node:test";
+import { posixOnly, testWith } from "../../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../../node/testing/temporary-directory.ts";
 import { runExecPlugin } from "./exec-plugin.ts";
-import { type ExecPlugin, findKubeconfig, type KubeAccess, readKubeconfig } from "./kubeconfig.ts";
+import { findKubeconfig, type KubeAccess, readKubeconfig } from "./kubeconfig.ts";
+import type { ExecPlugin } from "./kubeconfig-access.ts";
 
 const dir = temporaryDirectory();
 
@@ -29,32 +31,35 @@ function file(name: string, text: string): string {
 }
 
 function read(environment: Record<string, string>, context = "") {
-  return readKubeconfig(findKubeconfig({ kubeconfig: "", context }, environment)!);
+  return readKubeconfig(findKubeconfig({ kubeconfig: "", context }, environment)!, environment);
 }
 
-function accessOf(result: ReturnType<typeof read>): KubeAccess {
+function accessOf(result: Awaited<ReturnType<typeof read>>): KubeAccess {
   assert.ok("access" in result, JSON.stringify(result));
   return result.access;
 }
 
-function problemOf(text: string): string {
-  const result = read({ KUBECONFIG: file("faulty", text) });
+async function problemOf(text: string): Promise<string> {
+  const result = await read({ KUBECONFIG: file("faulty", text) });
   assert.ok("problem" in result);
   return `${result.problem.why} | ${result.problem.advice}`;
 }
 
-test("of ten contexts the current one is used, and the report says so", () => {
+test("of ten contexts the current one is used, and the report says so", async () => {
   file("ca.crt", "AUTHORITY");
-  const result = read({ KUBECONFIG: file("main", MAIN) });
+  const result = await read({ KUBECONFIG: file("main", MAIN) });
   const { server, tls, kubectl } = accessOf(result);
   assert.equal(server, "https://c3.example:6443");
   assert.deepEqual([tls.ca, tls.cert, tls.key].map(String), ["AUTHORITY", "CERT", "KEY"]);
   assert.equal(kubectl, "kubectl --context=c3");
   assert.match(JSON.stringify(result), /other contexts .*\(9\).*\\"c3\\".*--context NAME/);
-  assert.equal(accessOf(read({ KUBECONFIG: join(dir, "main") }, "c7")).server, "https://c7.example:6443");
+  assert.equal(
+    accessOf(await read({ KUBECONFIG: join(dir, "main") }, "c7")).server,
+    "https://c7.example:6443",
+  );
 });
 
-test("of several files the first entry of a name wins, and paths belong to their file", () => {
+test("of several files the first entry of a name wins, and paths belong to their file", async () => {
   mkdirSync(join(dir, "other"));
   file("other/token", "TOKEN\n");
   const other = file(
@@ -62,21 +67,64 @@ test("of several files the first entry of a name wins, and paths belong to their
     `{current-context: c1, clusters: [{name: c3, cluster: {server: "https://wrong"}}], contexts: [{name: new, context: {cluster: c3, user: u}}], users: [{name: u, user: {tokenFile: token}}]}`,
   );
   const environment = { KUBECONFIG: [join(dir, "missing"), join(dir, "main"), other].join(delimiter) };
-  assert.equal(accessOf(read(environment)).context, "c3");
-  const { server, token } = accessOf(read(environment, "new"));
+  assert.equal(accessOf(await read(environment)).context, "c3");
+  const { server, token } = accessOf(await read(environment, "new"));
   assert.deepEqual([server, token], ["https://c3.example:6443", "TOKEN"]);
 });
 
-test("a kubeconfig that cannot be used says why, without its secrets", () => {
-  assert.match(problemOf("users: [{token: SECRET, {{"), /not valid YAML/);
-  assert.doesNotMatch(problemOf("users: [{token: SECRET, {{"), /SECRET/);
-  assert.match(problemOf("contexts: [{name: a}, {name: b}]"), /no current context .*--context: a, b/);
-  assert.match(problemOf("{current-context: x, contexts: [{name: a}]}"), /no context "x".*--context: a/);
-  assert.match(problemOf("{current-context: a, contexts: [{name: a}]}"), /no cluster with a valid server/);
-  assert.match(problemOf("just words"), /no current context/);
-  const missing = read({ KUBECONFIG: "/nowhere/config" });
+test("a kubeconfig that cannot be used says why, without its secrets", async () => {
+  assert.match(await problemOf("users: [{token: SECRET, {{"), /not valid YAML/);
+  assert.doesNotMatch(await problemOf("users: [{token: SECRET, {{"), /SECRET/);
+  assert.match(await problemOf("contexts: [{name: a}, {name: b}]"), /no current context .*--context: a, b/);
+  assert.match(
+    await problemOf("{current-context: x, contexts: [{name: a}]}"),
+    /no context "x".*--context: a/,
+  );
+  assert.match(
+    await problemOf("{current-context: a, contexts: [{name: a}]}"),
+    /no cluster with a valid server/,
+  );
+  assert.match(await problemOf("just words"), /faulty:1: a kubeconfig must be a map/);
+  assert.match(
+    await problemOf("users:\n- name: a\n  user:\n    token: [SECRET]"),
+    /faulty:4: token must be text \|/,
+  );
+  assert.match(await problemOf("users:\n- name: a\n- name: a"), /faulty:3: name is used twice/);
+  const missing = await read({ KUBECONFIG: "/nowhere/config" });
   assert.match(JSON.stringify(missing), /does not exist.*KUBECONFIG/);
 });
+
+test("an unknown field is ignored as by kubectl, and the report names its line", async () => {
+  const result = await read({
+    KUBECONFIG: file("typo", MAIN.replace("user: {client", "user: {Token: SECRET, client")),
+  });
+  assert.equal(accessOf(result).token, undefined);
+  assert.match(JSON.stringify(result), /the field at \S+typo:27","why":"the doctor does not know it/);
+  assert.doesNotMatch(JSON.stringify(result), /SECRET/);
+});
+
+testWith(posixOnly("/bin/sh"))(
+  "kubectl's reading counts, unless it gives none or others can replace it",
+  async () => {
+    const view = {
+      kind: "Config",
+      contexts: [{ name: "k", context: { cluster: "k" } }],
+      clusters: [{ name: "k", cluster: { server: "https://k" } }],
+    };
+    const readWith = async (name: string, script: string, mode = 0o755) => {
+      mkdirSync(join(dir, name));
+      chmodSync(file(`${name}/kubectl`, `#!/bin/sh\n${script}`), mode);
+      const result = await read({ KUBECONFIG: file("main", MAIN), PATH: join(dir, name) });
+      return "access" in result ? result.access.context : result.problem.why;
+    };
+    const print = `echo '${JSON.stringify(view)}'`;
+    assert.equal(await readWith("answers", print), "k");
+    assert.equal(await readWith("silent", "exit 1"), "c3");
+    assert.equal(await readWith("shared", print, 0o777), "c3");
+    const refuse = `echo 'error: error loading config file "main": duplicate name "a" in list: [SECRET]' >&2; exit 1`;
+    assert.match(await readWith("refuses", refuse), /^kubectl cannot load \S+main: duplicate name "a"$/);
+  },
+);
 
 function plugin(script: string, changes: Partial<ExecPlugin> = {}): ExecPlugin {
   const apiVersion = "client.authentication.k8s.io/v1";

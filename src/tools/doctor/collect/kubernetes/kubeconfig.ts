@@ -1,17 +1,19 @@
-// Reads kubeconfig files like kubectl: several files are merged, the first entry with a name counts, and
-// paths are relative to their file. Returns the API server and the credentials. Starts no plugin and opens no
-// connection.
+// Finds the kubeconfig that kubectl would use, and returns the API server and the credentials of one of its contexts.
+// Starts no plugin and opens no connection.
 
 import { existsSync } from "node:fs";
-import { delimiter, dirname, join, resolve } from "node:path";
+import { delimiter, join, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { sh } from "../../../../base/shell.ts";
-import { parseYaml } from "../../../../config/yaml-text.ts";
-import { otherWriters, privilegedUsers, type Writer, writerText } from "../../../../node/host/file-trust.ts";
+import { otherWriters, privilegedUsers, type Writer } from "../../../../node/host/file-trust.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
-import { readFileOrOwnPipe, readRegularFile } from "../../../../node/read-text.ts";
+import { userEnvironment } from "../../../../node/process/node-variables.ts";
 import type { Gap } from "../../observation.ts";
-import { asFields, asList, type Fields, textOf, valueAt } from "./fields.ts";
+import { type Environment, trustedProgram } from "../installed-program.ts";
+import { textOf } from "./fields.ts";
+import { type ClusterAccess, clusterAccess } from "./kubeconfig-access.ts";
+import { type Entry, KubeconfigError, loadKubeconfig, type Merged } from "./kubeconfig-files.ts";
+import type { Kubectl } from "./kubectl.ts";
 
 export type KubeSource = {
   readonly paths: readonly string[];
@@ -23,51 +25,17 @@ export type KubeSource = {
   readonly kubectlFlag: string;
   /** kubectl's --server, which replaces the address of the context. */
   readonly server?: string;
+  /** The doctor has found the file, and passes it to kubectl as if the operator had named it. */
+  readonly isFound?: boolean;
 };
 
-export type KubeAccess = {
-  readonly server: string;
+export type KubeAccess = ClusterAccess & {
+  readonly source: KubeSource;
   readonly context: string;
-  readonly contexts: readonly string[];
+  /** The name of the context's cluster in the kubeconfig. */
+  readonly cluster: string;
   /** `kubectl --context=…`: the start of commands that reach this API server. */
   readonly kubectl: string;
-  readonly tls: KubeTls;
-  readonly token?: string;
-  readonly exec?: ExecPlugin;
-  /** "" = as the environment says. */
-  readonly proxy: string;
-};
-
-export type KubeTls = {
-  readonly ca?: Buffer;
-  readonly cert?: Buffer;
-  readonly key?: Buffer;
-  readonly serverName?: string;
-  readonly insecureSkipVerify: boolean;
-};
-
-export type ExecPlugin = {
-  readonly apiVersion: string;
-  readonly command: string;
-  readonly args: readonly string[];
-  readonly env: Readonly<Record<string, string>>;
-  readonly installHint: string;
-  /** Names the less privileged user who can change the plugin's command. If this is set, the plugin is never run. */
-  readonly distrust?: string;
-  readonly isInteractive: boolean;
-  /** Information about the cluster for the plugin, if the kubeconfig asks for it. */
-  readonly cluster?: Readonly<Record<string, unknown>>;
-};
-
-export type Environment = Readonly<Record<string, string | undefined>>;
-
-/** An entry, and the directory to which its paths are relative. */
-type Entry = { readonly fields: Fields; readonly folder: string; readonly writer?: Writer | undefined };
-type Merged = {
-  readonly clusters: Map<string, Entry>;
-  readonly users: Map<string, Entry>;
-  readonly contexts: Map<string, Entry>;
-  current: string;
 };
 
 /** The administrator's kubeconfig on control-plane nodes of kubeadm, k3s and RKE2. */
@@ -102,11 +70,17 @@ export function findKubeconfig(
   return { paths: [own], foundBy: own, context, kubectlFlag: "" };
 }
 
+/** Finding the line of each means parsing the file again. */
+const IGNORED_FIELDS_MAX = 3;
+
 type Usable = { readonly access: KubeAccess; readonly notes: readonly Gap[] };
 
-export function readKubeconfig(source: KubeSource): Usable | { readonly problem: Gap } {
+export async function readKubeconfig(
+  source: KubeSource,
+  environment: Environment = userEnvironment(),
+): Promise<Usable | { readonly problem: Gap }> {
   try {
-    return accessOf(mergeFiles(source), source);
+    return accessOf(await load(source, environment), source);
   } catch (error) {
     if (error instanceof KubeconfigError) return problem(error.message, error.advice);
     return problem(errorText(error), "check the file, or name another one with --kubeconfig");
@@ -118,38 +92,37 @@ export function readKubeconfig(source: KubeSource): Usable | { readonly problem:
  * has named is trusted, as kubectl trusts it.
  */
 export function foreignWriter(
-  { paths, foundBy }: Pick<KubeSource, "paths" | "foundBy">,
+  { paths, foundBy, isFound }: KubeSource,
   users: readonly number[] = [],
 ): Writer | undefined {
-  return foundBy === paths[0] ? otherWriters(foundBy, [...privilegedUsers(), ...users])[0] : undefined;
+  return isFound || foundBy === paths[0]
+    ? otherWriters(paths[0]!, [...privilegedUsers(), ...users])[0]
+    : undefined;
 }
 
 export function isOtherCluster(one: KubeAccess, other: KubeAccess): boolean {
   return one.server !== other.server && !(one.tls.ca && other.tls.ca?.equals(one.tls.ca));
 }
 
+/** The kubectl that may be given this kubeconfig. */
+export function kubectlFor(source: KubeSource, environment: Environment): Kubectl | undefined {
+  const program = foreignWriter(source) ? undefined : trustedProgram("kubectl", environment);
+  return program === undefined ? undefined : { program, environment };
+}
+
 /** Whether two kubeconfigs belong to different clusters. False if either cannot be read. */
-export function leadsElsewhere(source: KubeSource, from: KubeSource): boolean {
-  const [one, other] = [readKubeconfig(source), readKubeconfig(from)];
+export async function leadsElsewhere(source: KubeSource, from: KubeSource): Promise<boolean> {
+  const [one, other] = await Promise.all([readKubeconfig(source), readKubeconfig(from)]);
   return "access" in one && "access" in other && isOtherCluster(one.access, other.access);
 }
 
-/** The contexts that name a cluster. */
-export function readContexts(source: KubeSource): KubeAccess[] {
-  const merged = unlessRefused(() => mergeFiles(source));
-  // Reading the chosen context reports the reason.
+/** The usable contexts, the current one first. Reading the chosen context reports why the others are missing. */
+export async function readContexts(source: KubeSource, environment: Environment): Promise<KubeAccess[]> {
+  const merged = await load(source, environment).catch(() => undefined);
   if (merged === undefined) return [];
-  return [...merged.contexts.keys()].flatMap(
+  return [...new Set([merged.current, ...merged.contexts.keys()])].flatMap(
     (context) => unlessRefused(() => accessOf(merged, { ...source, context }).access) ?? [],
   );
-}
-
-class KubeconfigError extends Error {
-  readonly advice: string;
-  constructor(message: string, advice: string) {
-    super(message);
-    this.advice = advice;
-  }
 }
 
 /** A kubeconfig, or its credential plugin, that cannot be used. */
@@ -157,8 +130,8 @@ export function problem(why: string, advice: string): { readonly problem: Gap } 
   return { problem: { what: "the Kubernetes API server", why, advice } };
 }
 
-function mergeFiles({ paths, foundBy }: KubeSource): Merged {
-  const merged: Merged = { clusters: new Map(), users: new Map(), contexts: new Map(), current: "" };
+async function load(source: KubeSource, environment: Environment): Promise<Merged> {
+  const { paths, foundBy } = source;
   // kubectl skips files of KUBECONFIG that do not exist, but not the one of --kubeconfig.
   const present = paths.filter((path) => existsSync(path));
   if (present.length === 0)
@@ -166,66 +139,36 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
       `${paths.join(", ")} does not exist`,
       foundBy === paths[0] ? "name one with --kubeconfig" : `check ${foundBy}`,
     );
-  for (const path of present) {
-    const origin = { folder: dirname(resolve(path)), writer: foreignWriter({ paths, foundBy }) };
-    const content = parseFile(path);
-    merged.current ||= textOf(content, "current-context");
-    for (const kind of ["cluster", "user", "context"] as const)
-      for (const item of asList(content, `${kind}s`)) {
-        const [entries, name] = [merged[`${kind}s`], textOf(item, "name")];
-        if (!entries.has(name)) entries.set(name, { fields: asFields(valueAt(item, kind)), ...origin });
-      }
-  }
-  return merged;
-}
-
-function parseFile(path: string): unknown {
-  const content = readFileOrOwnPipe(path).toString();
-  try {
-    return parseYaml(content);
-  } catch (error) {
-    // Keep only the first line of the message: the next ones quote the file, which may hold a token.
-    const why = errorText(error).split("\n")[0]!;
-    throw new KubeconfigError(`${path} is not valid YAML: ${why}`, "fix the file: kubectl refuses it, too");
-  }
+  return await loadKubeconfig(present, foreignWriter(source), kubectlFor(source, environment));
 }
 
 function accessOf(merged: Merged, source: KubeSource): Usable {
   const contexts = [...merged.contexts.keys()];
   const context = source.context || merged.current || (contexts.length === 1 ? contexts[0]! : "");
   const listed = contexts.slice(0, 20).join(", ");
-  if (context === "")
-    throw new KubeconfigError(
-      `the kubeconfig has no current context (${source.foundBy})`,
-      listed === "" ? "name another file with --kubeconfig" : `choose one with --context: ${listed}`,
-    );
-  const chosen = merged.contexts.get(context)?.fields;
+  const chosen = merged.contexts.get(context);
   if (chosen === undefined)
     throw new KubeconfigError(
-      `the kubeconfig has no context "${context}"`,
-      `choose one with --context: ${listed}`,
+      `the kubeconfig has no ${context ? `context "${context}"` : `current context (${source.foundBy})`}`,
+      listed === "" ? "name another file with --kubeconfig" : `choose one with --context: ${listed}`,
     );
-  const cluster = merged.clusters.get(textOf(chosen, "cluster"));
-  const server = cluster === undefined ? "" : (source.server ?? textOf(cluster.fields, "server"));
-  if (cluster === undefined || !/^https?:\/\/./.test(server) || !URL.canParse(server))
+  const name = textOf(chosen.fields, "cluster");
+  const cluster = merged.clusters.get(name);
+  if (cluster === undefined)
     throw new KubeconfigError(
-      `context "${context}" names no cluster with a valid server`,
+      `${chosen.where("context", "cluster")}: context "${context}" names no cluster with a valid server`,
       "look at `kubectl config view`, or choose another one with --context",
     );
-  // Like kubectl, send no credentials to a --server without TLS.
-  const named = source.server?.startsWith("http:") ? undefined : merged.users.get(textOf(chosen, "user"));
-  const user = named ?? { fields: {}, folder: cluster.folder };
-  const access: KubeAccess = {
-    server: server.replace(/(?<!\/)\/+$/, ""),
-    context,
-    contexts,
-    kubectl: kubectlOf(source, context),
-    tls: tlsOf(cluster, user),
-    ...tokenOf(user),
-    ...execOf(user, cluster),
-    proxy: textOf(cluster.fields, "proxy-url"),
-  };
-  return { access, notes: notesOf(access, source) };
+  const user = merged.users.get(textOf(chosen.fields, "user")) ?? { ...cluster, fields: {}, unknown: [] };
+  const access = { ...clusterAccess(cluster, user, source.server), source, context, cluster: name };
+  const notes = [chosen, cluster, user].flatMap(ignoredFields);
+  if (source.context === "" && contexts.length > 1)
+    notes.push({
+      what: `other contexts of the kubeconfig (${contexts.length - 1})`,
+      why: `only the current one was looked at, "${context}"`,
+      advice: "choose another one with --context NAME",
+    });
+  return { access: { ...access, kubectl: kubectlOf(source, context) }, notes };
 }
 
 function kubectlOf({ kubectlFlag }: KubeSource, context: string): string {
@@ -233,67 +176,11 @@ function kubectlOf({ kubectlFlag }: KubeSource, context: string): string {
   return sh`kubectl${file} --context=${context}`;
 }
 
-function notesOf({ context, contexts }: KubeAccess, { context: asked }: KubeSource): Gap[] {
-  if (contexts.length < 2 || asked !== "") return [];
-  const what = `other contexts of the kubeconfig (${contexts.length - 1})`;
-  const why = `only the current one was looked at, "${context}"`;
-  return [{ what, why, advice: "choose another one with --context NAME" }];
-}
-
-function tlsOf(cluster: Entry, user: Entry): KubeTls {
-  const ca = material(cluster, "certificate-authority");
-  const cert = material(user, "client-certificate");
-  const key = material(user, "client-key");
-  const serverName = textOf(cluster.fields, "tls-server-name");
-  return {
-    ...(ca === undefined ? {} : { ca }),
-    ...(cert === undefined || key === undefined ? {} : { cert, key }),
-    ...(serverName === "" ? {} : { serverName }),
-    insecureSkipVerify: cluster.fields["insecure-skip-tls-verify"] === true,
-  };
-}
-
-/** `NAME-data` in base64 wins over the file `NAME`. */
-function material({ fields, folder, writer }: Entry, name: string): Buffer | undefined {
-  const data = textOf(fields, `${name}-data`);
-  if (data !== "") return Buffer.from(data, "base64");
-  const path = textOf(fields, name);
-  if (path === "") return undefined;
-  return readFor(name === "client-key" ? writer : undefined, resolve(folder, path));
-}
-
-/** Another user's kubeconfig must not make root send one of root's secrets to a server of that user's choice. */
-function readFor(writer: Writer | undefined, path: string): Buffer {
-  const { bytes, status } = readRegularFile(path);
-  if (writer === undefined || (writer.by === "owner" && status.uid === writer.status.uid)) return bytes;
-  throw new KubeconfigError(
-    `${path} is not used, because ${writerText(writer)}`,
-    "if you trust that kubeconfig, name it with --kubeconfig",
-  );
-}
-
-function tokenOf({ fields, folder, writer }: Entry): { readonly token?: string } {
-  const path = textOf(fields, "tokenFile");
-  // The file takes precedence, because it is renewed.
-  const token = path === "" ? textOf(fields, "token") : readFor(writer, resolve(folder, path)).toString();
-  return token.trim() === "" ? {} : { token: token.trim() };
-}
-
-function execOf({ fields, folder, writer }: Entry, cluster: Entry): { readonly exec?: ExecPlugin } {
-  const exec = asFields(fields["exec"]);
-  const command = textOf(exec, "command");
-  if (command === "") return {};
-  const env = asList(exec, "env").map((one) => [textOf(one, "name"), textOf(one, "value")]);
-  return {
-    exec: {
-      apiVersion: textOf(exec, "apiVersion") || "client.authentication.k8s.io/v1",
-      command: command.includes("/") ? resolve(folder, command) : command,
-      args: asList(exec, "args").map(String),
-      env: Object.fromEntries(env) as Record<string, string>,
-      ...(writer && { distrust: writerText(writer) }),
-      installHint: textOf(exec, "installHint"),
-      isInteractive: textOf(exec, "interactiveMode") === "Always",
-      ...(exec["provideClusterInfo"] === true ? { cluster: cluster.fields } : {}),
-    },
-  };
+/** kubectl ignores a field that it does not know, too, but a newer one may know it. */
+function ignoredFields({ unknown, where }: Entry): Gap[] {
+  return unknown.slice(0, IGNORED_FIELDS_MAX).map((path) => ({
+    what: `the field at ${where(...path)}`,
+    why: "the doctor does not know it, and has ignored it",
+    advice: "check its spelling and its indentation",
+  }));
 }

@@ -118,7 +118,7 @@ test("responses that are not JSON are named", async () => {
 test("a CA that does not fit, or is none, is a finding", async () => {
   answer = ready;
   const other = { "certificate-authority": undefined };
-  for (const cluster of [other, { "certificate-authority-data": btoa("garbage") }]) {
+  for (const cluster of [other, { ...other, "certificate-authority-data": btoa("garbage") }]) {
     const result = await diagnosis({ cluster });
     assert.match(first(result), /^api\.down: TLS with .*(unknown authority|CA|certificate)/);
   }
@@ -135,12 +135,16 @@ test("missing files are named", async () => {
   ]) {
     const result = await diagnosis(config);
     assert.match(result.verdict, NOTHING);
-    assert.match(advice(result), /missing.*: check the file/);
+    assert.match(advice(result), /config:1: .*missing.*: correct /);
   }
 });
 
 const plugin = (script: string): object => ({
-  exec: { apiVersion: "client.authentication.k8s.io/v1", command: process.execPath, args: ["-e", script] },
+  exec: {
+    apiVersion: "client.authentication.k8s.io/v1beta1",
+    command: process.execPath,
+    args: ["-e", script],
+  },
 });
 
 for (const [fault, script, expected] of [

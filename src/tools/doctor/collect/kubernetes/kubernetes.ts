@@ -4,10 +4,12 @@
 import { objectCounts } from "../../facts/api-load.ts";
 import type { Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
+import type { Environment } from "../installed-program.ts";
 import { READINGS_APART_MILLIS } from "../member-pages.ts";
 import type { ApiLogin } from "./api-connection.ts";
+import { providerToken } from "./auth-provider.ts";
 import { sampleFieldManagers, sampleRequestsInFlight } from "./clients.ts";
-import { eksInKubeconfig } from "./eks-cluster.ts";
+import { isEks } from "./eks-cluster.ts";
 import { runExecPlugin } from "./exec-plugin.ts";
 import { type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
 import { lookAnonymously, lookAtReplicas } from "./replicas.ts";
@@ -31,7 +33,7 @@ export async function collectKubernetes(
   deadline: Deadline,
   readingsApartMillis = READINGS_APART_MILLIS,
 ): Promise<CollectedKubernetes> {
-  const config = readKubeconfig(source);
+  const config = await readKubeconfig(source);
   if ("problem" in config) return { gaps: [config.problem] };
   const { access, notes } = config;
   const login = { ...(await (source.login ?? logIn(access, deadline))), resolved: source.resolved };
@@ -45,7 +47,7 @@ export async function collectKubernetes(
   }
   const gaps: Gap[] = [...notes];
   const resourceGaps: Gap[] = [];
-  const reading = readResources(login, deadline, resourceGaps, eksInKubeconfig(access) !== undefined);
+  const reading = readResources(login, deadline, resourceGaps, isEks(access));
   const webhooks = reading.then((found) => found.webhooks ?? []);
   const timed = timeRequests(login, deadline, resourceGaps, { spanMillis: readingsApartMillis, webhooks });
   const [replicas, resources, requests, inFlight] = await Promise.all([
@@ -85,11 +87,18 @@ export async function collectKubernetes(
   };
 }
 
-export async function logIn(access: KubeAccess, deadline: Deadline): Promise<Login> {
-  const { server, tls, proxy, token, exec } = access;
-  const own = { server, tls, proxy, ...(token === undefined ? {} : { token }) };
-  // Like kubectl: the plugin only runs if there is no token.
-  if (exec === undefined || token !== undefined) return own;
+export async function logIn(
+  access: KubeAccess,
+  deadline: Deadline,
+  environment?: Environment,
+): Promise<Login> {
+  const { server, tls, proxy, token, headers, exec } = access;
+  const own = { server, tls, proxy, ...(headers && { headers }), ...(token && { token }) };
+  if (access.provider !== undefined) {
+    const provided = await providerToken(access, environment);
+    return typeof provided === "string" ? { ...own, token: provided } : provided;
+  }
+  if (exec === undefined) return own;
   // Some time is reserved for the API server, which would otherwise seem to be down.
   const ran = await runExecPlugin(exec, Math.min(deadline.left(PLUGIN_MILLIS), deadline.left() / 2));
   if ("problem" in ran) return ran;

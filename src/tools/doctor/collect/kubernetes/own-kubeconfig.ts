@@ -4,7 +4,8 @@ import { basename, delimiter, join } from "node:path";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readText } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
-import type { Environment, KubeSource } from "./kubeconfig.ts";
+import { type Environment, findProgram } from "../installed-program.ts";
+import type { KubeSource } from "./kubeconfig.ts";
 
 export type OwnKubeconfig = {
   /** Absent if kubectl would use the administrator's kubeconfig, or would find none. */
@@ -23,7 +24,7 @@ export function ownKubeconfig(adminPath: string, environment: Environment = proc
       : { source: { paths, foundBy, context: "", kubectlFlag: "" } };
   const listed = (environment["KUBECONFIG"] ?? "").split(delimiter).filter((path) => path !== "");
   if (listed.length > 0) return at(listed, "KUBECONFIG");
-  const kubectl = findKubectl(environment);
+  const kubectl = findProgram("kubectl", environment);
   // The kubectl of k3s reads the administrator's kubeconfig, even if the user has one.
   if (kubectl !== undefined && basename(realPath(kubectl)) === "k3s") return {};
   const caller = environment["SUDO_USER"];
@@ -36,13 +37,6 @@ export function ownKubeconfig(adminPath: string, environment: Environment = proc
   if (caller === undefined) return { isMissing: true };
   const advice = "if kubectl fails for you, run the doctor with sudo --preserve-env=KUBECONFIG";
   return { gap: { what: `the kubeconfig of ${caller}`, why: "sudo has not passed KUBECONFIG on", advice } };
-}
-
-export function findKubectl(environment: Environment): string | undefined {
-  return (environment["PATH"] ?? "")
-    .split(delimiter)
-    .map((folder) => join(folder, "kubectl"))
-    .find(existsSync);
 }
 
 type User = { readonly name: string; readonly uid: number; readonly gid: number; readonly home: string };

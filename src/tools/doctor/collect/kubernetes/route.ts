@@ -18,6 +18,7 @@ import { Deadline } from "../deadline.ts";
 import { known } from "../known.ts";
 import { ownClock } from "../own-delay.ts";
 import { type ApiAnswer, ApiConnection } from "./api-connection.ts";
+import { expiryOf } from "./auth-provider.ts";
 import { asList, fieldsIn } from "./fields.ts";
 import { isOtherCluster, type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
 import { type CollectedKubernetes, collectKubernetes, type Keep, type Login, logIn } from "./kubernetes.ts";
@@ -52,7 +53,7 @@ export function prepare(sources: readonly KubeSource[], timeoutMillis: number): 
   const lookups = new Map<string, Promise<LookupView>>();
   return Promise.all(
     sources.map(async (source) => {
-      const read = readKubeconfig(source);
+      const read = await readKubeconfig(source);
       if ("problem" in read) return { source, problem: read.problem };
       const { access } = read;
       const name = hostOf(access.server);
@@ -197,12 +198,6 @@ async function groupsOf(connection: ApiConnection): Promise<string[] | undefined
   if (!answer.ok || answer.code >= 300) return undefined;
   const groups = asList(fieldsIn(answer.body), "status", "userInfo", "groups").map(String);
   return groups.filter((group) => group !== "system:authenticated");
-}
-
-function expiryOf(token = ""): string | undefined {
-  const claims = fieldsIn(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
-  // An invalid date gives null.
-  return new Date(1000 * Number(claims?.["exp"])).toJSON() ?? undefined;
 }
 
 /** A server error or a timeout is not a fault of the kubeconfig. */

@@ -8,6 +8,7 @@ import { showReadiness } from "../../facts/api-view.ts";
 import { globalRegion } from "../../facts/aws-services.ts";
 import {
   type AwsEvent,
+  aws,
   awsEks,
   type EksCluster,
   type EksSeries,
@@ -50,7 +51,7 @@ export const eksClusterFindings: readonly Finding[] = [
         verify: showCluster(observation, "status"),
       };
       if (status !== "DELETING") return withSupportCase(observation, found);
-      const command = sh`aws cloudtrail lookup-events --region ${observation.eks?.region} --lookup-attributes AttributeKey=EventName,AttributeValue=DeleteCluster`;
+      const command = sh`${[aws(observation)]} cloudtrail lookup-events --region ${observation.eks?.region} --lookup-attributes AttributeKey=EventName,AttributeValue=DeleteCluster`;
       return { ...found, fix: [{ text: "find out who deletes it; a deletion cannot be stopped", command }] };
     }),
   },
@@ -69,8 +70,8 @@ export const eksClusterFindings: readonly Finding[] = [
     title: "AWS reports an event for EKS",
     symptom: "Several clusters of the region have the same problem at the same time.",
     cause: "A fault or planned work inside AWS.",
-    check: judgeEks("DescribeEvents", (events, { eks }) =>
-      events.map((event) => awsEvent(event, eks!.region)),
+    check: judgeEks("DescribeEvents", (events, observation) =>
+      events.map((event) => awsEvent(observation, event)),
     ),
   },
   {
@@ -135,7 +136,7 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
       evidence("message of EKS", said),
       ...(resourceIds.length > 0 ? [evidence("resources", resourceIds.join(", "))] : []),
     ],
-    fix: [command === undefined ? { text } : { text, command: sh`aws ${[command]}` }],
+    fix: [command === undefined ? { text } : { text, command: sh`${[aws(observation)]} ${[command]}` }],
     verify: showCluster(observation, "health"),
   };
   const remedy = known === undefined ? "aws" : known.remedy;
@@ -144,11 +145,12 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
   return { ...found, fix: remedy === "lost" ? recreateSteps(observation, fix) : fix };
 }
 
-function awsEvent(event: AwsEvent, region: string): Occurrence {
+function awsEvent(observation: Observation, event: AwsEvent): Occurrence {
+  const { region } = observation.eks!;
   const { arn = "ARN", eventTypeCode = "event", eventTypeCategory = "event", statusCode = "open" } = event;
   const mustAct = event.actionability === "ACTION_REQUIRED";
   const isIncident = ["issue", "investigation"].includes(eventTypeCategory) && statusCode !== "upcoming";
-  const command = sh`aws health describe-event-details --region ${globalRegion(region)} --event-arns ${arn}`;
+  const command = sh`${[aws(observation)]} health describe-event-details --region ${globalRegion(region)} --event-arns ${arn}`;
   return {
     severity: mustAct || isIncident ? "warning" : "info",
     subject: eventTypeCode,

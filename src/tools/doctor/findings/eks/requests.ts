@@ -6,6 +6,7 @@ import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence, percentText, secondsText } from "../../evidence.ts";
 import { kubectl, showApiMetric, showReadiness, sum, timeWrite } from "../../facts/api-view.ts";
 import {
+  aws,
   awsEks,
   CLOUDWATCH_LAG_MINUTES,
   daysUntil,
@@ -245,6 +246,6 @@ function metricGap(metrics: EksMetrics, observation: Observation): Judgement {
     summary: `CloudWatch got no metrics of the control plane ${since}`,
     evidence: [evidence("metrics in CloudWatch", "none", "every minute", since)],
     fix: [],
-    verify: sh`aws cloudwatch list-metrics --region ${region} --namespace AWS/EKS --recently-active PT3H --dimensions Name=ClusterName,Value=${name}`,
+    verify: sh`${[aws(observation)]} cloudwatch list-metrics --region ${region} --namespace AWS/EKS --recently-active PT3H --dimensions Name=ClusterName,Value=${name}`,
   });
 }

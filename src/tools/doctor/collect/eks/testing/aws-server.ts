@@ -15,6 +15,7 @@ export type AwsServer = {
 };
 
 const ROUTES: readonly (readonly [RegExp, string])[] = [
+  [/^GET \/clusters$/, "ListClusters"],
   [/^GET \/clusters\/[^/]+$/, "DescribeCluster"],
   [/^GET \/clusters\/[^/]+\/updates$/, "ListUpdates"],
   [/^GET \/clusters\/[^/]+\/updates\/./, "DescribeUpdate"],
@@ -84,9 +85,19 @@ function answerOf(operation: string, answers: EksAnswers, ask: Ask): unknown {
     list.find((one) => one.id === id);
   const updates = answers.DescribeUpdate ?? [];
   const next = (page + 1) * PAGE < updates.length ? { nextToken: String(page + 1) } : {};
+  // Only a test of identity keeps an endpoint of its own, and never connects to it.
+  const isRemote = answers.DescribeCluster?.endpoint?.includes("KEPT");
   switch (operation) {
+    case "ListClusters":
+      return { clusters: [answers.DescribeCluster?.name] };
     case "DescribeCluster":
-      return { cluster: { ...answers.DescribeCluster, endpoint, tags: { owner: "planted-secret" } } };
+      return {
+        cluster: {
+          ...answers.DescribeCluster,
+          ...(!isRemote && { endpoint }),
+          tags: { owner: "planted-secret" },
+        },
+      };
     case "ListUpdates":
       return { updateIds: updates.slice(page * PAGE, (page + 1) * PAGE).map((one) => one.id), ...next };
     case "DescribeUpdate":
@@ -102,6 +113,11 @@ function answerOf(operation: string, answers: EksAnswers, ask: Ask): unknown {
         : { status: "Complete", results: rowsOf(answers.GetQueryResults, String(input["queryId"])) };
     case "DescribeEvents":
       return { events: answers.DescribeEvents };
+    case "DescribeAffectedEntities": {
+      // The ARN of a test's event ends with its entity.
+      const { eventArns } = input["filter"] as { readonly eventArns: readonly string[] };
+      return { entities: eventArns.map((eventArn) => ({ eventArn, entityValue: eventArn.split(" ")[1] })) };
+    }
     case "DescribeSeverityLevels":
       return { severityLevels: answers.DescribeSeverityLevels };
     case "DescribeServices":
