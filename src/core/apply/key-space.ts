@@ -8,6 +8,7 @@ import { crc32c } from "../../base/crc32c.ts";
 import { rethrowUnlessUnreadable } from "../../base/damaged-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { isSingleKey, keyFromBytes, keyToBytes, type RangeEnd } from "../../base/key.ts";
+import { ZERO_BYTE } from "../../base/key-range.ts";
 import {
   createRangeRequest,
   type DeleteRangeRequest,
@@ -149,7 +150,10 @@ function emptyLeases({ store, lessor }: ApplyContext, rows: SlotList): IdMap<Lea
 export function deleteLeased(context: ApplyContext, txn: WriteTxn, lease: LeaseId, keys: AttachedKeys): void {
   const { store, changed, counts } = context;
   counts.deletes += keys.size;
-  const walks = keys.size >= WALKED_LEASE_KEYS_MIN && store.keysAlive < WALK_SHARE * keys.size;
+  // The pass also visits the deleted keys that are not compacted yet.
+  const keysMax = WALK_SHARE * keys.size;
+  const walks =
+    keys.size >= WALKED_LEASE_KEYS_MIN && store.indexedKeysIn(EMPTY, ZERO_BYTE, keysMax) < keysMax;
   if (walks && txn.deleteLeased(lease, keys.size, changed)) return;
   for (const key of [...keys].sort()) {
     const deleted = txn.delete(keyToBytes(key), EMPTY, changed);

@@ -300,6 +300,31 @@ export class KeyTree {
     return NO_LEAF;
   }
 
+  /**
+   * Goes to the first leaf after `leaf` that has an alive key below `end`, and returns it, or NO_LEAF. Undefined is an open
+   * end. Changes the probe.
+   */
+  nextAliveLeaf(leaf: number, end: Uint8Array | undefined): number {
+    const next = this.nextLeaf(leaf);
+    if (next === NO_LEAF) return NO_LEAF;
+    if (end !== undefined) this.#arena.probe(end);
+    const upper = end === undefined ? this.#alive : this.rank();
+    this.#arena.probeEntry(this.#leafWords(next)[this.leafStart(next)]!);
+    let rank = this.rank();
+    if (rank >= upper) return NO_LEAF;
+    this.#lastLeaf = NO_LEAF;
+    let node = this.#root;
+    for (let level = this.#height; level > 0; level--) {
+      const [words, at] = [this.#innerWords(node), this.#innerAt(node)];
+      let child = 0;
+      while (rank >= words[at + COUNTS + child]!) rank -= words[at + COUNTS + child++]!;
+      this.#pathNode[level] = node;
+      this.#pathIndex[level] = child;
+      node = words[at + CHILDREN + child]!;
+    }
+    return node;
+  }
+
   #firstLeafBelow(from: number, height: number): number {
     let node = from;
     for (let level = height; level > 0; level--) {

@@ -58,7 +58,10 @@ export function walkRange(
   let previous: KeyId = NO_KEY;
   const { changes } = limit;
   const newest = at >= tables.tip && changes === undefined;
+  // A walk that cannot pause must not take time for deleted keys.
+  const skipsDeleted = newest && keysLeft === Number.MAX_SAFE_INTEGER;
   while (leaf !== NO_LEAF) {
+    const found = out.length;
     const words = tree.leafWords(leaf);
     const start = tree.leafStart(leaf);
     const stop = leaf === lastLeaf ? lastIndex : tree.leafCount(leaf);
@@ -77,7 +80,8 @@ export function walkRange(
       previous = id;
     }
     if (leaf === lastLeaf) break;
-    leaf = tree.nextLeaf(leaf);
+    const skips = skipsDeleted && out.length === found;
+    leaf = skips ? tree.nextAliveLeaf(leaf, open ? undefined : end) : tree.nextLeaf(leaf);
     index = 0;
   }
   return NO_KEY;

@@ -173,7 +173,9 @@ export class StoreTxn implements WriteTxn {
       }
       deleted += dead;
       if (leaf === lastLeaf) break;
-      leaf = tree.nextOnPath();
+      // Deleted keys stay until a compaction, and a prefix that is emptied again and again has many.
+      const skips = dead === 0 && index === 0 && lease === ANY_LEASE;
+      leaf = skips ? tree.nextAliveLeaf(leaf, open ? undefined : end) : tree.nextOnPath();
       index = 0;
     }
     return deleted;
