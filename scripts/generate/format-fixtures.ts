@@ -1,33 +1,33 @@
 // Writes the fixtures of a release with that release's own binaries (decision 193). It never replaces an existing
 // fixture.
 //
-//   node dist/scripts/generate/format-fixtures.js RELEASE [BUILT-CHECKOUT]
+//   node dist/scripts/generate/format-fixtures.js RELEASE [FORMAT,...] [BUILT-CHECKOUT]
 //
-// It needs PostgreSQL's server. Paths are relative, so that no fixture contains a host path.
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from "node:fs";
+// The journal needs PostgreSQL's server. Paths are relative, so that no fixture contains a host path.
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { generateIdentity } from "age-encryption";
 import { TABLES } from "../../src/node/postgres/schema.ts";
-import { FIXTURE_KEYS, FIXTURES, treeOf, writeFixture } from "../../test/framework/format-fixtures.ts";
+import {
+  FIXTURE_KEYS,
+  FIXTURES,
+  hasFixture,
+  treeOf,
+  writeFixture,
+} from "../../test/framework/format-fixtures.ts";
 import { projectRoot } from "../../test/framework/paths.ts";
 import { journalFlags, onJournal, withPostgres } from "../../test/framework/peers/postgres.ts";
 import { mustRun, runCommand } from "../../test/framework/process/command.ts";
 import { Server } from "../../test/framework/server.ts";
 
-const [release = "", checkout = projectRoot] = process.argv.slice(2);
-if (release === "" || existsSync(join(FIXTURES, release)))
-  throw new Error("name a release that has no fixtures yet: format-fixtures.js RELEASE [BUILT-CHECKOUT]");
+const FORMATS = ["directory", "backup", "transfer", "doctor", "journal"];
+const [release = "", named = FORMATS.join(), checkout = projectRoot] = process.argv.slice(2);
+const formats = named.split(",");
+if (release === "" || formats.some((each) => !FORMATS.includes(each) || hasFixture(release, each)))
+  throw new Error(`name a release, and those of ${FORMATS.join()} that have no fixture of it yet`);
 const root = resolve(checkout);
 const etcd = { label: release, argv: [join(root, "bin/etcd")] };
 
@@ -120,6 +120,17 @@ async function notes(): Promise<void> {
     ...ids,
     ...urls,
   });
+  const { VoteFile } = await moduleOf("member/damage/rebuild/vote-file.js");
+  const digest = (await moduleOf("node/digest.js")).nodeDigest();
+  await new VoteFile({ directory: "directory/notes/member", disk, digest }).write({
+    memberId: 2n,
+    clusterId: 1n,
+    members: [{ id: 3n, peerUrls: ["http://b:2380"], isLearner: false, name: "b", clientUrls: [] }],
+    membersIndex: 7,
+    term: 4,
+    vote: 3n,
+    lost: { term: 4, index: 9, slot: 1 },
+  });
 }
 
 async function transfers(): Promise<void> {
@@ -154,17 +165,18 @@ async function journal(): Promise<void> {
 
 const work = mkdtempSync(join(tmpdir(), "cairn-fixtures-"));
 process.chdir(work);
-const formats = ["directory", "backup", "transfer", "doctor", "journal"];
-for (const format of formats) mkdirSync(format);
+for (const format of FORMATS) mkdirSync(format);
 await firstSnapshot();
 await memberAndBackups();
 await notes();
 await transfers();
-await journal();
+if (formats.includes("journal")) await journal();
 for (const format of formats) {
   // Omits the reserve file, which contains only zeros and is recreated at startup.
   const files = Object.entries(treeOf(format)).filter(([name]) => !/(RESERVE|data\.log)$/.test(name));
   writeFixture(release, format, Object.fromEntries(files));
 }
 rmSync(work, { recursive: true });
-console.log(`Wrote ${join(FIXTURES, release)}. Now add its checksum to test/repo/formats.slow.test.ts.`);
+console.log(
+  `Wrote ${join(FIXTURES, release)}. Now add the SHA-256 of each new file to test/repo/formats.slow.test.ts.`,
+);

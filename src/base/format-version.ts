@@ -5,7 +5,7 @@ export function otherFormatText(what: string, found: number, known: number): str
   const advice =
     found > known
       ? "a newer Cairn wrote it. Use that version or a later one; see docs/upgrading.md for how to downgrade"
-      : "a build from before Cairn 0.1.0 wrote it. Save a snapshot with that build, and restore it with this one";
+      : "an older Cairn wrote it. Save a snapshot with that version, and restore it with this one";
   return `${what} has format version ${found}, and this Cairn reads version ${known}: ${advice}`;
 }
 

@@ -1,6 +1,6 @@
-// Format fixtures (decision 193). There is one gzipped JSON file per release and format. It maps each path to its
+// Format fixtures (decision 193). A release that changes a format adds one gzipped JSON file for it. It maps each path to its
 // base64 contents, or to null for a directory. An existing fixture is never rewritten.
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { projectRoot } from "./paths.ts";
@@ -29,6 +29,16 @@ export function treeOf(directory: string): Tree {
       return [name, statSync(path).isDirectory() ? null : readFileSync(path, "base64")];
     }),
   );
+}
+
+export function hasFixture(release: string, format: string): boolean {
+  return existsSync(join(FIXTURES, release, `${format}.json.gz`));
+}
+
+/** The names of the folders that have this format's fixture, oldest first. */
+export function releasesWith(format: string): string[] {
+  const names = readdirSync(FIXTURES).filter((release) => hasFixture(release, format));
+  return names.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
 }
 
 export function writeFixture(release: string, format: string, tree: Tree): void {

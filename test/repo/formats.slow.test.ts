@@ -10,7 +10,6 @@ import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { revision as revisionOf } from "../../src/base/brand.ts";
 import { isEtcdError } from "../../src/base/errors.ts";
-import { CAIRN_VERSION } from "../../src/base/version.ts";
 import { EMPTY_CONF_STATE, MessageType, newMessage, newSnapshot } from "../../src/core/raft/message.ts";
 import { readSkipped } from "../../src/member/apply/skipped-entries.ts";
 import { VoteFile } from "../../src/member/damage/rebuild/vote-file.ts";
@@ -49,23 +48,33 @@ import { findingOf } from "../../src/tools/doctor/testing/finding-cases.ts";
 import { healthy, withDown, withNode } from "../../src/tools/doctor/testing/observe.ts";
 import { inspectBeforeChange } from "../../src/tools/host/data-directory/guards.ts";
 import { inspectDirectory } from "../../src/tools/host/data-directory/inspect.ts";
-import { expectedIn, FIXTURE_KEYS, FIXTURES, treeOf, unpackFixture } from "../framework/format-fixtures.ts";
+import {
+  expectedIn,
+  FIXTURE_KEYS,
+  FIXTURES,
+  releasesWith,
+  treeOf,
+  unpackFixture,
+} from "../framework/format-fixtures.ts";
 import { runCommand } from "../framework/process/command.ts";
 import { ownProgram } from "../framework/process/own-programs.ts";
 import { until } from "../framework/until.ts";
 
-/** The SHA-256 of each release's fixtures, oldest first. Existing lines must never change. */
-const RELEASES: Readonly<Record<string, string>> = {
-  "0.1.0": "9e299fedf2bfc13c6f38d56d66bfe20e5a5a24f13d7788e63c898aa6689b9cec",
+/** The first 16 digits of the SHA-256 of each fixture. Existing lines must never change. */
+const SUMS: Readonly<Record<string, string>> = {
+  "0.1.0-6429d19a/backup.json.gz": "088b9510611e53c4",
+  "0.1.0-6429d19a/directory.json.gz": "b1055d00069754a1",
+  "0.1.0-6429d19a/doctor.json.gz": "1d9f6a168d46d103",
+  "0.1.0-6429d19a/journal.json.gz": "83521bdf179d2538",
+  "0.1.0-6429d19a/transfer.json.gz": "a723717acb392c87",
+  "0.1.0/backup.json.gz": "35e39d97b0e4a92a",
+  "0.1.0/directory.json.gz": "27ff9e575a52ab52",
+  "0.1.0/doctor.json.gz": "032d1f56834c67e8",
+  "0.1.0/journal.json.gz": "b84afb9b42766d18",
+  "0.1.0/transfer.json.gz": "d19fd29ad307f295",
+  "0.2.0/doctor.json.gz": "e106351e3a5d9733",
 };
-/** No fixture has a vote file, so this one is added to the newest release's marker files. It must never change. */
-const VOTE_FILE =
-  'cairn-vote 1 62b4fe2a {"memberId":"2","clusterId":"1",' +
-  '"members":[{"id":"3","peerUrls":["http://b:2380"],"isLearner":false,"name":"b","clientUrls":[]}]' +
-  ',"membersIndex":7,"term":4,"vote":"3","lost":{"term":4,"index":9,"slot":1}}\n';
-const NAMES = Object.keys(RELEASES);
-const NEWEST = NAMES.at(-1)!;
-const NEW_FIXTURES = "raise Cairn's version, and run: node dist/scripts/generate/format-fixtures.js VERSION";
+const NEW_FIXTURES = "run: node dist/scripts/generate/format-fixtures.js NEXT-VERSION FORMAT";
 const WAIT_MILLIS = 120_000;
 
 const { digest } = transfer;
@@ -77,10 +86,10 @@ const cairn = (...args: string[]) => runCommand([ownProgram("cairn"), ...args], 
 function unpacked(release: string, format: string): string {
   const directory = temporaryDirectory();
   unpackFixture(release, format, directory);
-  if (release === NEWEST && format === "directory")
-    writeFileSync(`${directory}/notes/member/VOTE`, VOTE_FILE);
   return directory;
 }
+
+const newest = (format: string): string => unpacked(releasesWith(format).at(-1)!, format);
 
 function refusalOf(known: number): RegExp {
   return new RegExp(
@@ -209,19 +218,17 @@ function shapeOf(value: unknown, path = ""): string[] {
   );
 }
 
-test("no fixture has changed, and this version has its own", () => {
-  assert.deepEqual(readdirSync(FIXTURES).sort(), NAMES.toSorted());
-  assert.equal(NEWEST, CAIRN_VERSION, NEW_FIXTURES);
-  for (const [release, sum] of Object.entries(RELEASES)) {
-    const hash = createHash("sha256");
-    for (const name of readdirSync(join(FIXTURES, release)).sort())
-      hash.update(readFileSync(join(FIXTURES, release, name)));
-    assert.equal(
-      hash.digest("hex"),
-      sum,
-      `the fixtures of ${release} stand for users' files: change the reader instead`,
-    );
-  }
+test("no fixture has changed", () => {
+  const sums = Object.entries(treeOf(FIXTURES)).flatMap(([name, content]) =>
+    content === null
+      ? []
+      : [[name, createHash("sha256").update(content, "base64").digest("hex").slice(0, 16)]],
+  );
+  assert.deepEqual(
+    Object.fromEntries(sums),
+    SUMS,
+    "fixtures stand for users' files: change the reader instead",
+  );
 });
 
 test("each format that this version writes has a fixture", async () => {
@@ -231,7 +238,7 @@ test("each format that this version writes has a fixture", async () => {
     "transfer",
     "doctor",
     "journal",
-  ].map((format) => unpacked(NEWEST, format)) as [string, string, string, string, string];
+  ].map(newest) as [string, string, string, string, string];
   const files = await Promise.all(
     [`${directory}/data`, `${directory}/notes`, `${journal}/data`].map(formatsOf),
   );
@@ -260,7 +267,7 @@ test("each format that this version writes has a fixture", async () => {
 
 test("a vote file of format 1 is read", async () => {
   const record = await new VoteFile({
-    directory: `${unpacked(NEWEST, "directory")}/notes/member`,
+    directory: `${newest("directory")}/notes/member`,
     disk,
     digest,
   }).read();
@@ -270,7 +277,7 @@ test("a vote file of format 1 is read", async () => {
   );
 });
 
-for (const release of NAMES) {
+for (const release of releasesWith("directory"))
   test(`a data directory of ${release} opens twice, and its marker files are read`, async () => {
     const fixture = unpacked(release, "directory");
     const data = `${fixture}/data`;
@@ -287,13 +294,15 @@ for (const release of NAMES) {
     assert.deepEqual([marker?.step, marker?.newId, marker?.others], ["ready", 3n, ["http://b:2380"]]);
   });
 
-  // A copy is sent only to a member with the same format.
-  for (const form of release === NEWEST ? transfer.FORMS : ["database"])
+// A copy is sent only to a member with the same format.
+for (const release of releasesWith("transfer"))
+  for (const form of release === releasesWith("transfer").at(-1) ? transfer.FORMS : ["database"])
     test(`a ${form} sent by ${release} restores its state`, async () => {
       const fixture = unpacked(release, "transfer");
       assert.equal(await received(fixture, form), jsonIn(fixture, `${form}.json`).state);
     });
 
+for (const release of releasesWith("doctor")) {
   for (const flag of ["--gone", "--keep"])
     test(`the doctor warns if ${flag} names no member in a file of ${release}`, async () => {
       const file = `${unpacked(release, "doctor")}/seen.json.gz`;
@@ -318,7 +327,9 @@ for (const release of NAMES) {
       [],
     );
   });
+}
 
+for (const release of releasesWith("backup"))
   for (const store of ["plain", "encrypted"])
     test(`the ${store} backup of ${release} restores from its first snapshot and its deltas`, async () => {
       const fixture = unpacked(release, "backup");
@@ -340,13 +351,13 @@ for (const release of NAMES) {
       );
     });
 
+for (const release of releasesWith("journal"))
   test(`a journal of ${release} serves a new replica, and an existing one without a rebuild`, async () => {
     const fixture = unpacked(release, "journal");
     for (const name of ["empty", "data"])
       await assertServes(fixture, `${fixture}/${name}`, journalOf(fixture));
     assert.ok(!existsSync(`${fixture}/data/set-aside`));
   });
-}
 
 /** Rewrites a file as another version might, with valid checksums. */
 async function rewrite({ path, kind }: FileFormat, next: number): Promise<void> {
@@ -391,7 +402,7 @@ for (const { kind, known, step } of OTHER_FORMATS)
   test(`${step > 0 ? "a newer" : "an older"} ${kind} is rejected by name and left unchanged by members, replicas and tools`, async () => {
     let tried = 0;
     for (const format of ["directory", "journal"]) {
-      const fixture = unpacked(NEWEST, format);
+      const fixture = newest(format);
       const data = `${fixture}/data`;
       const file = await withOtherFormat(fixture, kind, step);
       if (file === undefined) continue;
@@ -402,10 +413,7 @@ for (const { kind, known, step } of OTHER_FORMATS)
       writeFileSync(`${data}/member/cairn/START-99-OF-1`, "");
       const before = JSON.stringify(treeOf(fixture));
       const isNamed = ({ message }: Pick<Error, "message">): boolean => {
-        assert.match(
-          message,
-          step > 0 ? refusalOf(known) : /before Cairn 0\.1\.0 wrote it\. Save a snapshot/,
-        );
+        assert.match(message, step > 0 ? refusalOf(known) : /an older Cairn wrote it\. Save a snapshot/);
         assert.ok(message.startsWith(`${file.path} (${kind})`), message);
         return true;
       };
@@ -421,8 +429,8 @@ for (const { kind, known, step } of OTHER_FORMATS)
   });
 
 test("the commands reject a newer directory, and the doctor does not mistake that for corruption", async (t) => {
-  const fixture = unpacked(NEWEST, "directory");
-  const backup = unpacked(NEWEST, "backup");
+  const fixture = newest("directory");
+  const backup = newest("backup");
   const data = ["--data-dir", `${fixture}/data`];
   await withOtherFormat(fixture, "checkpoint");
   const { endpoint } = await new Rig(t).cluster();
@@ -461,7 +469,7 @@ test("the commands reject a newer directory, and the doctor does not mistake tha
 });
 
 test("without a log, the doctor advises the newer version for a newer directory", async () => {
-  const fixture = unpacked(NEWEST, "directory");
+  const fixture = newest("directory");
   await withOtherFormat(fixture, "tables");
   const directories = directoriesOf(`${fixture}/data`);
   const directory = await directoryView(directories, directories);
@@ -472,7 +480,7 @@ test("without a log, the doctor advises the newer version for a newer directory"
 });
 
 test("no flipped bit makes the import record look like a newer format", () => {
-  const record = readFileSync(`${unpacked(NEWEST, "journal")}/data/member/cairn/ETCD`);
+  const record = readFileSync(`${newest("journal")}/data/member/cairn/ETCD`);
   for (let bit = 0; bit < record.length * 8; bit++) {
     const flipped = Buffer.from(record);
     flipped[bit >> 3]! ^= 1 << (bit & 7);
@@ -481,7 +489,7 @@ test("no flipped bit makes the import record look like a newer format", () => {
 });
 
 test("a newer copy, journal or doctor archive is rejected by name", async () => {
-  const fixture = unpacked(NEWEST, "transfer");
+  const fixture = newest("transfer");
   const body = readFileSync(`${fixture}/copy`);
   body.write(`${COPY_FORMAT + 1}`.padStart(5, "0"), MAGIC.length - 5);
   await assert.rejects(received(fixture, "copy", body), refusalOf(COPY_FORMAT));
@@ -494,7 +502,7 @@ for (const name of ["timelines/000001", "log/000001/0000000000000006"])
     const rig = new Rig(t);
     t.after(() => rmSync(rig.directory, { recursive: true, force: true }));
     const store = join(rig.directory, "store");
-    cpSync(`${unpacked(NEWEST, "backup")}/plain`, store, { recursive: true });
+    cpSync(`${newest("backup")}/plain`, store, { recursive: true });
     const refusal = refusalOf(BACKUP_FORMAT);
     const object = readFileSync(join(store, name));
     const [body, version] = [object.subarray(object.indexOf(0, 10) + 1), BACKUP_FORMAT + 1];

@@ -5,7 +5,6 @@ import { existsSync, mkdtempSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { PEER_HEADERS } from "../../../src/base/peer-headers.ts";
-import { CAIRN_VERSION } from "../../../src/base/version.ts";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";
@@ -13,7 +12,7 @@ import { times, underLoad, withCluster } from "../../../test/framework/cluster-c
 import { programsOf } from "../../../test/framework/commit-build.ts";
 import { doctor } from "../../../test/framework/doctor.ts";
 import { documented } from "../../../test/framework/documented.ts";
-import { expectedIn, treeOf, unpackFixture } from "../../../test/framework/format-fixtures.ts";
+import { expectedIn, releasesWith, treeOf, unpackFixture } from "../../../test/framework/format-fixtures.ts";
 import { callOnce } from "../../../test/framework/load/closed-loop.ts";
 import { hashKv } from "../../../test/framework/load/fill.ts";
 import { Ledger, prefix, readAll, verify } from "../../../test/framework/load/ledger.ts";
@@ -301,7 +300,7 @@ async function singleMember(): Promise<void> {
   const both = await builds();
   const dir = makeRunDir("upgrade");
   // This directory was imported from etcd.
-  unpackFixture(CAIRN_VERSION, "directory", dir);
+  unpackFixture(releasesWith("directory").at(-1)!, "directory", dir);
   const server = await Server.start(both.OLD, { dataDir: join(dir, "data") });
   const member = { name: "default", server };
   try {
@@ -359,7 +358,7 @@ async function checkBackups({ OLD, NEW }: Builds, server: Server, dir: string): 
 async function journal(): Promise<void> {
   await withPostgres(async (postgres) => {
     const dir = makeRunDir("upgrade");
-    await loadJournalFixture(postgres, CAIRN_VERSION, dir);
+    await loadJournalFixture(postgres, releasesWith("journal").at(-1)!, dir);
     const command = onJournal(await subject(""), postgres);
     const { revision, hash } = expectedIn(dir);
     const dataDir = join(dir, "data");

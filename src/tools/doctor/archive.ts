@@ -11,6 +11,7 @@ import { syncName } from "../../node/durable-files.ts";
 import { writeNewFile } from "../../node/guarded/files.ts";
 import { DoctorExit } from "./exit.ts";
 import { OBSERVATION_FORMAT, type Observation } from "./observation.ts";
+import { upgraded } from "./saved/format-1.ts";
 
 const FILE_MODE = 0o600;
 const EXISTS = "it exists already";
@@ -50,6 +51,7 @@ export function parseArchive(text: string): Observation {
     Array.isArray(observation.gaps) &&
     observation.target !== undefined;
   if (!isObservation) throw new Error("it is not an archive of cairn doctor collect");
+  if (Number(observation.format) === 1) return upgraded(observation as Observation);
   if (observation.format !== OBSERVATION_FORMAT)
     throw new Error(`it has format ${observation.format}; this version reads ${OBSERVATION_FORMAT}`);
   return observation as Observation;

@@ -27,8 +27,8 @@ import type { ReasonId } from "./logs/exit-reasons.ts";
 
 export type { PathFailure };
 
-/** Incremented when a field is removed or changes its meaning, but not for new fields. */
-export const OBSERVATION_FORMAT = 1;
+/** Incremented when a field is removed or changes its meaning, but not for new fields. saved/ converts the older formats. */
+export const OBSERVATION_FORMAT = 2;
 
 /** Flags that should be equal on all members, and whose values are not secret. */
 export const SHARED_FLAGS: readonly MemberFlagName[] = [

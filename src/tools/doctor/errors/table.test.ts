@@ -13,7 +13,7 @@ const REFUSED = "The connection to the server a:1 was refused - did you specify 
 
 function advise(command: string, error: string): ReturnType<typeof adviceFor> {
   const observation: Observation = {
-    format: 1,
+    format: 2,
     takenAt: "2026-03-02T10:00:00Z",
     target: {
       kind: "kubernetes",
