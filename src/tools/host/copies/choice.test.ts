@@ -52,9 +52,11 @@ const CASES: readonly [name: string, copies: Candidate[], expected: string][] = 
   ["an earlier state", [copy("old", 5, "ab"), NEW], "new"],
   [
     "an empty and a destroyed copy",
-    [copy("empty", 10, ""), unread("cut", 10, { intact: false }), NEW],
+    [copy("empty", 10, ""), unread("cut", 10, { intact: false, bytes: 0 }), NEW],
     "new",
   ],
+  ["a newer file that cannot be read", [unread("cut", 10, { intact: false, bytes: 50_000 }), NEW], "new?"],
+  ["an older file that cannot be read", [unread("cut", 5, { intact: false, bytes: 50_000 }), NEW], "new"],
   ["the directory of a running member", [unread("other", 10, { isInUse: true }), NEW], "new"],
   ["an earlier state in a newer file", [copy("old", 10, "ab"), NEW], "new?"],
   ["an earlier cluster with the same ids", [copy("old", 5, "vwxyz"), NEW], "new?"],

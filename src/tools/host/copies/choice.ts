@@ -12,6 +12,8 @@ export type Candidate = History & {
   /** Who can change it, if that user is not trusted with the member's data. */
   readonly distrust?: string | undefined;
   readonly intact?: boolean | undefined;
+  /** The size of a file. */
+  readonly bytes?: number;
   readonly isDirectory?: boolean;
   /** The member's --wal-dir, if that has the log of this directory. */
   readonly walDirectory?: string;
@@ -26,10 +28,12 @@ export type Candidate = History & {
 };
 
 /** A candidate, or the data of a member. */
-export type Data = History & Partial<Pick<Candidate, "path" | "modified">>;
+export type Data = History & Partial<Pick<Candidate, "path" | "modified" | "intact">>;
 
 /** The clocks of a node and of the machine that stores its backups may differ by this much. */
 const SKEW_MILLIS_MAX = 300_000;
+/** A database begins with two pages that hold no data. */
+const META_PAGES_BYTES = 8192;
 
 /** Drops a time in the data that is later than the file, because one of the two comes from a wrong clock. */
 export function withPossibleTime<T extends Data>(data: T): T {
@@ -49,6 +53,8 @@ export function relationOf(a: History, b: History): "same" | "other" | "unknown"
 
 /** True if `earlier` is known to have no write that is later than those of `later`. */
 export function precedes(earlier: Data, later: Data): boolean {
+  // Nothing can restore such a file, so an old one must not raise a question at every restore.
+  if (isUnreadable(earlier)) return timeOf(earlier) < timeOf(later);
   // Copying a file can only make it seem newer.
   if (earlier.revision === undefined)
     return Date.parse(earlier.modified ?? "") < Date.parse(later.active ?? "");
@@ -73,9 +79,15 @@ export function newestFirst(a: Candidate, b: Candidate): number {
   return timeOf(b) - timeOf(a) || (b.revision ?? 0) - (a.revision ?? 0) || (a.path < b.path ? -1 : 1);
 }
 
-/** False if the copy is empty, or if nothing can be read from it. */
-export function mayHaveData({ intact, revision, isInUse }: Candidate): boolean {
-  return !isInUse && revision !== 1 && (intact !== false || revision !== undefined);
+/** A damaged copy of which not even the revision could be read. */
+export function isUnreadable({ intact, revision }: Pick<Candidate, "intact" | "revision">): boolean {
+  return intact === false && revision === undefined;
+}
+
+/** False if the copy is empty. An unreadable file still shows that there was a backup, unless it is too short for a key. */
+export function mayHaveData(one: Candidate): boolean {
+  const { revision, isInUse, isDirectory, bytes = Number.POSITIVE_INFINITY } = one;
+  return !isInUse && revision !== 1 && !(isUnreadable(one) && (isDirectory || bytes <= META_PAGES_BYTES));
 }
 
 export function isRestorable(one: Candidate): boolean {

@@ -4,6 +4,7 @@ import {
   type Candidate,
   type Data,
   isRestorable,
+  isUnreadable,
   mayHaveData,
   newestFirst,
   precedes,
@@ -100,11 +101,12 @@ function reasonsOf(one: Listed): string[] {
   const { intact, revision, isDirectory, isPacked, isStore, isInUse, isSetAside, distrust, owner = 0 } = one;
   const howToUse = isStore ? "restore it with --store" : "unpack it to use it";
   const remedy = isDirectory ? "cairn export salvages it" : "it needs --skip-hash-check";
+  const isReadable = mayHaveData(one) && !isUnreadable(one);
   return [
     isInUse && "another member runs on it",
     revision === 1 && "empty",
-    intact === false && (mayHaveData(one) ? `not intact (${remedy})` : "not intact"),
-    isPacked ? howToUse : revision === undefined && mayHaveData(one) && "not read",
+    intact === false && (isReadable ? `not intact (${remedy})` : "not intact"),
+    isPacked ? howToUse : revision === undefined && isReadable && "not read",
     isSetAside && "set aside by a repair",
     distrust === undefined ? owner !== 0 && `owned by user ${owner}` : `not trusted, ${distrust}`,
   ].filter((reason) => typeof reason === "string");

@@ -1,7 +1,7 @@
 // Decides whether a cluster serves a new store in place of its earlier data. The doctor, `cairn member join` and the last
 // check of a repair all ask here. A copy that another user could have written is never evidence.
 import { type Listed, sharesUrl } from "../cluster/peer.ts";
-import { type Candidate, mayHaveData, newestFirst, relationOf } from "./choice.ts";
+import { type Candidate, isUnreadable, mayHaveData, newestFirst, relationOf } from "./choice.ts";
 import type { ServedStore } from "./served-store.ts";
 
 export type Emptied<T extends Candidate = Candidate> = {
@@ -62,7 +62,7 @@ export function emptiedText({ earlier: [copy] }: Emptied, { hasKubeadmObjects }:
 }
 
 export function hasTrustedData(one: Candidate): boolean {
-  return mayHaveData(one) && one.distrust === undefined && !one.isStore;
+  return mayHaveData(one) && !isUnreadable(one) && one.distrust === undefined && !one.isStore;
 }
 
 /** A scheduled backup goes on saving the store after it was emptied. */

@@ -30,10 +30,10 @@ export async function inventoryOf(
   return await searchCopies({ member: { ...local.settings, ...local } });
 }
 
-/** Never rejects, and ends after `millis` at the latest. */
+/** Never rejects, and ends after `millis` at the latest, not counting the time in which this process was busy. */
 export async function searchCopies(search: Search, millis = SEARCH_MILLIS): Promise<Inventory> {
   const { dataDirectory, walDirectory, user, unit } = search.member;
-  const end = performance.now() + millis;
+  const deadline = { end: performance.now() + millis };
   const copies = new Map<string, Candidate>();
   const skipped = new Map<string, Skipped>();
   const take = ({ copy, skip }: Progress): void => {
@@ -42,7 +42,7 @@ export async function searchCopies(search: Search, millis = SEARCH_MILLIS): Prom
   };
   for (const avoided: string[] = []; ; ) {
     const member = { dataDirectory, walDirectory, user, unit } as Known;
-    const { at, outcome } = await runSearch({ ...search, member, avoided }, end, take);
+    const { at, outcome } = await runSearch({ ...search, member, avoided }, deadline, take);
     if (outcome === "done" || (outcome === "late" && copies.has(at ?? ""))) break;
     const reasons = {
       stalled: "it does not respond",
@@ -50,7 +50,7 @@ export async function searchCopies(search: Search, millis = SEARCH_MILLIS): Prom
       failed: "the search has failed",
     };
     take({ skip: { path: at ?? "this machine", reason: reasons[outcome] } });
-    if (at === undefined || avoided.includes(at) || performance.now() >= end) break;
+    if (at === undefined || avoided.includes(at) || performance.now() >= deadline.end) break;
     avoided.push(at);
   }
   return inventoryFrom([...copies.values()], [...skipped.values()]);
@@ -67,7 +67,11 @@ export function inventoryFrom(found: readonly Candidate[], skipped: readonly Ski
 /** `at` is the path that the search has touched last. */
 type Ending = { readonly at: string | undefined; readonly outcome: "done" | "stalled" | "late" | "failed" };
 
-function runSearch(search: Search, end: number, take: (progress: Progress) => void): Promise<Ending> {
+function runSearch(
+  search: Search,
+  deadline: { end: number },
+  take: (progress: Progress) => void,
+): Promise<Ending> {
   const [program, ...words] = [
     ...ownCommand("cairn"),
     "inspect",
@@ -76,7 +80,7 @@ function runSearch(search: Search, end: number, take: (progress: Progress) => vo
   const child = spawn(program, words, { stdio: ["ignore", "pipe", "ignore"] });
   return new Promise((resolve) => {
     let at: string | undefined;
-    let [idleLooks, cpuTicks] = [0, 0];
+    let [idleLooks, cpuTicks, lookedAt] = [0, 0, performance.now()];
     const finish = (outcome: Ending["outcome"]): void => {
       clearInterval(timer);
       // The kernel may not let it end, so nothing waits for that.
@@ -87,11 +91,14 @@ function runSearch(search: Search, end: number, take: (progress: Progress) => vo
     };
     // Counting looks, and not time, keeps a pause of this process from seeming like a stall of the other.
     const timer = setInterval(() => {
+      // During a replay, this process may read nothing for longer than the whole search has.
+      deadline.end += Math.max(0, performance.now() - lookedAt - 2 * LOOK_MILLIS);
+      lookedAt = performance.now();
       const state = processState(child.pid ?? 0);
       idleLooks = state === undefined || state.isRunnable || state.cpuTicks > cpuTicks ? 0 : idleLooks + 1;
       cpuTicks = state?.cpuTicks ?? 0;
       if (at !== undefined && idleLooks * LOOK_MILLIS >= STALL_MILLIS) finish("stalled");
-      else if (performance.now() >= end) finish("late");
+      else if (lookedAt >= deadline.end) finish("late");
     }, LOOK_MILLIS);
     child.on("error", () => finish("failed")).on("close", (code) => finish(code === 0 ? "done" : "failed"));
     if (child.stdout)

@@ -59,7 +59,7 @@ export function restoredIdentity(
   const warnings: string[] = [];
   if (chosen === undefined)
     warnings.push(
-      `this machine's clock is wrong, or the clock is behind that of an earlier restore. The new revision is above ${known}, but may be below that of a restore which has left no trace here. Check the clock.`,
+      `this machine's clock is wrong, or is behind the revision of an earlier restore. The new revision is above ${known}, but may be below that of a restore which has left no trace here. Check the clock.`,
     );
   if (revision >= ROUNDED_REVISION)
     warnings.push(
@@ -76,11 +76,7 @@ export function restoredIdentity(
 /** Returns undefined if the clock is wrong, or gives no revision above `known`. */
 function revisionByClock(known: number, millis: number): number | undefined {
   if (millis < CLOCK_MILLIS_MIN || millis > CLOCK_MILLIS_MAX) return undefined;
-  // Development builds restored to the Unix time in microseconds. Only that clock keeps up with such a cluster.
-  const revision =
-    known >= ROUNDED_REVISION
-      ? millis * 1000
-      : BUMP + (millis - CLOCK_MILLIS_MIN) * REVISIONS_PER_MILLISECOND;
+  const revision = BUMP + (millis - CLOCK_MILLIS_MIN) * REVISIONS_PER_MILLISECOND;
   return revision > known ? revision : undefined;
 }
 

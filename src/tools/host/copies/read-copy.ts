@@ -123,11 +123,7 @@ function hasKeys(path: string, file: number): boolean {
   return buckets?.includes(BucketName.Key) !== false;
 }
 
-export function readSnapshotFile({
-  path,
-  bytes = 0,
-  intact,
-}: Candidate & { bytes?: number }): Partial<Candidate> {
+export function readSnapshotFile({ path, bytes = 0, intact }: Candidate): Partial<Candidate> {
   if (packingOf(path) === "gzip") {
     const packed = bytes > UNPACKED_BYTES_MAX ? undefined : guarded.readFileSync(path, UNPACKED_BYTES_MAX);
     // A stream that is cut off yields its beginning, so only one that is too large or damaged stays unread.
