@@ -85,7 +85,10 @@ export async function importRows(
 }
 
 type ValueSink = { add(value: Uint8Array): { readonly file: FileNumber; readonly offset: number } };
-type IndexOptions = Pick<ImportOptions, "seed" | "rowCheck">;
+export type IndexOptions = Pick<ImportOptions, "seed" | "rowCheck"> & {
+  /** Only the rows up to this revision are indexed. It must not be compacted. */
+  readonly until?: number | undefined;
+};
 
 /**
  * Builds only the index, without yielding to the event loop. Rows are checked as in an import. `sink` has the
@@ -98,7 +101,8 @@ export function indexRows(
   options: IndexOptions,
 ): Store {
   const { importer, finish } = beginImport(cursor, tables, options);
-  while (cursor.next()) addRow(cursor, importer, sink, options.rowCheck);
+  const { rowCheck, until = Number.POSITIVE_INFINITY } = options;
+  while (cursor.next() && cursor.revision.main <= until) addRow(cursor, importer, sink, rowCheck);
   return finish();
 }
 

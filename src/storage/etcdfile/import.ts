@@ -14,7 +14,7 @@ import { FileSource } from "./file-source.ts";
 import { FIRST_TERM } from "./first-log.ts";
 import { KeyCursor } from "./key-cursor.ts";
 import { describeUnreadable, UnsupportedRevisionError } from "./key-row.ts";
-import { RowCheck, requestOf, writesOf } from "./logged-writes.ts";
+import { isKeyRequest, RowCheck } from "./logged-writes.ts";
 import { decodeSnapFile, snapDatabaseName, snapName } from "./snap-file.ts";
 import { convertV2Request } from "./v2-request.ts";
 import { describeV2Keys, needsV2Store, V2State } from "./v2-state.ts";
@@ -240,8 +240,7 @@ function readLog(
   try {
     const noEntries = { index: Number.MAX_SAFE_INTEGER, term: 0 };
     if (visit !== undefined) readWal(wal.slice(0, -names.length), noEntries, visit);
-    const needsData = (entry: Entry): boolean =>
-      entry.index > applied || writesOf(requestOf(entry)).length === 0;
+    const needsData = (entry: Entry): boolean => entry.index > applied || !isKeyRequest(entry);
     return readWal(wal.slice(-names.length), snapshot ?? noEntries, visit, needsData);
   } catch (error) {
     if (!(error instanceof WalError)) throw error;

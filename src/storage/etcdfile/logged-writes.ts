@@ -23,8 +23,9 @@ const SUM_BITS = 26;
 /** These bound the memory. Forgetting an entry only leaves more rows unverified. */
 const CREATED_MAX = 16_384;
 const LATEST_BYTES_MAX = 1 << 20;
+const KEY_REQUEST_TAGS: readonly number[] = [0x22, 0x2a, 0x32];
 
-type Request = Partial<InternalRaftRequest>;
+export type Request = Partial<InternalRaftRequest>;
 type Put = { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint };
 /** `sum` identifies the row of a put that has its own value and lease. */
 export type Write = {
@@ -59,6 +60,11 @@ export function requestOf({ type, data }: Entry): Request {
   }
 }
 
+/** Recognizes most puts, deletions and transactions without decoding them, by the tag of the request's first field. */
+export function isKeyRequest({ type, data }: Entry): boolean {
+  return type === EntryType.EntryNormal && KEY_REQUEST_TAGS.includes(data[0]!);
+}
+
 /** The writes that a request may make, in both branches of a transaction. */
 export function writesOf({ put, deleteRange, txn }: Request): Write[] {
   if (deleteRange !== undefined)
@@ -85,7 +91,10 @@ export function changesRules(request: Request): boolean {
 }
 
 /** The puts of a request that does nothing else, whatever the keys are, or else only if its one key is absent. */
-function plainPuts({ put, txn }: Request): { puts: readonly PutRequest[]; ifAbsent: boolean } | undefined {
+export function plainPuts({
+  put,
+  txn,
+}: Request): { puts: readonly PutRequest[]; ifAbsent: boolean } | undefined {
   const ops = txn?.success.map(({ request }) => (request?.case === "requestPut" ? request.value : undefined));
   const puts = ops ?? [put];
   if (!puts.every((each): each is PutRequest => each?.ignoreValue === false && !each.ignoreLease)) return;
@@ -103,8 +112,7 @@ export class RowCheck {
   /** The number of stored values that the WAL does not have. */
   unverified = 0;
   readonly #applied: number;
-  /** False if authentication or an alarm may have rejected any put. */
-  readonly #acceptsPuts: boolean;
+  readonly #mayBeRefused: (request: Request) => boolean;
   readonly #leases: ReadonlySet<bigint>;
   readonly #snapshotTerms: ReadonlyMap<number, number>;
   readonly #sums = new Uint8Array(2 ** SUM_BITS / 8);
@@ -120,23 +128,31 @@ export class RowCheck {
   #lastRow: Row | undefined;
   #lastUnverified: Row | undefined;
 
-  constructor(tables: BackendTables, snapshots: readonly WalStart[]) {
+  /** `isRefused` applies the users and alarms of `tables`. Without it, they may have refused any request. */
+  constructor(
+    tables: BackendTables,
+    snapshots: readonly WalStart[],
+    isRefused?: (request: Request) => boolean,
+  ) {
     this.#applied = tables.consistentIndex;
-    this.#acceptsPuts = tables.authEnabled !== true && tables.alarms.length === 0;
+    const acceptsAll = tables.authEnabled !== true && tables.alarms.length === 0;
+    this.#mayBeRefused = (request) => !acceptsAll && (isRefused?.(request) ?? true);
     this.#leases = new Set(tables.leases.map(({ id }) => id));
     this.#snapshotTerms = new Map(snapshots.map(({ index, term }) => [index, term]));
   }
 
-  addEntry(entry: Entry): void {
+  /** A caller that has decoded the entry passes its request and its writes. */
+  addEntry(entry: Entry, decoded?: Request, writes?: readonly Write[]): void {
     const { index, term } = entry;
     if (index > this.#applied) return;
-    const request = requestOf(entry);
+    const request = decoded ?? requestOf(entry);
     // A leader's snapshot leaves a gap, or replaces entries of another term.
     const isReplaced = (this.#snapshotTerms.get(index) ?? term) !== term;
     if (index !== this.#lastIndex + 1 || changesRules(request)) this.#forgetOutcomes();
     this.#lastIndex = index;
     // The sums of overwritten entries stay, because --force-new-cluster may overwrite entries that were applied.
-    for (const { key, isPut, sum } of writesOf(request)) if (isPut) this.#addSum(sum ?? keySum(key));
+    for (const { key, isPut, sum } of writes ?? writesOf(request))
+      if (isPut) this.#addSum(sum ?? keySum(key));
     this.#noteOutcome(request);
     if (request.leaseGrant !== undefined) [this.#latest, this.#latestBytes] = [[], 0];
     this.#latest.push(entry);
@@ -149,15 +165,18 @@ export class RowCheck {
   #noteOutcome(request: Request): void {
     // A lease that the database has may not have existed before this grant.
     if (this.#createdLeases.delete(request.leaseGrant?.id ?? 0n)) this.#created.clear();
-    const { puts, ifAbsent } = (this.#acceptsPuts && plainPuts(request)) || {};
-    if (ifAbsent) this.#noteCreated(puts![0]!);
-    else if (puts?.every(({ lease }) => lease === 0n)) this.#certain++;
+    const plain = plainPuts(request);
+    if (plain === undefined || this.#mayBeRefused(request)) return;
+    if (plain.ifAbsent) this.#noteCreated(plain.puts[0]!);
+    else if (plain.puts.every(({ lease }) => lease === 0n)) this.#certain++;
   }
 
   #noteCreated({ key, lease }: PutRequest): void {
     if (lease !== 0n && !this.#leases.has(lease)) return;
     if (lease !== 0n) this.#createdLeases.add(lease);
-    if (this.#created.size === CREATED_MAX) this.#created.delete(this.#created.keys().next().value!);
+    // Each search for the first key of a Map passes over all that were deleted, so many are deleted at once.
+    if (this.#created.size === CREATED_MAX)
+      for (const old of [...this.#created.keys()].slice(0, CREATED_MAX / 4)) this.#created.delete(old);
     this.#created.set(latin1FromBytes(key), Infinity);
   }
 
@@ -221,7 +240,7 @@ export class RowCheck {
 }
 
 /** Stands for any row of a key whose put takes its value or lease from the previous row. */
-function keySum(key: Uint8Array): number {
+export function keySum(key: Uint8Array): number {
   return sumOf({ key, value: EMPTY, lease: -1n << 31n });
 }
 

@@ -241,7 +241,7 @@ export function readWal(
         if (entry.term > TERM_MAX) malformed(0, "the type of a record is damaged");
         visit?.(entry);
         if (entry.index > start.index)
-          addEntry(entries, needsData?.(entry) === false ? { ...entry, data: EMPTY } : entry, start);
+          addEntry(entries, entry, needsData?.(entry) === false ? EMPTY : copyBytes(entry.data), start);
       } else if (type === RecordType.State) hardState = readHardState(data);
       else if (type === RecordType.Snapshot) snapshots.push(decodeSnapshot(data));
       else if (type === RecordType.Metadata) {
@@ -278,7 +278,7 @@ export function readHardState(data: Uint8Array): HardState {
   return state;
 }
 
-function addEntry(entries: Entry[], entry: Entry, start: WalStart): void {
+function addEntry(entries: Entry[], entry: Entry, data: Uint8Array, start: WalStart): void {
   const at = entry.index - start.index - 1;
   if (at > entries.length) {
     malformed(
@@ -287,7 +287,7 @@ function addEntry(entries: Entry[], entry: Entry, start: WalStart): void {
     );
   }
   entries.length = at;
-  entries.push({ term: entry.term, index: entry.index, type: entry.type, data: copyBytes(entry.data) });
+  entries.push({ term: entry.term, index: entry.index, type: entry.type, data });
 }
 
 /** The valid snapshot records: those not above the commit index. */

@@ -47,7 +47,7 @@ const RESTORE: CommandSpec = {
   long: `
 Restores Cairn or etcd from a snapshot FILE, from a backup made by cairn backup (its newest point,
 or the one selected by --revision or --time), or with --from-member from this node's own data.
-FILE may be compressed with gzip.
+FILE may be compressed with gzip, or with zip as k3s and RKE2 do.
 
 Run it on one node only. This member becomes a single-member cluster with a new id, and the
 command prints how to join the others to it. Without --apply it only prints its plan and what would
@@ -59,8 +59,9 @@ again. The new revision is derived from the current time, and stays below 10^14 
 that already. The old data is renamed, but only after the new data is verified.
 
 If etcd's database is damaged, the later writes in its WAL are replayed onto FILE, provided that
-the WAL reaches back to FILE and their data shows the same history. Otherwise the plan names the
-keys of those writes, and --save-later-keys saves them. --no-replay restores FILE as it is.
+the WAL reaches back to FILE and has its last writes. That needs --accept-loss unless the data
+proves that both are of one cluster. Otherwise the plan names the keys of those writes, and
+--save-later-keys saves them. --no-replay restores FILE as it is.
 
 If the member's data is damaged or set aside, --from-member recovers the newest state that it can
 verify, lists the revisions and keys that are lost, and needs --accept-loss. A key whose value is

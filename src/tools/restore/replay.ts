@@ -9,13 +9,14 @@ import { fileCall } from "../../cli/exit.ts";
 import { bool, string } from "../../cli/specs.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { progressLines } from "../backup/progress.ts";
+import { ScratchFile } from "../backup/scratch-file.ts";
 import type { LastWrite } from "../host/data-directory/etcd-salvage/differing-keys.ts";
 import { type Continuation, continueSnapshot } from "../host/data-directory/etcd-salvage/onto-snapshot.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { asDryRun, Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { type Snapshot, withStateFile } from "./source.ts";
+import { type Snapshot, writeState } from "./source.ts";
 
 export const NO_REPLAY = bool(
   "no-replay",
@@ -26,6 +27,9 @@ export const SAVE_LATER_KEYS = string(
   "write the keys of etcd's WAL that the restored data lacks to this new file, as lines of JSON",
 );
 
+const UNPROVEN =
+  "If the snapshot is of another cluster, the keys and users that this one had before its WAL begins. The WAL has the snapshot's last writes, but another cluster may have received the same, and the result would then mix the two. Check where the file comes from.";
+
 /** Calls `use` with the snapshot to restore. An intact directory is not replayed: the operator wants the older state. */
 export async function withReplay(
   procedure: Procedure,
@@ -33,7 +37,7 @@ export async function withReplay(
   snapshot: Snapshot | undefined,
   use: (snapshot: Snapshot | undefined) => Promise<void>,
 ): Promise<void> {
-  const { local, invocation, print, again } = procedure;
+  const { local, invocation, print } = procedure;
   const { format, isSalvageable, logDirectory } = facts;
   const target = invocation.flags.string(SAVE_LATER_KEYS.name);
   if (snapshot === undefined || format !== "etcd" || !isSalvageable || logDirectory === undefined) {
@@ -42,8 +46,24 @@ export async function withReplay(
     return await use(snapshot);
   }
   const directory = { ...facts, logDirectory, learnersMax: learnersMaxOf(local.settings) };
-  const continuation = await continueSnapshot(snapshot.bytes, directory, refusalOf(procedure));
-  const { replayed, obstacle, laterWrites } = continuation;
+  await ScratchFile.with(async (out) => {
+    const work = { signal: new AbortController().signal, progress: progressLines(print) };
+    const continuation = await continueSnapshot(snapshot.bytes, directory, {
+      refusal: refusalOf(procedure),
+      save: (state) => writeState(state, out, work),
+    });
+    const wal = report(procedure, continuation, logDirectory);
+    await use({ ...snapshot, wal, ...(continuation.replayed && { bytes: out.content() }) });
+  });
+}
+
+function report(
+  { invocation, print, again }: Procedure,
+  continuation: Continuation,
+  logDirectory: string,
+): NonNullable<Snapshot["wal"]> {
+  const { history, replayed, obstacle, laterWrites } = continuation;
+  const target = invocation.flags.string(SAVE_LATER_KEYS.name);
   for (const line of replayLines(continuation, logDirectory)) print(`WAL       ${line}`);
   if (target !== "") {
     save(resolve(target), laterWrites);
@@ -60,14 +80,14 @@ export async function withReplay(
       "\nTo save the lost keys with their last logged values, run:",
       `  ${asDryRun(again(sh`--save-later-keys=later-keys.jsonl`)).command}`,
     );
-  const wal = {
+  const isRelied = replayed !== undefined || obstacle === undefined;
+  return {
     isContained: obstacle === undefined,
     laterKeys: laterWrites.map(({ key }) => key),
+    doubt: history === "shared" && isRelied ? UNPROVEN : undefined,
+    isExplained: history !== "unknown" || invocation.flags.bool(NO_REPLAY.name),
     alternative,
   };
-  if (replayed === undefined) return await use({ ...snapshot, wal });
-  const work = { signal: new AbortController().signal, progress: progressLines(print) };
-  await withStateFile(replayed.state, work, (_, bytes) => use({ ...snapshot, bytes, wal }));
 }
 
 function refusalOf({ invocation: { flags } }: Procedure): string | undefined {
@@ -76,16 +96,17 @@ function refusalOf({ invocation: { flags } }: Procedure): string | undefined {
   return flags.changed("store") ? "only a snapshot FILE is continued" : undefined;
 }
 
-function* replayLines({ replayed, obstacle }: Continuation, directory: string): Generator<string> {
+function* replayLines({ history, replayed, obstacle }: Continuation, directory: string): Generator<string> {
+  const common = history === "proven" ? "the same history" : "the snapshot's last writes";
   if (replayed === undefined) {
     yield obstacle === undefined
-      ? `${directory} has the same history, and ends with the snapshot`
+      ? `${directory} has ${common}, and ends with the snapshot`
       : `${directory} is not replayed: ${obstacle}`;
     return;
   }
   const { first, last, commit, snapshotRevision, written, deleted } = replayed;
   const entries = first === last ? `entry ${last} is` : `entries ${first} to ${last} are`;
-  yield `${directory} has the same history, so ${entries} replayed onto revision ${snapshotRevision} of the snapshot`;
+  yield `${directory} has ${common}, so ${entries} replayed onto revision ${snapshotRevision} of the snapshot`;
   yield `the replay writes ${countOf(written, "key")} and deletes ${deleted}`;
   if (last > commit)
     yield `the entries after ${commit} may not be committed; they are kept, because they may have been acknowledged`;

@@ -24,6 +24,7 @@ import {
 } from "../host/copies/choice.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
+import { unsalvagedCopy } from "../host/copies/directory.ts";
 import { historyOf, historyOfFile } from "../host/copies/history.ts";
 import { type Inventory, inventoryOf } from "../host/copies/inventory.ts";
 import { type RestoredIdentity, restoredIdentity } from "../host/copies/origin.ts";
@@ -229,10 +230,10 @@ class Restore {
 
   async #compare(): Promise<void> {
     const stays = this.#snapshot?.copy;
-    if (stays !== undefined)
-      this.#comparison = await withLocalCopy(this.#procedure, this.#facts, (own) =>
-        readAndCompare(own, stays),
-      );
+    if (stays === undefined) return;
+    this.#comparison = this.#snapshot?.wal?.isExplained
+      ? await readAndCompare(unsalvagedCopy(this.#procedure.local, this.#facts), stays)
+      : await withLocalCopy(this.#procedure, this.#facts, (own) => readAndCompare(own, stays));
   }
 
   async #describeOwnData(): Promise<void> {

@@ -37,8 +37,13 @@ export type Snapshot = {
   readonly highest?: number;
   /** What the backup has beyond this point, in whole sentences. */
   readonly loss?: string | undefined;
-  /** Set if the WAL of a damaged directory of etcd was read. `alternative` has the lines about other ways to use it. */
-  readonly wal?: WalFacts & { readonly alternative: readonly string[] };
+  /** Set if the WAL of a damaged directory of etcd was read. */
+  readonly wal?: WalFacts & {
+    /** True if the directory's salvage cannot change the operator's choice, so that the plan needs none. */
+    readonly isExplained?: boolean;
+    /** The lines about other ways to use the WAL. */
+    readonly alternative: readonly string[];
+  };
   /** Called once the restored data is in place. */
   readonly onRestored?: (restored: { clusterId: string; revision: number }) => Promise<void>;
 };
@@ -144,11 +149,14 @@ export function withOwnData(
 ): Promise<void> {
   return ScratchFile.with(async (out) => {
     const reading = { ...local, learnersMax: learnersMaxOf(local.settings), note: () => {} };
-    const save = (state: StoppedState): Promise<void> =>
-      paced(work, (pace) => writeSnapshot(stoppedBuckets(state), out, work, pace));
+    const save = (state: StoppedState): Promise<void> => writeState(state, out, work);
     await (format === "etcd" ? readEtcd : readCairn)(logDirectory!, reading, save);
     await use(new BoltFile(out.content()));
   });
+}
+
+export function writeState(state: StoppedState, out: ScratchFile, work: Work): Promise<void> {
+  return paced(work, (pace) => writeSnapshot(stoppedBuckets(state), out, work, pace));
 }
 
 /** Calls `use` with the state as a database in a temporary file. */
@@ -158,7 +166,7 @@ export function withStateFile(
   use: (file: BoltFile, bytes: ByteSource) => Promise<void>,
 ): Promise<void> {
   return ScratchFile.with(async (out) => {
-    await paced(work, (pace) => writeSnapshot(stoppedBuckets(state), out, work, pace));
+    await writeState(state, out, work);
     const bytes = out.content();
     await use(new BoltFile(bytes), bytes);
   });

@@ -1,6 +1,6 @@
 // A data directory of Cairn or etcd as a copy. It may be in use, damaged or absent, and is never changed.
 
-import type { MemberDirectories } from "../data-directory/facts.ts";
+import type { DirectoryFacts, MemberDirectories } from "../data-directory/facts.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
 import { keptText, withSalvaged } from "../data-directory/salvage.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
@@ -8,14 +8,19 @@ import { describeDirectory } from "./copy.ts";
 import type { CopySource, OpenCopy } from "./sources.ts";
 import { statesOf } from "./store-states.ts";
 
-export function directoryCopy(
-  directories: MemberDirectories & {
-    readonly settings?: MemberSettings | undefined;
-    /** For tests: replaces the reading of the member's files. */
-    readonly modelCopy?: CopySource;
-  },
-  name?: string,
-): CopySource {
+type Directories = MemberDirectories & {
+  readonly settings?: MemberSettings | undefined;
+  /** For tests: replaces the reading of the member's files. */
+  readonly modelCopy?: CopySource;
+};
+
+/** A damaged directory of etcd with only the keys of its database. `facts` are from an earlier read. */
+export function unsalvagedCopy(directories: Directories, facts: DirectoryFacts): CopySource {
+  if (facts.revision === undefined) return async () => ({ copy: describeDirectory(facts) });
+  return directoryCopy(directories, undefined, false);
+}
+
+export function directoryCopy(directories: Directories, name?: string, salvages = true): CopySource {
   if (directories.modelCopy !== undefined) return directories.modelCopy;
   return async () => {
     let open: ((copy: OpenCopy["copy"]) => OpenCopy) | undefined;
@@ -43,6 +48,7 @@ export function directoryCopy(
     );
     // The operator who gives up a damaged copy must learn how much it still has.
     const left =
+      salvages &&
       facts.isSalvageable &&
       (await withSalvaged({ ...directories, ...facts }, async ({ store, reader }, { contents, loss }) => {
         // The salvage's own deletions and guesses are not part of the history, and would look like a fork.

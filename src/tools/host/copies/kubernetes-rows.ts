@@ -1,8 +1,6 @@
 // Recognizes a Kubernetes cluster in the rows of a copy. An object that is encrypted or malformed only counts as a key.
 import { latin1FromBytes } from "../../../base/bytes.ts";
-import { DecodeError } from "../../../wire/decode-error.ts";
-import { Reader } from "../../../wire/reader.ts";
-import { decompressed } from "../compressed-object.ts";
+import { fieldOf, findField, UID } from "../kubernetes-object.ts";
 
 export type KubernetesFacts = {
   /** The UID of the namespace kube-system, which a cluster keeps for life, and when that was created. */
@@ -18,12 +16,9 @@ export type KubernetesFacts = {
 /** The prefix is /registry, unless --etcd-prefix changes it. */
 const KEY = /^\/[^/]+\/(minions|namespaces|pods|leases)\/(.+)$/;
 const NODE_NAMES_MAX = 5;
-const MAGIC = "k8s\0";
 /** Field numbers, from the envelope runtime.Unknown down (k8s.io/apimachinery and k8s.io/api, generated.proto). */
-const UID = [2, 1, 5];
 const CREATION_TIME = [2, 1, 8];
 const RENEW_TIME = [2, 2, 4];
-const LENGTH_DELIMITED = 2;
 const SECONDS_TAG = 1 << 3;
 const NANOS_TAG = 2 << 3;
 
@@ -54,30 +49,9 @@ export class KubernetesRows {
   }
 }
 
-function fieldOf(stored: Uint8Array | undefined, path: readonly number[]): Uint8Array | undefined {
-  const value = stored && decompressed(stored);
-  if (value?.toString("latin1", 0, MAGIC.length) !== MAGIC) return undefined;
-  let message: Uint8Array | undefined = value.subarray(MAGIC.length);
-  for (const number of path)
-    message &&= find(message, (number << 3) | LENGTH_DELIMITED, (reader) => reader.bytesField());
-  return message;
-}
-
 function timeIn(message: Uint8Array | undefined): string | undefined {
-  const number = (tag: number) => message && find(message, tag, (reader) => Number(reader.int64Bigint()));
+  const number = (tag: number) =>
+    message && findField(message, tag, (reader) => Number(reader.int64Bigint()));
   const time = new Date(1000 * (number(SECONDS_TAG) ?? Number.NaN) + (number(NANOS_TAG) ?? 0) / 1e6);
   return time.getTime() > 0 && time.getUTCFullYear() < 10_000 ? time.toISOString() : undefined;
-}
-
-function find<T>(message: Uint8Array, wanted: number, read: (reader: Reader) => T): T | undefined {
-  try {
-    for (const reader = new Reader(message, 0, message.length); reader.at < message.length; ) {
-      const tag = reader.tag();
-      if (tag === wanted) return read(reader);
-      reader.skip(tag);
-    }
-  } catch (error) {
-    if (!(error instanceof DecodeError)) throw error;
-  }
-  return undefined;
 }

@@ -27,7 +27,7 @@ export function databaseCopy(
   bytes: ByteSource,
   about: { readonly name: string; readonly clusterId?: bigint | undefined },
 ): CopySource {
-  return async () => {
+  return async (withoutKeys) => {
     try {
       const file = new BoltFile(bytes);
       const tables = readTables(file);
@@ -41,7 +41,7 @@ export function databaseCopy(
           hasAuth: tables.authEnabled === true,
           leases: tables.leases.map(({ id }) => id),
         },
-        stateFrom: statesOf(store, valuesOf(bytes)),
+        stateFrom: withoutKeys ? undefined : statesOf(store, valuesOf(bytes)),
       };
     } catch (error) {
       return unreadable(about.name, error);

@@ -12,7 +12,8 @@ export type OpenCopy = {
   readonly stateFrom?: ((revision: number, shared: number) => Promise<KeyState>) | undefined;
 };
 
-export type CopySource = () => Promise<OpenCopy>;
+/** With `withoutKeys`, a source may leave out `stateFrom`. */
+export type CopySource = (withoutKeys?: boolean) => Promise<OpenCopy>;
 
 /** A source throws this if its copy becomes unreadable after it was opened. */
 export class UnreadableCopy extends Error {}
@@ -34,7 +35,7 @@ export function requireRoomForKeys(keys: { readonly size: number }): void {
 export async function readAndCompare(givenUp: CopySource, stays: CopySource): Promise<Comparison> {
   // If both copies are running, the one that is read later can only have gained revisions.
   const mine = await givenUp();
-  const theirs = await stays();
+  const theirs = await stays(mine.stateFrom === undefined);
   const { revision, committedRevision = revision } = mine.copy;
   const end = theirs.copy.revision;
   if (revision === undefined || end === undefined || !mine.stateFrom || !theirs.stateFrom)

@@ -10,7 +10,7 @@ import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import { Store } from "../../../core/mvcc/store.ts";
 import type { Tables } from "../../../member/checkpoint/tables.ts";
 import type { StoppedState } from "../../../member/snapshot/backup.ts";
-import { indexRows } from "../../../member/snapshot/import-rows.ts";
+import { type IndexOptions, indexRows } from "../../../member/snapshot/import-rows.ts";
 import { replayLastWrites } from "../../../member/snapshot/last-writes.ts";
 import { replayer } from "../../../member/snapshot/replayer.ts";
 import { attachLeases, newSmallTables, smallTables } from "../../../member/snapshot/small-tables.ts";
@@ -23,7 +23,7 @@ import { type BackendTables, readTables } from "../../../storage/etcdfile/backen
 import { FileSource } from "../../../storage/etcdfile/file-source.ts";
 import { corruptRow, type EtcdData, readEtcdDataDir } from "../../../storage/etcdfile/import.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
-import type { RowCheck } from "../../../storage/etcdfile/logged-writes.ts";
+import { isKeyRequest } from "../../../storage/etcdfile/logged-writes.ts";
 import { decodeSnapFile } from "../../../storage/etcdfile/snap-file.ts";
 import { importedData } from "../../../storage/etcdfile/v2-request.ts";
 import { describeV2Keys, needsV2Store } from "../../../storage/etcdfile/v2-state.ts";
@@ -98,7 +98,7 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   reading.note({ ...ids, term, commitIndex: commit, lastIndex: last.index, lastTerm: last.term });
   if (data.v2Keys.length > 0) reading.note({ uncarried: describeV2Keys(data.v2Keys) });
   const tables = await smallTables(data.tables, tableOptions(reading, ids));
-  const store = storeOf(data.keys(), data.tables, data.rowCheck);
+  const store = storeOf(data.keys(), data.tables, { rowCheck: data.rowCheck });
   await attachLeases(tables.lessor, store, nodeClock());
   await replayLastWrites(data.rowCheck, { tables, store, reader: valuesOf(source) }, nodeClock());
   let committed = revisionsOf(tables, store);
@@ -129,9 +129,13 @@ export function placeAt(offset: number): { file: FileNumber; offset: number } {
 }
 
 /** Indexes the rows of a database. The values stay in the database file. */
-export function storeOf(cursor: KeyCursor, tables: BackendTables, rowCheck?: RowCheck): Store {
+export function storeOf(
+  cursor: KeyCursor,
+  tables: BackendTables,
+  options?: Omit<IndexOptions, "seed">,
+): Store {
   const add = () => placeAt(cursor.valueOffset);
-  return indexRows(cursor, tables, { add }, { seed: nodeRandom().below(2 ** 31), rowCheck });
+  return indexRows(cursor, tables, { add }, { seed: nodeRandom().below(2 ** 31), ...options });
 }
 
 export function valuesOf(database: ByteSource | undefined, entries: Uint8Array = EMPTY): ValueReader {
@@ -205,7 +209,8 @@ async function noteReadable(walDirectory: string, open: Open, reading: Reading):
 
 /** Replays the entries only to find the members, and returns whether there are any. The resulting keys are meaningless. */
 function noteMembers(entries: readonly Entry[], { tables }: Base, reading: Reading): boolean {
-  replay(entries, tables, new Store({ seed: nodeRandom().below(2 ** 31) }));
+  const others = entries.filter(({ data }) => data.length > 0);
+  replay(others, tables, new Store({ seed: nodeRandom().below(2 ** 31) }));
   reading.note(membershipContents(tables.membership));
   return tables.membership.isKnown;
 }
@@ -240,18 +245,20 @@ async function salvageSnapFile(open: Open, reading: Reading): Promise<Base> {
   return { tables, index: members.length === 0 ? 0 : (metadata?.index ?? 0) };
 }
 
+/** The requests for keys are returned without their data. */
 function readUntilDamage(
   segments: readonly WalSegment[],
   index: number,
   visit?: (entry: Entry) => void,
 ): WalContent {
+  const needsData = (entry: Entry): boolean => !isKeyRequest(entry);
   try {
-    return readWal(segments, { index, term: 0 }, visit);
+    return readWal(segments, { index, term: 0 }, visit, needsData);
   } catch (error) {
     if (!(error instanceof WalError)) throw error;
     const at = segments.findIndex(({ name }) => name === error.segment);
     const { name, source } = segments[at]!;
     const start = { name, source: { size: error.offset, read: source.read.bind(source) } };
-    return readWal([...segments.slice(0, at), start], { index, term: 0 }, visit);
+    return readWal([...segments.slice(0, at), start], { index, term: 0 }, visit, needsData);
   }
 }

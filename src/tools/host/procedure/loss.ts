@@ -14,6 +14,8 @@ export type WalFacts = {
   readonly isContained: boolean;
   /** The keys whose last readable write the restored data lacks. */
   readonly laterKeys: readonly string[];
+  /** Sentences about what is lost if it only seems to be of the same history. */
+  readonly doubt?: string | undefined;
 };
 
 type RestoreFacts = {
@@ -55,6 +57,7 @@ export function plannedLoss({ directory, comparison, restore }: LossFacts): Plan
       hasNewerWrites(comparison, wal) &&
       `These writes are also given up on ${stopped.join(", ")}, with any later ones that only they have.`,
     !hasNewerWrites(comparison, wal) && newer[0]?.text,
+    wal?.doubt,
     restore?.inBackup,
     restore?.inOtherCopies,
     restore && uncarried && `This node has ${uncarried}, which a restore does not carry over.`,

@@ -167,7 +167,7 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
       tables,
       reader: history.values,
       lastIndex: later.length > 0 ? reached : index,
-      lastTerm: log.entries.get(index)?.term ?? version?.tables.term ?? 0,
+      lastTerm: log.entries.termOf(index) ?? version?.tables.term ?? 0,
     },
     loss: {
       damage,
@@ -213,8 +213,7 @@ function plainRestoreOffer({ path, source }: DamagedFile, { rows, revision }: Hi
 function keysWritten(log: ReadableLog, after: number, last: number, rows: readonly Row[]): Set<string> {
   const keys = new Set<string>();
   const revoked = new Set<bigint>();
-  for (const entry of log.entries.values()) {
-    if (entry.index <= after || entry.index > last) continue;
+  for (const entry of log.entries.between(after, last)) {
     const request = requestOf(entry);
     if (request.leaseRevoke?.id) revoked.add(request.leaseRevoke.id);
     for (const write of writesOf(request)) {

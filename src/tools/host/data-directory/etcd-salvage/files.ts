@@ -10,7 +10,12 @@ import { isDiskErrorCode } from "../../../../storage/log/errors.ts";
 import { DecodeError } from "../../../../wire/decode-error.ts";
 import { readOnlyDisk } from "../read-only-disk.ts";
 
-export type DamagedFile = { readonly path: string; readonly source: ByteSource };
+export type DamagedFile = {
+  readonly path: string;
+  readonly source: ByteSource;
+  /** Call it once the content is verified. From then on, an I/O error in a page that was readable is thrown. */
+  readonly settle?: () => void;
+};
 
 /** Opens the files whose names match, in the order of their names. The caller closes those in `opened`. */
 export async function openAll(directory: string, names: RegExp, opened: DiskFile[]): Promise<DamagedFile[]> {
@@ -21,18 +26,32 @@ export async function openAll(directory: string, names: RegExp, opened: DiskFile
     const path = `${directory}/${name}`;
     const file = await disk.open(path, "read");
     opened.push(file);
+    const unreadable = new Set<number>();
+    let isSettled = false;
     const readSync = (into: Uint8Array, offset: number): number => {
       try {
         file.readSync(into, offset);
       } catch (error) {
         if (!isDiskErrorCode(error, "EIO")) throw error;
-        into.fill(0);
-        for (let at = 0; into.length > PAGE_SIZE && at < into.length; at += PAGE_SIZE)
-          readSync(into.subarray(at, at + PAGE_SIZE), offset + at);
+        const page = Math.floor(offset / PAGE_SIZE);
+        const rest = (page + 1) * PAGE_SIZE - offset;
+        if (into.length > rest) {
+          readSync(into.subarray(0, rest), offset);
+          for (let at = rest; at < into.length; at += PAGE_SIZE)
+            readSync(into.subarray(at, at + PAGE_SIZE), offset + at);
+        } else if (isSettled && !unreadable.has(page)) throw error;
+        else {
+          unreadable.add(page);
+          into.fill(0);
+        }
       }
       return into.length;
     };
-    files.push({ path, source: new FileSource({ sizeSync: () => file.sizeSync(), readSync }) });
+    const source = new FileSource({ sizeSync: () => file.sizeSync(), readSync });
+    const settle = (): void => {
+      isSettled = true;
+    };
+    files.push({ path, source, settle });
   }
   return files;
 }

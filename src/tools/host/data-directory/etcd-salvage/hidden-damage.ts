@@ -16,7 +16,7 @@ import { type Reading, tableOptions } from "../replay.ts";
 import { useOf } from "../use.ts";
 import { rowsOf, walk } from "./database.ts";
 import type { DamagedFile } from "./files.ts";
-import { type ReadableLog, readLog } from "./log.ts";
+import { type ReadableLog, withLog } from "./log.ts";
 import { History } from "./replays.ts";
 
 /** Like `readEtcd`, but also throws an EtcdDataError for hidden damage in a directory that is not in use. */
@@ -31,7 +31,7 @@ export function readSoundEtcd(
       refuseStalePages(new BoltFile(database.source));
       // A replay needs much more memory, so it runs only to settle a doubt.
       if (hasFirstEntries && rowCheck.unverified > 0)
-        await refuseWrongRows(database, await readLog(walDirectory, 0), tableOptions(reading, {}));
+        await withLog(walDirectory, (log) => refuseWrongRows(database, log, tableOptions(reading, {})));
     }
     await use?.(state);
   });
@@ -51,7 +51,7 @@ export async function isSoundDatabase(
     refuseStalePages(file);
     const stored = readTables(file);
     const rowCheck = log.rowCheck(stored);
-    const store = storeOf(new KeyCursor(file), stored, rowCheck);
+    const store = storeOf(new KeyCursor(file), stored, { rowCheck });
     const tables = await smallTables(stored, options);
     await replayLastWrites(rowCheck, { tables, store, reader: valuesOf(source) }, options.clock);
     if (log.entries.has(1) && !log.isRestored && rowCheck.unverified > 0)
@@ -86,7 +86,7 @@ async function refuseWrongRows(
 
 /** `lastIndex` is the entry at which etcd would take the WAL to end. */
 async function refuseHole(directory: string, lastIndex: number): Promise<void> {
-  const { commit, last } = await readLog(directory, -1);
+  const { commit, last } = await withLog(directory, (log) => log, -1);
   if (Math.min(commit, last) <= lastIndex) return;
   const reason = `it has a hole after entry ${lastIndex}, and committed entries follow`;
   throw new EtcdDataError("corrupt", directory, `${directory} is corrupt: ${reason}`);

@@ -139,6 +139,7 @@ type Row = {
   readonly refusal?: string;
   /** The keys after the replay, as `key=value`. Undefined if nothing may be replayed. */
   readonly keys?: string;
+  readonly isProven?: boolean;
   readonly obstacle?: RegExp;
   /** The writes that are named instead. They are not checked if this is undefined and nothing is replayed. */
   readonly later?: string;
@@ -175,6 +176,11 @@ const HEALTH_CHECK = Buffer.from(
   "hex",
 );
 const BEAT = put("beat");
+/** A namespace of Kubernetes with the UID "u". */
+const OBJECT = "k8s\0\x12\x05\x0a\x03\x2a\x01u";
+const RETRIED = [...SAVED, put("s", "v", 7n), grant(7n), put("s", "v", 7n), put("f")];
+const DEFAULTED = [txn("config"), put("other"), txn("config"), put("f")];
+const UPDATED = [...SAVED, txn("a", "early", 99), put("a", "plain"), txn("a", "last", 7), compact(8)];
 const LEASED = [...SAVED, grant(8n), put("x", "v", 8n), revoke(8n), grant(9n), put("y", "v", 9n)];
 
 const ROWS: Record<string, Row> = {
@@ -182,7 +188,12 @@ const ROWS: Record<string, Row> = {
     logged: [...SAVED, txn("d", "won", 5), txn("d", "lost", 5), del("a", "c"), compact(8), LATE],
     keys: "c=v d=won e=v late=v",
   },
-  "a WAL with its first entry is replayed": { logged: [...SAVED, LATE], purged: 0, keys: `${BASE} late=v` },
+  "a WAL with its first entry is replayed": {
+    logged: [...SAVED, LATE],
+    purged: 0,
+    isProven: true,
+    keys: `${BASE} late=v`,
+  },
   "a WAL that ends with the snapshot is contained": { logged: SAVED, later: "" },
   "leases end on both sides of the snapshot": {
     saved: LEASED,
@@ -198,6 +209,55 @@ const ROWS: Record<string, Row> = {
     saved: [...SAVED, txn("a", "again"), put("f")],
     logged: [...SAVED, txn("a", "again"), put("f"), LATE],
     keys: `${BASE} f=v late=v`,
+  },
+  "a default that was put again in vain is no other history": {
+    saved: DEFAULTED,
+    logged: [...DEFAULTED, LATE],
+    keys: "config=v f=v late=v other=v",
+  },
+  "a put that failed before its lease was granted is no other history": {
+    saved: RETRIED,
+    logged: [...RETRIED, LATE],
+    keys: `${BASE} f=v late=v s=v`,
+  },
+  "an update that has read a future revision hides no later one": {
+    saved: UPDATED,
+    logged: [...UPDATED, LATE],
+    keys: "a=last b=v c=v d=v e=v late=v",
+  },
+  "a twin with other data before the same writes is not proven": {
+    saved: [put("tenant", "A"), put("b"), put("c")],
+    logged: [put("tenant", "B"), put("b"), put("c"), LATE],
+    keys: "b=v c=v late=v tenant=A",
+  },
+  "an object with a UID proves the history before it": {
+    saved: [...SAVED, txn("ns", OBJECT), txn("f")],
+    logged: [...SAVED, txn("ns", OBJECT), txn("f"), del("ns")],
+    isProven: true,
+    keys: `${BASE} f=v`,
+  },
+  "an object with a UID does not hide a later fork": {
+    saved: [txn("a"), txn("b"), txn("ns", OBJECT), EMPTY, txn("f")],
+    logged: [txn("a"), txn("b"), txn("ns", OBJECT), txn("a", "new", 2), txn("f"), LATE],
+    obstacle: OTHER,
+  },
+  "the same keys with another lease are another history": {
+    saved: [...SAVED, grant(8n)],
+    logged: [...SAVED, grant(9n), LATE],
+    purged: 0,
+    obstacle: OTHER,
+  },
+  "a failed write does not hide the lost one before it": {
+    logged: [...SAVED, put("d", "lost"), txn("d")],
+    refusal: "it is unwanted",
+    obstacle: /unwanted/,
+    later: "d=lost",
+  },
+  "overlapping deletions of ranges supersede only earlier writes": {
+    logged: [...SAVED, put("x"), del("b", "\0"), put("c"), put("y"), del("a", "c"), put("b", "new")],
+    refusal: "it is unwanted",
+    obstacle: /unwanted/,
+    later: "a b=new d e y=v",
   },
   "the v2 requests of etcd 3.5, and a snapshot without a term, are no obstacle": {
     saved: [...SAVED, v2Put("/0/version", "3.4.0")],
@@ -295,7 +355,7 @@ const ROWS: Record<string, Row> = {
   "another term is another history": { logged: [...SAVED, LATE], tables: { term: 3 }, obstacle: OTHER },
   "a cluster that was created again has all of its keys named": {
     logged: [put("p"), put("q"), put("r"), txn("d", "new"), txn("e", "new"), LATE],
-    obstacle: UNPROVEN,
+    obstacle: OTHER,
     later: "d=new e=new late=v r=v",
   },
   "the same last writes do not hide another first one": {
@@ -326,19 +386,19 @@ const ROWS: Record<string, Row> = {
   "a deletion that only the snapshot has is a fork": {
     saved: [...SAVED, del("a")],
     logged: [...SAVED, EMPTY, LATE],
-    obstacle: UNPROVEN,
+    obstacle: OTHER,
   },
   "a compaction that only the snapshot has is a fork": {
     saved: [...SAVED, del("a"), compact(7)],
     logged: [...SAVED, EMPTY, EMPTY, LATE],
     purged: 3,
-    obstacle: OTHER,
+    obstacle: UNPROVEN,
   },
-  "another value between shared ones is a fork, also in compacted history": {
+  "another value among compacted writes that may all have failed is no proof either way": {
     saved: [...SAVED, txn("x", "one"), txn("f"), txn("g"), compact(9)],
     logged: [...SAVED, txn("x", "two"), txn("f"), txn("g"), compact(9), LATE],
     purged: 3,
-    obstacle: OTHER,
+    keys: `${BASE} f=v g=v late=v x=one`,
   },
   "a snapshot that lacks its last write is not continued": {
     saved: [...SAVED, compact(6), EMPTY],
@@ -349,7 +409,7 @@ const ROWS: Record<string, Row> = {
     saved: [...SAVED, LATE],
     tables: { consistentIndex: 5 },
     logged: [...SAVED, LATE, put("later")],
-    obstacle: UNPROVEN,
+    obstacle: OTHER,
   },
   "a heartbeat proves nothing": {
     saved: [put("a"), put("b"), BEAT, BEAT],
@@ -369,8 +429,14 @@ for (const [name, row] of Object.entries(ROWS))
   test(name, async () => {
     const directory = { logDirectory: walOf(row), learnersMax: 1, commitIndex: row.commitIndex };
     const snapshot = bytesSource(snapshotOf(row.saved ?? SAVED, row.tables));
-    const { replayed, obstacle, laterWrites } = await continueSnapshot(snapshot, directory, row.refusal);
-    const keys = replayed && [...keysOf(replayed.state.store, replayed.state.reader)];
+    let keys: string[][] | undefined;
+    const { history, obstacle, laterWrites } = await continueSnapshot(snapshot, directory, {
+      refusal: row.refusal,
+      save({ store, reader }) {
+        keys = [...keysOf(store, reader)];
+      },
+    });
+    if (row.keys !== undefined) assert.equal(history, row.isProven ? "proven" : "shared");
     assert.match(obstacle ?? "none", row.obstacle ?? /^none$/);
     assert.equal(keys?.map((pair) => pair.join("=")).join(" "), row.keys);
     const later = laterWrites.map(({ key, value }) => (value ? `${key}=${latin1FromBytes(value)}` : key));

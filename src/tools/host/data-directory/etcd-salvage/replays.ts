@@ -28,8 +28,10 @@ import type { Entry } from "../../../../storage/log/contract.ts";
 import { EntryType } from "../../../../wire/generated/raftpb.ts";
 import { etcdReplayer, valuesOf } from "../etcd-contents.ts";
 import { byRevision, type ReadableDatabase, type Row, readDatabase, type Version } from "./database.ts";
+import type { LoggedEntry } from "./entry-table.ts";
 import type { DamagedFile } from "./files.ts";
-import type { LoggedEntry, ReadableLog } from "./log.ts";
+import type { ReadableLog } from "./log.ts";
+import { AMBIGUOUS, LoggedSums } from "./logged-sums.ts";
 
 /** The segments have the file numbers from this one on, above those of the database. */
 const SEGMENT_FILE = 10_000;
@@ -41,7 +43,6 @@ const REPLAYS_MAX = 16;
  * An older, exact state is preferred to a newer one from a damaged tree if it has at least this share of the revisions.
  */
 const EARLY_SHARE_MIN = 0.9;
-const AMBIGUOUS = 0;
 
 /** The store had `revision` after the entry `index`. The tables are those of `version`, or empty. */
 type Start = { readonly revision: number; readonly index: number; readonly version?: Version | undefined };
@@ -71,7 +72,7 @@ export class History {
   /** The revision at the consistent index. */
   #appliedRevision: number;
   /** The entry of each logged put, by its sum. */
-  readonly #entryOf = new Map<number, number>();
+  readonly #sums = new LoggedSums();
 
   constructor(file: DamagedFile, log: ReadableLog, options: SmallTablesOptions, isSound: boolean) {
     this.path = file.path;
@@ -96,11 +97,11 @@ export class History {
 
   /** The index of the one readable entry that has this row's content, or 0. An older entry may have written it instead. */
   entryOf(row: Row): number {
-    return row.tombstone ? AMBIGUOUS : (this.#entryOf.get(row.sum) ?? AMBIGUOUS);
+    return row.tombstone ? AMBIGUOUS : (this.#sums.entryOf(row.sum) ?? AMBIGUOUS);
   }
 
   isVerified(row: Row): boolean {
-    return row.trust === "replayed" || this.#entryOf.has(row.sum);
+    return row.trust === "replayed" || this.#sums.entryOf(row.sum) !== undefined;
   }
 
   /** Whether the row shows a sign of damage, which the WAL does not refute. */
@@ -109,12 +110,12 @@ export class History {
   }
 
   #matchWithLog(): void {
-    for (const entry of this.log.entries.values())
+    for (const entry of this.log.entries.between())
       for (const { sum } of writesOf(requestOf(entry)))
-        if (sum !== undefined) this.#entryOf.set(sum, this.#entryOf.has(sum) ? AMBIGUOUS : entry.index);
+        if (sum !== undefined) this.#sums.add(sum, entry.index);
     const seen = new Set<number>();
     for (const row of this.rows.filter((one) => this.isVerified(one))) {
-      if (seen.has(row.sum)) this.#entryOf.set(row.sum, AMBIGUOUS);
+      if (seen.has(row.sum)) this.#sums.add(row.sum, AMBIGUOUS);
       seen.add(row.sum);
       if (row.trust === "damaged") row.trust = "stored";
     }
@@ -204,7 +205,7 @@ export class History {
    */
   unconfirmed(): Row[] {
     const { log, rows, database } = this;
-    const beforeHole = [...log.entries.keys()].find((index) => !log.entries.has(index + 1)) ?? 0;
+    const beforeHole = log.entries.endAfter(log.entries.after(0) ?? 0);
     const isLogWhole = beforeHole >= (database.versions[0]?.tables.consistentIndex ?? 0);
     const matched = rows.findLast(
       (row) => this.entryOf(row) !== AMBIGUOUS && this.entryOf(row) <= beforeHole,
@@ -258,7 +259,7 @@ export class History {
     // A replay must start after the last entry that changed which requests are accepted, because the stored tables
     // already include that change.
     let oldest = 0;
-    for (const entry of log.entries.values())
+    for (const entry of log.entries.between())
       if (entry.index <= applied && changesRules(requestOf(entry))) oldest = entry.index;
     const before = (limit: number): Start[] => {
       const row = this.rows.findLast(
@@ -283,7 +284,7 @@ export class History {
     const { log, database } = this;
     if (revision !== database.compacted || database.holes.length === 0) return false;
     for (let index = tables.consistentIndex; log.entries.has(index); index--) {
-      const request = requestOf(log.entries.get(index)!);
+      const request = requestOf(log.entries.get(index));
       if (request.compaction !== undefined) break;
       if (writesOf(request).some(({ isPut }) => isPut)) return true;
     }
@@ -301,7 +302,7 @@ export class History {
   async #replay(start: Start): Promise<void> {
     const { version, revision } = start;
     const { consistentIndex: applied = 0, term = 0 } = version?.tables ?? {};
-    const entries = [...this.log.from(start.index + 1)];
+    const entries = [...this.log.entries.between(start.index, this.log.entries.endAfter(start.index))];
     // Such entries are older than a snapshot that has replaced them.
     if (!this.log.isRestored && entries.some((entry) => entry.index > applied && entry.term < term)) return;
     const base = this.rows.filter(({ main }) => main <= revision);
@@ -401,8 +402,7 @@ export function rowsAfter(store: Store, values: ValueReader, revision: number): 
 export function valuesWithLog(database: ByteSource, log: ReadableLog): ValueReader {
   const stored = valuesOf(database);
   const readValue: ValueReader["readValue"] = (number, offset, length) =>
-    log.segments[number - SEGMENT_FILE]?.subarray(offset, offset + length) ??
-    stored.readValue(number, offset, length);
+    log.segments[number - SEGMENT_FILE]?.read(offset, length) ?? stored.readValue(number, offset, length);
   return {
     readValue,
     copyValue: (number, offset, length, into, at) => into.set(readValue(number, offset, length), at),
