@@ -20,6 +20,7 @@ import { type Measures, type MemorySeries, type Session, withSession } from "./s
 import { cairnOnShippedNode, serverNamed } from "./shipped-node.ts";
 import { startWorkload } from "./start.ts";
 import { together } from "./together.ts";
+import { widthWorkloads } from "./width/width.ts";
 import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
 
 interface Row {
@@ -45,7 +46,7 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
 
   --list         prints the names of the workloads
   --only WORDS   runs the workloads whose names contain one of the words (comma-separated);
-                 followers, day-light, day-tenth, the bursts and postgres-soak run only when their whole name is given
+                 followers, day-light, day-tenth, the bursts, last-resort and postgres-soak run only when their whole name is given
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
   --seconds N    how long idle and the days are measured (30), or the time before and after a burst (300)
@@ -90,7 +91,8 @@ function rowsOf(workload: Workload | StandaloneWorkload, { ours, peer }: Compari
   const main = workload.main ?? "rate";
   const names = Object.keys(ours[0]!).sort((a, b) => Number(b === main) - Number(a === main));
   return names.map((metric) => {
-    const { unit, lessIsBetter } = metrics[metric.split("@")[0]!]!;
+    const { unit, lessIsBetter } =
+      ("metric" in workload && workload.metric) || metrics[metric.split("@")[0]!]!;
     const left = ours.map((one) => one[metric]!);
     const right = peer.map((one) => one[metric]);
     const known = right.length > 0 && right.every((one) => one !== undefined);
@@ -119,7 +121,7 @@ function printRow({ name, unit, ours, peer, ratio, ratioMin, ratioMax }: Row): v
   const spread =
     ratio === null ? "" : `× ${ratio.toFixed(2)}  (${ratioMin!.toFixed(2)}–${ratioMax!.toFixed(2)})`;
   console.log(
-    `${name.padEnd(40)}${format(ours).padStart(12)}${format(peer).padStart(12)}  ${unit.padEnd(20)} ${spread}`,
+    `${name.padEnd(52)}${format(ours).padStart(12)}${format(peer).padStart(12)}  ${unit.padEnd(20)} ${spread}`,
   );
 }
 
@@ -206,7 +208,7 @@ function fail(report: Report, what: string, error: unknown): undefined {
 
 async function main(): Promise<void> {
   const only = values.only?.split(",");
-  const all = [...workloads, followersWorkload, startWorkload, ...postgresWorkloads];
+  const all = [...workloads, followersWorkload, startWorkload, ...widthWorkloads, ...postgresWorkloads];
   // A filter that is a complete name selects only that workload: put-1 does not select put-1000.
   const isName = (word: string): boolean => all.some(({ name }) => name === word);
   const chosen = all
@@ -239,7 +241,7 @@ async function main(): Promise<void> {
     `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: ${values.against ?? "etcd 3.7.5, or kine on PostgreSQL"}\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
   console.log(LEGEND);
-  console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}`);
+  console.log(`${"workload".padEnd(52)}${"ours".padStart(12)}${"peer".padStart(12)}`);
   const machine = { cores: availableParallelism(), model: cpus()[0]?.model ?? "unknown", node };
   const report: Report = { workloads: [], failed: [], memory: [] };
   for (const workload of chosen) {

@@ -106,6 +106,8 @@ export interface Workload {
 
 /** A workload that starts its own servers and does not compare Cairn with etcd. */
 export interface StandaloneWorkload extends Pick<Workload, "name" | "main" | "pairs" | "onlyByName"> {
+  /** What all its measures are, if their names are not in `metrics`. */
+  readonly metric?: Metric;
   compare(options: ComparisonOptions): Promise<Comparison>;
 }
 

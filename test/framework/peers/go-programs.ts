@@ -115,6 +115,7 @@ const peers = {
   kubeload: { module: "interop/go", package: "./kubeload", coldSeconds: 30, rare: true },
   crowd: { module: "interop/go", package: "./crowd", coldSeconds: 30, rare: true },
   offer: { module: "interop/go", package: "./offer", coldSeconds: 30, rare: true },
+  width: { module: "interop/go", package: "./width", coldSeconds: 30, rare: true },
   conformance: {
     module: "interop/conformance",
     package: "go.etcd.io/etcd/tests/v3/common",
