@@ -7,13 +7,19 @@ import { nodeDigest } from "../../../node/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { BlockCache } from "./block-cache.ts";
+import { PAGE_BYTES } from "./format.ts";
 import { BLOCK_BYTES, LogFile } from "./log-file.ts";
 
 const MIB = 1 << 20;
 
 function setUp(bytesMax = 32 * MIB) {
   const clock = new SimClock();
-  const disk = { readSync: (into: Uint8Array, at: number) => into.fill(at / BLOCK_BYTES).length } as DiskFile;
+  const reads: number[] = [];
+  const readSync = (into: Uint8Array, at: number): number => {
+    reads.push(into.length);
+    return into.fill(at / BLOCK_BYTES).length;
+  };
+  const disk = { readSync } as DiskFile;
   const file = new LogFile(1 as FileNumber, "run", disk, 0, 256 * MIB);
   file.dataEnd = 256 * MIB;
   const cache = new BlockCache({
@@ -34,7 +40,7 @@ function setUp(bytesMax = 32 * MIB) {
     });
     while (!isOver) clock.step();
   };
-  return { cache, file, read, wait };
+  return { cache, file, read, wait, reads };
 }
 
 test("writes, scans and infrequent reads leave the cache small", () => {
@@ -60,6 +66,14 @@ test("the cache grows to what is read often, and shrinks afterwards", () => {
     wait(11_000);
     assert.equal(cache.bytes, MIB / 4);
   }
+});
+
+test("scattered values cost only their pages, and a scan about one read for each block", () => {
+  const { cache, file, reads } = setUp();
+  for (const page of [5, 9, 2, 20, 25, 5, 9]) cache.readValue(file.number, page * PAGE_BYTES + 100, 1000);
+  assert.deepEqual(reads.splice(0), Array(5).fill(PAGE_BYTES));
+  for (let at = MIB; at < 2 * MIB - 1000; at += 1000) cache.readValue(file.number, at, 1000);
+  assert.equal(reads.length, MIB / BLOCK_BYTES + 2);
 });
 
 test("the cache does not grow beyond its limit", () => {

@@ -1,6 +1,6 @@
 // Reads values through a bounded cache of 64 KiB blocks. Every page is verified against its checksum after
-// it is read from disk; unverified bytes are never returned. The first access to a block reads only the
-// needed pages; the second access, or an access to the next block, reads the whole block. The appender
+// it is read from disk; unverified bytes are never returned. Only the needed pages are read, unless the page
+// before them has been used, as in a scan: then the rest of the block is. The appender
 // stages records directly in blocks of this cache, so the newest values are always in memory. A returned
 // view is valid until the next call. Every failed read of a segment or run is recorded here (`report`).
 // While the disk is slow, a value that is not cached throws a ColdDataError, and is read by cold-reads.ts.
@@ -408,14 +408,16 @@ export class BlockCache implements ValueReader {
     this.#misses++;
     if (cached < 0) this.#size.noteMiss(file, block);
     // In a damaged file, a page that is not needed could make the read fail.
-    const whole = file.damage === undefined && (cached >= 0 || (block > 0 && file.slots[block - 1]! >= 0));
+    const end =
+      file.damage === undefined && this.#followsUsedPage(file, block, first) ? PAGES_PER_BLOCK : last + 1;
     const slot = cached >= 0 ? cached : this.#claim(file, block);
-    const from = whole ? 0 : first * PAGE_BYTES;
+    const from = first * PAGE_BYTES;
     const position = block * BLOCK_BYTES;
-    const to = Math.min(whole ? BLOCK_BYTES : (last + 1) * PAGE_BYTES, file.dataEnd - position);
-    // Pages that were already verified are read again, so they must be verified again.
-    this.#verified[slot] = 0;
-    this.#loaded[slot] = whole ? ALL_PAGES : needed;
+    const to = Math.min(end * PAGE_BYTES, file.dataEnd - position);
+    const read = pagesOf(from, end * PAGE_BYTES);
+    // A page that is read again must be verified again.
+    this.#verified[slot] = cached >= 0 ? this.#verified[slot]! & ~read : 0;
+    this.#loaded[slot] = cached >= 0 ? this.#loaded[slot]! | read : read;
     try {
       this.#readSync(file, this.#buffers[slot]!.subarray(from, to), position + from);
     } catch (error) {
@@ -423,6 +425,15 @@ export class BlockCache implements ValueReader {
       throw this.report(file, error);
     }
     return slot;
+  }
+
+  /**
+   * A list in key order finds its values all over the log, and meets many blocks of which another page is cached. Reading
+   * those whole would copy several times the bytes that it needs.
+   */
+  #followsUsedPage(file: LogFile, block: number, page: number): boolean {
+    const slot = page > 0 ? file.slots[block]! : (file.slots[block - 1] ?? -1);
+    return slot >= 0 && (this.#verified[slot]! & (1 << (page > 0 ? page - 1 : PAGES_PER_BLOCK - 1))) !== 0;
   }
 
   #verify(file: LogFile, block: number, slot: number, first: number, last: number): void {
