@@ -71,14 +71,7 @@ export function* rankValues(length: number, read: ReadPart, pace: Pace): Steps<F
     const known = groups.pop()!;
     const end = groups.pop()!;
     const begin = groups.pop()!;
-    const from = yield* endOfCommon(rows, begin, end, known, read, pace);
-    for (let i = begin; i < end; i++) {
-      heads[i] = headOf(
-        read(rows[i]!, from, HEAD_BYTES) ?? (yield* readLater(read, rows[i]!, from, HEAD_BYTES)),
-      );
-      pace.left -= READ_COST;
-      if (pace.left <= 0) yield;
-    }
+    const from = yield* readHeads({ rows, heads, begin, end }, known, read, pace);
     yield* goSortSteps(new Column(heads, rows, begin), end - begin, pace);
     for (let i = begin; i < end; ) {
       const head = heads[i]!;
@@ -93,34 +86,58 @@ export function* rankValues(length: number, read: ReadPart, pace: Pace): Steps<F
   return ranks;
 }
 
-/** Returns the first offset, at or after `known`, at which the values of a group may differ. */
-function* endOfCommon(
-  rows: Int32Array,
-  begin: number,
-  end: number,
+type Group = {
+  readonly rows: Int32Array;
+  readonly heads: Float64Array;
+  readonly begin: number;
+  readonly end: number;
+};
+
+/**
+ * Finds the first offset, at or after `known`, at which the values of a group may differ, and sets their heads from there.
+ * Reading a value is the main cost, so one read serves both, except for the rows before the one that decides the offset.
+ */
+function* readHeads(
+  { rows, heads, begin, end }: Group,
   known: number,
   read: ReadPart,
   pace: Pace,
 ): Steps<number> {
   let from = known;
+  let staleEnd = begin + 1;
   for (let bytes = COMMON_BYTES; ; bytes = Math.min(2 * bytes, COMMON_BYTES_MAX)) {
     const first = copyBytes(
       read(rows[begin]!, from, bytes) ?? (yield* readLater(read, rows[begin]!, from, bytes)),
     );
     let common = first.length;
-    for (let i = begin + 1; i < end && common > 0; i++) {
-      const other = read(rows[i]!, from, common) ?? (yield* readLater(read, rows[i]!, from, common));
-      // The native comparison is much faster for long byte ranges, but does not report where they differ.
-      const isSame = common > COMMON_BYTES && compareBytes(other, first.subarray(0, other.length)) === 0;
-      let equal = isSame ? other.length : 0;
-      while (equal < other.length && other[equal] === first[equal]) equal++;
+    for (let i = begin + 1; i < end; i++) {
+      const wanted = common + HEAD_BYTES;
+      const other = read(rows[i]!, from, wanted) ?? (yield* readLater(read, rows[i]!, from, wanted));
+      const equal = equalBytes(first, other, Math.min(common, other.length));
+      if (equal < common) staleEnd = i;
       common = equal;
+      heads[i] = headOf(other, common);
       pace.left -= READ_COST + equal / BYTES_PER_COST;
       if (pace.left <= 0) yield;
     }
     from += common;
-    if (common < bytes) return from;
+    if (common < bytes) break;
   }
+  for (let i = begin; i < staleEnd; i++) {
+    const part = read(rows[i]!, from, HEAD_BYTES) ?? (yield* readLater(read, rows[i]!, from, HEAD_BYTES));
+    heads[i] = headOf(part, 0);
+    pace.left -= READ_COST;
+    if (pace.left <= 0) yield;
+  }
+  return from;
+}
+
+function equalBytes(a: Uint8Array, b: Uint8Array, max: number): number {
+  // The native comparison is much faster for long byte ranges, but does not report where they differ.
+  if (max > COMMON_BYTES && compareBytes(a.subarray(0, max), b.subarray(0, max)) === 0) return max;
+  let equal = 0;
+  while (equal < max && a[equal] === b[equal]) equal++;
+  return equal;
 }
 
 function* readLater(read: ReadPart, row: number, from: number, bytesMax: number): Steps<Uint8Array> {
@@ -131,8 +148,8 @@ function* readLater(read: ReadPart, row: number, from: number, bytesMax: number)
   }
 }
 
-function headOf(bytes: Uint8Array): number {
+function headOf(bytes: Uint8Array, from: number): number {
   let head = 0;
-  for (let i = 0; i < HEAD_BYTES; i++) head = head * BASE + (i < bytes.length ? bytes[i]! + 1 : 0);
+  for (let i = from; i < from + HEAD_BYTES; i++) head = head * BASE + (i < bytes.length ? bytes[i]! + 1 : 0);
   return head;
 }
