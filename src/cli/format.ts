@@ -8,8 +8,26 @@ import { hexId } from "../core/cluster/ids.ts";
 /** Part of the output. Strings are written as UTF-8, bytes unchanged. */
 export type Chunk = string | Uint8Array;
 
-export function joinChunks(chunks: readonly Chunk[]): Buffer {
-  return Buffer.concat(chunks.map((chunk) => (typeof chunk === "string" ? rawBytesOf(chunk) : chunk)));
+const PACKED_BYTES = 256 << 10;
+/** A UTF-16 unit takes at most this many bytes in UTF-8. */
+const BYTES_PER_UNIT_MAX = 3;
+
+/** Packs chunks into few buffers, so that a long output needs neither a write per chunk nor a copy of the whole. */
+export function* packChunks(chunks: Iterable<Chunk>): Generator<Uint8Array> {
+  let buffer = Buffer.allocUnsafe(0);
+  let end = 0;
+  for (const chunk of chunks) {
+    const isText = typeof chunk === "string";
+    const bytesMax = isText ? BYTES_PER_UNIT_MAX * chunk.length : chunk.length;
+    if (end + bytesMax > buffer.length) {
+      if (end > 0) yield buffer.subarray(0, end);
+      buffer = Buffer.allocUnsafe(Math.max(PACKED_BYTES, bytesMax));
+      end = 0;
+    }
+    if (!isText) buffer.set(chunk, end);
+    end += isText ? buffer.write(chunk, end) : chunk.length;
+  }
+  if (end > 0) yield buffer.subarray(0, end);
 }
 
 const SIMPLE_ESCAPES: Readonly<Record<string, number>> = {

@@ -1,6 +1,6 @@
 // Quotes text like Go's %q, which etcd's error messages and etcdctl's output use. Scripts compare the result character
 // by character.
-import { latin1FromBytes, utf8ToBytes } from "../bytes.ts";
+import { allocate, utf8ToBytes } from "../bytes.ts";
 
 const ESCAPES = new Map<string, string>([
   ["\u0007", "\\a"],
@@ -41,52 +41,56 @@ export function goQuoteRune(rune: string): string {
   return `'${escapeRune(rune)}'`;
 }
 
-const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-/**
- * Returns the length of the UTF-8 sequence that starts with the byte `first`, or 0 if no sequence starts with that
- * byte.
- */
-function sequenceLength(first: number): number {
-  if (first < 0x80) return 1;
-  if (first >= 0xc2 && first < 0xe0) return 2;
-  if (first >= 0xe0 && first < 0xf0) return 3;
-  return first >= 0xf0 && first < 0xf5 ? 4 : 0;
-}
-
-function decodeAt(bytes: Uint8Array, at: number): { rune: string; length: number } | undefined {
-  const length = sequenceLength(bytes[at]!);
-  if (length === 0 || at + length > bytes.length) return undefined;
-  try {
-    return { rune: strict.decode(bytes.subarray(at, at + length)), length };
-  } catch {
-    return undefined;
-  }
-}
+/** The longest escape for one byte: `\xNN`. */
+const ESCAPE_BYTES_MAX = 4;
+const QUOTE = 0x22;
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+/** What stands for each byte that is not part of a longer UTF-8 sequence. Built at the first use. */
+let singleBytes: readonly Uint8Array[] | undefined;
 
 function escapeByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
-/** True for printable ASCII without quotes and backslashes, which is the usual case. */
-function isPlain(bytes: Uint8Array): boolean {
-  for (const byte of bytes) if (byte < 0x20 || byte > 0x7e || byte === 0x22 || byte === 0x5c) return false;
-  return true;
+/** The length of the valid UTF-8 sequence of several bytes at `at`, or 0 (RFC 3629, section 4). */
+function sequenceLength(bytes: Uint8Array, at: number): number {
+  const first = bytes[at]!;
+  if (first < 0xc2 || first > 0xf4) return 0;
+  const length = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+  if (at + length > bytes.length) return 0;
+  const lowest = first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80;
+  const highest = first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf;
+  if (bytes[at + 1]! < lowest || bytes[at + 1]! > highest) return 0;
+  for (let i = 2; i < length; i++) if ((bytes[at + i]! & 0xc0) !== 0x80) return 0;
+  return length;
 }
 
 /** strconv.Quote, for any bytes. Bytes that are not valid UTF-8 become `\xNN`. */
 export function goQuoteBytes(bytes: Uint8Array): string {
-  if (isPlain(bytes)) return `"${latin1FromBytes(bytes)}"`;
-  let out = "";
+  singleBytes ??= Array.from({ length: 256 }, (_, byte) =>
+    utf8ToBytes(byte < 0x80 ? escapeRune(String.fromCharCode(byte)) : escapeByte(byte)),
+  );
+  // A whole store may be printed, so the result is built as bytes, and not as a string per character.
+  const out = allocate(ESCAPE_BYTES_MAX * bytes.length + 2);
+  let end = 0;
+  out[end++] = QUOTE;
   for (let at = 0; at < bytes.length; ) {
-    const decoded = decodeAt(bytes, at);
-    if (decoded === undefined) out += escapeByte(bytes[at++]!);
-    else {
-      out += escapeRune(decoded.rune);
-      at += decoded.length;
+    const byte = bytes[at]!;
+    if (byte > 0x22 && byte < 0x7f && byte !== 0x5c) {
+      out[end++] = byte;
+      at++;
+      continue;
     }
+    const length = sequenceLength(bytes, at);
+    const escaped =
+      length === 0
+        ? singleBytes[byte]!
+        : utf8ToBytes(escapeRune(decoder.decode(bytes.subarray(at, at + length))));
+    for (let i = 0; i < escaped.length; i++) out[end++] = escaped[i]!;
+    at += Math.max(1, length);
   }
-  return `"${out}"`;
+  out[end++] = QUOTE;
+  return decoder.decode(out.subarray(0, end));
 }
 
 /** Quotes like the errors of Go's time package: every non-ASCII byte becomes `\xNN`. */

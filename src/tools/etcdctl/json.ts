@@ -21,10 +21,11 @@ export function jsonNumber(value: number | bigint): string {
   return typeof value === "bigint" ? value.toString() : integer(value);
 }
 
-/** Returns `{"name":value,…}` without the members that are undefined. */
+/** Returns `{"name":value,…}` without the members that are undefined. The names must need no escapes. */
 export function jsonObject(members: readonly (readonly [string, string | undefined])[]): string {
-  const shown = members.filter((member) => member[1] !== undefined);
-  return `{${shown.map(([name, value]) => `${jsonString(name)}:${value}`).join(",")}}`;
+  let text = "";
+  for (const [name, value] of members) if (value !== undefined) text += `${text && ","}"${name}":${value}`;
+  return `{${text}}`;
 }
 
 export function jsonArray(values: readonly string[]): string {
@@ -76,4 +77,21 @@ export function jsonMembers(typeName: string, message: object): (readonly [strin
 
 export function jsonMessage(typeName: string, message: object): string {
   return jsonObject(jsonMembers(typeName, message));
+}
+
+/** Like `jsonMessage` with a newline, but with each item of a list as a part of its own, so that it can have any length. */
+export function* jsonLine(typeName: string, message: object): Generator<string> {
+  let separator = "";
+  yield "{";
+  for (const field of descriptorsOf(typeName)) {
+    const value = (message as Record<string, unknown>)[field.property];
+    if (isZero(value)) continue;
+    yield `${separator}"${field.name}":${field.repeated ? "[" : jsonValue(field, value)}`;
+    separator = ",";
+    if (!field.repeated) continue;
+    for (const [at, item] of (value as unknown[]).entries())
+      yield (at > 0 ? "," : "") + jsonValue(field, item);
+    yield "]";
+  }
+  yield "}\n";
 }

@@ -4,17 +4,21 @@
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import type { Context, Format } from "../../cli/connection/context.ts";
 import { Exit, fail } from "../../cli/exit.ts";
-import { type Chunk, hexBytes, hexLease, integer, joinChunks } from "../../cli/format.ts";
+import { type Chunk, hexBytes, hexLease, integer, packChunks } from "../../cli/format.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ResponseHeader } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
+
+/** Copying a byte is faster than encoding a string. */
+const NEWLINE = Uint8Array.of(0x0a);
 
 export type Shown = {
   /** Full name of the message type, for JSON and protobuf. */
   readonly type: string;
   readonly message: object;
-  simple?(): Chunk[];
-  fields?(): string;
+  simple?(): Iterable<Chunk>;
+  /** A long text is given in parts, because a string holds only 512 MB. */
+  fields?(): string | Iterable<string>;
   table?(): string;
   /** Replaces the JSON of the message. */
   json?(): string | Promise<string>;
@@ -23,25 +27,29 @@ export type Shown = {
 };
 
 export async function show(context: Context, shown: Shown): Promise<void> {
-  context.invocation.output.out(await render(context.format, shown));
+  for (const bytes of packChunks(await render(context.format, shown))) context.invocation.output.out(bytes);
 }
 
-async function render(format: Format, shown: Shown): Promise<Uint8Array> {
+export function partsOf(text: string | Iterable<string>): Iterable<string> {
+  return typeof text === "string" ? [text] : text;
+}
+
+async function render(format: Format, shown: Shown): Promise<Iterable<Chunk>> {
   switch (format) {
     case "simple":
-      return joinChunks(shown.simple?.() ?? unsupported(format));
+      return shown.simple?.() ?? unsupported(format);
     case "fields":
-      return Buffer.from(shown.fields?.() ?? unsupported(format));
+      return partsOf(shown.fields?.() ?? unsupported(format));
     case "table":
-      return Buffer.from(shown.table?.() ?? unsupported(format));
+      return [shown.table?.() ?? unsupported(format)];
     case "json": {
-      const { jsonMessage } = await import("./json.ts");
-      return Buffer.from(`${(await shown.json?.()) ?? jsonMessage(shown.type, shown.message)}\n`);
+      const { jsonLine } = await import("./json.ts");
+      return shown.json === undefined ? jsonLine(shown.type, shown.message) : [await shown.json(), "\n"];
     }
     case "protobuf": {
       const { codecs } = await import("../../wire/generated/codecs.ts");
       const source = shown.protobuf === undefined ? shown : (shown.protobuf() ?? unsupported(format));
-      return codecs.get(source.type)!.encode(source.message as Record<string, unknown>);
+      return [codecs.get(source.type)!.encode(source.message as Record<string, unknown>)];
     }
   }
 }
@@ -53,8 +61,8 @@ function unsupported(format: Format): never {
 /** Prints a key and its value on separate lines. */
 export function simpleKv(context: Context, kv: KeyValue, valueOnly = false): Chunk[] {
   const value = context.hex ? hexBytes(kv.value) : kv.value;
-  if (valueOnly) return [value, "\n"];
-  return [context.hex ? hexBytes(kv.key) : kv.key, "\n", value, "\n"];
+  if (valueOnly) return [value, NEWLINE];
+  return [context.hex ? hexBytes(kv.key) : kv.key, NEWLINE, value, NEWLINE];
 }
 
 export function fieldsHeader(context: Context, header: ResponseHeader | undefined): string {

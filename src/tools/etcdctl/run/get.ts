@@ -113,11 +113,14 @@ export function shownRange(context: Context, response: RangeResponse, valueOnly 
   return {
     type: "etcdserverpb.RangeResponse",
     message: response,
-    simple: () => response.kvs.flatMap((kv) => simpleKv(context, kv, valueOnly)),
-    fields: () =>
-      fieldsHeader(context, response.header) +
-      response.kvs.map((kv) => fieldsKv(context, "", kv)).join("") +
-      `"More" : ${response.more}\n"Count" : ${integer(response.count)}\n`,
+    *simple() {
+      for (const kv of response.kvs) yield* simpleKv(context, kv, valueOnly);
+    },
+    *fields() {
+      yield fieldsHeader(context, response.header);
+      for (const kv of response.kvs) yield fieldsKv(context, "", kv);
+      yield `"More" : ${response.more}\n"Count" : ${integer(response.count)}\n`;
+    },
   };
 }
 

@@ -1,5 +1,6 @@
 // The command snapshot save: downloads a member's database into a file. It writes to a temporary name first,
 // so that an incomplete download is never mistaken for a backup.
+import { writeFileSync } from "node:fs";
 import { type FileHandle, open, rename, rm, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errnoText } from "../../../base/go/errno.ts";
@@ -67,7 +68,8 @@ async function download(context: Context, file: FileHandle): Promise<{ size: num
         version = part.version;
         info(96, "fetching snapshot", { endpoint });
       }
-      await file.write(part.blob);
+      // A part has only 32 KiB, for which the thread pool takes longer than the write. This call also repeats a short write.
+      writeFileSync(file.fd, part.blob);
       size += part.blob.length;
     }
     logLine("info", "client", `${CLIENT_MODULE}/maintenance.go:302`, "completed snapshot read; closing");

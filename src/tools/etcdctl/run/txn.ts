@@ -17,7 +17,7 @@ import {
   type ResponseOp,
   type TxnResponse,
 } from "../../../wire/generated/etcdserverpb.ts";
-import { fieldsHeader, type Shown, show } from "../show.ts";
+import { fieldsHeader, partsOf, type Shown, show } from "../show.ts";
 import { splitArgs } from "../split-args.ts";
 import { deleteFromArguments, shownDelete } from "./del.ts";
 import { getRequest, shownRange } from "./get.ts";
@@ -218,9 +218,10 @@ export const run: Run = async (invocation) => {
     type: "etcdserverpb.TxnResponse",
     message: response,
     simple: () => simpleTxn(context, response),
-    fields: () =>
-      `${fieldsHeader(context, response.header)}"Succeeded" : ${response.succeeded}\n` +
-      response.responses.map((item) => shownOperation(context, item)?.fields?.() ?? "").join(""),
+    *fields() {
+      yield `${fieldsHeader(context, response.header)}"Succeeded" : ${response.succeeded}\n`;
+      for (const item of response.responses) yield* partsOf(shownOperation(context, item)?.fields?.() ?? "");
+    },
     json: () => jsonTxn(response),
   });
 };
