@@ -56,6 +56,12 @@ function unescaped(text: string): string {
   );
 }
 
+/** Places a command's arguments beside its flags. Unlike a value of `sh`, one that begins with a dash need not be a file. */
+export function withArguments(args: readonly string[], flags: readonly Shell[]): Shell[] {
+  const words = args.map((word) => shellWords([word]));
+  return args.some((word) => /^-./s.test(word)) ? [...flags, sh`--`, ...words] : [...words, ...flags];
+}
+
 /** Gives a command these lines as its input. None of them can end the document. */
 export function hereDocument(lines: readonly string[]): Shell {
   let end = "EOF";
@@ -89,7 +95,7 @@ function placed(value: string, before: string): string {
   const opening = openingOf(before);
   // An interactive zsh has no comments, and would run the text.
   if (opening === "#") return value.replace(/[^\w@%+=:,./ -]/g, "_");
-  // This is the same file, and no valid name of anything else.
+  // This is the same file. Any other name that may begin with a dash belongs after `=` or `--`.
   const isOption = /^-./s.test(value) && /(?:^| )["']?$/.test(before) && !before.endsWith(" -- ");
   const text = isOption ? `./${value}` : value;
   if (opening === "'") return text.includes("'") || text.search(CONTROL) >= 0 ? `'${quoted(text)}'` : text;

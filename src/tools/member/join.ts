@@ -25,6 +25,7 @@ import {
   numericId,
   type Peer,
   publicUrl,
+  removalName,
 } from "../host/cluster/peer.ts";
 import { belongsTo, countingVoters, servingVoters, votersOf } from "../host/cluster/rules.ts";
 import { membersBehind, probe, survey } from "../host/cluster/survey.ts";
@@ -376,7 +377,7 @@ function removalOfAbsent({ procedure, cluster, others }: Joining, entries: reado
   const serving = servingVoters(others, cluster);
   return votersOf(cluster.members)
     .filter((member) => !entries.includes(member) && !serving.some(({ id }) => id === member.id))
-    .map((member) => procedure.there(nameOf(cluster.via), sh`member remove ${nameOf(member)}`));
+    .map((member) => procedure.there(nameOf(cluster.via), sh`member remove ${removalName(member)}`));
 }
 
 /** Creates the missing directories of a new member, and returns their owner. */

@@ -84,6 +84,11 @@ export function nameOf({ name, id, peerUrls, clientUrls }: Listed): string {
   return name || id || (peerUrls[0] ?? clientUrls[0] ?? "");
 }
 
+/** The argument of `member remove`. A name that begins with a dash would be taken for a flag. */
+export function removalName({ name, id }: Pick<Listed, "name" | "id">): string {
+  return /^[^-]/.test(name) ? name : id;
+}
+
 /** Where to run a command for this member. One that has never started has no name, and its id identifies no machine. */
 export function nodeOf(member: Listed): string {
   return member.name || member.peerUrls[0] || nameOf(member);

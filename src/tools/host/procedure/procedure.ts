@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
 import { indented, printableLine } from "../../../base/printable.ts";
 import { isRescueFile } from "../../../base/rescue-file.ts";
-import { type Shell, sh, shellWords } from "../../../base/shell.ts";
+import { type Shell, sh, shellWords, withArguments } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
 import { variableName } from "../../../cli/connection/environment.ts";
@@ -268,8 +268,7 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
       line(
         local.name,
         shellWords(command.path().split(" ").slice(1)),
-        ...args.map((word) => sh`${word}`),
-        ...new Set([...words(() => true), ...more]),
+        ...withArguments(args, [...new Set([...words(() => true), ...more])]),
       ),
     here,
     async checked(next) {
