@@ -27,7 +27,15 @@ export function firstDocument(given: string): Parsed {
   const text = given.replace(/\r\n?|\x85/g, "\n");
   const parser = new yaml.Parser();
   function* tokens(): Generator<Yaml.CST.Token> {
-    for (const lexeme of lexerOf(yaml).lex(text)) yield* parser.next(lexeme);
+    let before = "";
+    for (const lexeme of lexerOf(yaml).lex(text)) {
+      const isQuoted = lexeme.startsWith('"') && before !== yaml.CST.SCALAR;
+      // Go also has the escape \'. Spaces after the string keep the offsets.
+      const usual = isQuoted ? lexeme.replace(/\\./gs, (one) => (one === "\\'" ? "'" : one)) : lexeme;
+      yield* parser.next(usual);
+      if (usual !== lexeme) yield* parser.next(" ".repeat(lexeme.length - usual.length));
+      before = lexeme;
+    }
     yield* parser.end();
   }
   const [document] = new yaml.Composer(OPTIONS).compose(tokens(), true, text.length);

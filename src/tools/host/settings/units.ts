@@ -10,11 +10,13 @@ import { type Answers, askSystemd, NO_ANSWERS } from "./systemd/ask.ts";
 import { Service } from "./systemd/service.ts";
 import { nameSpecifiers, withSpecifiers } from "./systemd/specifiers.ts";
 import { UnitFiles } from "./systemd/unit-files.ts";
-import { Wrappers } from "./wrappers.ts";
+import { type Start, scriptAt, Wrappers } from "./wrappers.ts";
 
 /** A unit of this name is meant to run a member, whatever its command is. */
 const MEMBER_UNIT = /^(etcd|cairn)(\d*|-member|-server|@.*)\.service$/;
-const SERVER_CALL = /(?:^|[\s"'/])etcd["']?\s+--(?:name|data-dir|config-file|listen-|initial-|advertise-)/;
+/** The server with one of its flags, or in a directory of programs and without a subcommand. */
+const SERVER_CALL =
+  /\betcd["' \\\n]{1,80}--(?:name|data-dir|config-file|listen-|initial-|advertise-)|bin\/etcd["']?(?:$| {1,80}[-$"\\])/m;
 
 /** Asks systemd, if the machine is this host. */
 export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {
@@ -40,40 +42,42 @@ export function launchOfUnit(
 ): Launch | undefined {
   const service = new Service(name, units, answers);
   const line = service.list("ExecStart").at(-1);
-  const isMeant =
-    service.value("Type") !== "oneshot" && (MEMBER_UNIT.test(name) || SERVER_CALL.test(line?.value ?? ""));
-  let isServer = false;
+  if (line === undefined) return undefined;
+  const { files } = units;
+  const wrappers = new Wrappers(files, service.doubts, (variable, place) =>
+    service.variable(variable, {}, place),
+  );
+  const isMeant = (): boolean => {
+    const named = /^[-@:+!]*(\/\S+)/.exec(line.value)?.[1];
+    const scripts = [named ?? "", ...wrappers.scripts].map((path) => scriptAt(path, files) ?? "");
+    const calls = [line.value, ...scripts].some((text) => SERVER_CALL.test(text));
+    return service.value("Type") !== "oneshot" && (MEMBER_UNIT.test(name) || calls);
+  };
+  let start: Start | undefined;
   try {
-    const launch = launchOf(service, units, () => {
-      isServer = true;
-    });
-    if (launch === undefined && isMeant && line !== undefined)
+    const variables = service.environment();
+    const words = service.command(variables);
+    start = wrappers.serverOf({ words, variables, directory: service.workingDirectory(), place: line.place });
+    if (start === undefined)
       throw new NotUnderstood(line.place, "it is not known with which flags this command starts the member");
-    return launch;
+    return launchOf(service, units, start, { program: words[0]!, scripts: wrappers.scripts });
   } catch (error) {
     if (!(error instanceof NotUnderstood)) throw error;
-    if (isMeant || isServer || /^\S*\/etcd(\s+[-$]|$)/.test(line?.value ?? ""))
-      units.files.refuse(error.message);
+    if (start !== undefined || isMeant()) files.refuse(error.message);
     return undefined;
   }
 }
 
-function launchOf(service: Service, units: UnitFiles, foundServer: () => void): Launch | undefined {
+/** `way` has the program that systemd runs, and the scripts that lead from it to the server. */
+function launchOf(
+  service: Service,
+  units: UnitFiles,
+  start: Start,
+  way: { readonly program: string; readonly scripts: readonly string[] },
+): Launch {
   const { name, paths, doubts } = service;
   const { files } = units;
-  const environment = service.environment();
-  const words = service.command(environment);
-  const line = service.list("ExecStart").at(-1);
-  if (line === undefined) return undefined;
-  const wrappers = new Wrappers(files, doubts, (variable, place) => service.variable(variable, {}, place));
-  const start = wrappers.serverOf({
-    words,
-    variables: environment,
-    directory: service.workingDirectory(),
-    place: line.place,
-  });
-  if (start === undefined) return undefined;
-  foundServer();
+  const line = service.list("ExecStart").at(-1)!;
   const user = service.value("User");
   const settings = Object.entries(start.variables).flatMap(([key, value]) =>
     key.startsWith("ETCD_") ? value : [],
@@ -81,7 +85,7 @@ function launchOf(service: Service, units: UnitFiles, foundServer: () => void): 
   const doubt = doubts.firstIn([...start.words, ...settings, start.directory, user ?? ""]);
   if (doubt !== undefined) throw doubt;
   const environmentFiles = service.environmentFiles();
-  const flagFiles = [...environmentFiles.map(({ path }) => path), ...wrappers.scripts];
+  const flagFiles = [...environmentFiles.map(({ path }) => path), ...way.scripts];
   const edited = flagFiles.findLast((path) => files.exists(path));
   const hasFlags = / --(name|initial-cluster)[= ][^$\\"]/.test(line.value);
   // The variables of such a file could replace any of the others.
@@ -105,7 +109,7 @@ function launchOf(service: Service, units: UnitFiles, foundServer: () => void): 
       definitions: paths,
       flagFiles,
       memoryLimitBytes: memoryLimitOf(service),
-      defects: defectsOf(service, words[0]!, units),
+      defects: defectsOf(service, way.program, units),
       ...(isAssumed && { isAssumed }),
     },
     args: serverArgs(start.words)!,
@@ -139,6 +143,12 @@ function defectsOf(service: Service, program: string, units: UnitFiles): Defect[
         text: `${path}, which ${name} refers to, does not exist`,
       }),
     );
+  const [, second] = service.value("Type") === "oneshot" ? [] : service.list("ExecStart");
+  if (second !== undefined)
+    defects.push({
+      reason: "settings",
+      text: `${second.place} is a second ExecStart=, which needs an empty ExecStart= before it`,
+    });
   if (units.isMasked(name))
     defects.push({ reason: "masked", text: name, command: sh`systemctl unmask ${name}` });
   return defects;

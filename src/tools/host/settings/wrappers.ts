@@ -92,16 +92,10 @@ export class Wrappers {
   #inScript(start: Start, words: readonly string[], needsHeader: boolean): Start | undefined {
     if (words.length === 0 || (needsHeader && !words[0]!.includes("/"))) return undefined;
     const path = resolve(start.directory, words[0]!);
-    const text = this.#textOf(path);
+    const text = scriptAt(path, this.#files);
     const interpreter = /^#! ?(?:\S*\/env +)?(\S+)/.exec(text ?? "")?.[1] ?? "";
     if (text === undefined || (needsHeader && !SHELLS.test(basename(interpreter)))) return undefined;
     return this.#runFile(path, text, shellOf(start), words);
-  }
-
-  #textOf(path: string): string | undefined {
-    return unlessRefused(() =>
-      readRegularFile(this.#files.root + path, 0, SCRIPT_BYTES_MAX).bytes.toString(),
-    );
   }
 
   #runFile(path: string, text: string, shell: Shell, args: readonly string[]): Start | undefined {
@@ -167,7 +161,7 @@ export class Wrappers {
       shell.directory = resolve(shell.directory, rest[0]!);
     else if (first === "." || first === "source") {
       const path = resolve(shell.directory, rest[0] ?? "");
-      const text = this.#textOf(path);
+      const text = scriptAt(path, this.#files);
       if (text === undefined) throw new NotUnderstood(place, `${path} cannot be read`);
       return this.#runFile(path, text, shell, args);
     } else if (DECIDING.test(first) || /^(set|cd|export)$/.test(first))
@@ -186,6 +180,11 @@ export class Wrappers {
     }
     return undefined;
   }
+}
+
+/** Undefined for a file that cannot be read, or is too large for a script. */
+export function scriptAt(path: string, { root }: MachineFiles): string | undefined {
+  return unlessRefused(() => readRegularFile(root + path, 0, SCRIPT_BYTES_MAX).bytes.toString());
 }
 
 function shellOf({ variables, directory }: Start): Shell {

@@ -40,15 +40,15 @@ export class Service {
     this.name = name;
     this.#files = files;
     this.#manager = manager;
-    this.#answer = answers.get(name);
-    const found = units.of(name);
+    const [found, answer] = [units.of(name), answers.get(name)];
     // /lib is often a link to /usr/lib, and a file should have the same name with and without an answer.
-    this.paths =
-      this.#answer === undefined
-        ? found
-        : [this.#said("FragmentPath")!, ...printedWords(this.#said("DropInPaths"))].map(
-            (path) => found.find((own) => isSamePath(own, path)) ?? path,
-          );
+    const loaded = [
+      ...(answer?.get("FragmentPath") ?? []),
+      ...printedWords(answer?.get("DropInPaths")?.[0]),
+    ].map((path) => found.find((own) => isSamePath(own, path)) ?? path);
+    // Before a reload, systemd does not notice a new directory of drop-ins, and does not report the unit as changed.
+    this.#answer = found.every((path) => loaded.includes(path)) ? answer : undefined;
+    this.paths = this.#answer === undefined ? found : loaded;
     this.settings = this.paths.flatMap((path) =>
       sectionOf("Service", path, files.utf8(path) ?? "", this.#errors),
     );
