@@ -1,5 +1,6 @@
 // Periodically requests a progress notification on a watch stream. A watch on idle keys can then resume at a recent
 // revision. The revision of its last event may already be compacted.
+import { parseVersion } from "../../core/cluster/versions.ts";
 import { encodeWatchRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sleep } from "../clock.ts";
 import type { Call } from "../transport/call.ts";
@@ -13,7 +14,7 @@ const INTERVAL_MILLIS = 5000;
  * same versions.
  */
 export function reportsProgressInOrder(version: string): boolean {
-  const [major = 0, minor = 0, patch = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
+  const { major = 0, minor = 0, patch = 0 } = parseVersion(version) ?? {};
   if (major !== 3) return major > 3;
   return minor > 5 || (minor === 5 && patch >= 13) || (minor === 4 && patch >= 31);
 }

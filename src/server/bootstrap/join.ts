@@ -6,6 +6,7 @@ import { errorText } from "../../base/error-text.ts";
 import { MIN_CLUSTER_VERSION, SERVER_CLUSTER_VERSION } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { parseVersion } from "../../core/cluster/versions.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import type { PeerClient, PeerMembers } from "../../member/network/transport.ts";
 import { byteOrder } from "../../node/metrics/format.ts";
@@ -151,8 +152,8 @@ async function allowedRange(
 
 /** "3.7.x" → 307. */
 function minorOf(version: string): number | undefined {
-  const match = /^(\d+)\.(\d+)\.\d+/.exec(version);
-  return match === null ? undefined : Number(match[1]) * 100 + Number(match[2]);
+  const parsed = parseVersion(version);
+  return parsed && parsed.major * 100 + parsed.minor;
 }
 
 function describe({ clusterId, members }: PeerMembers): string {

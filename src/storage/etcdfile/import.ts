@@ -362,7 +362,7 @@ export function refuseUnsupported({ tables, v2Keys }: EtcdData, directory: strin
 export function refuseNewerVersion(database: Pick<Database, "path" | "tables">): void {
   const version = database.tables.storageVersion;
   if (version === undefined) return;
-  const [major, minor] = version.split(".").map(Number);
+  const { major, minor } = parseVersion(version) ?? {};
   if (major === VERSION_MAX.major && minor !== undefined && minor <= VERSION_MAX.minor) return;
   const newest = `${VERSION_MAX.major}.${VERSION_MAX.minor}`;
   throw new EtcdDataError(

@@ -8,6 +8,7 @@ import { goQuote } from "../../base/go/quote.ts";
 import { strconvError } from "../../base/go/values.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
+import { parseVersion } from "../../core/cluster/versions.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { readdirSync, readFileSync } from "../../node/guarded/files.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
@@ -67,8 +68,8 @@ export function parseTarget(target: string): Version {
 }
 
 function currentVersion(tables: BackendTables, log: ConsoleLog): Version {
-  const stored = /^(\d+)\.(\d+)\./.exec(tables.storageVersion ?? "");
-  if (stored !== null) return { major: Number(stored[1]), minor: Number(stored[2]) };
+  const stored = parseVersion(tables.storageVersion ?? "");
+  if (stored !== undefined) return stored;
   if (tables.term !== 0) return V3_5;
   log(
     "error",
@@ -134,9 +135,8 @@ function newer(a: Version | undefined, b: Version | undefined): Version | undefi
 function entryVersion(type: number, data: Uint8Array): Version | undefined {
   if (type !== EntryType.EntryNormal || data.length === 0 || isV2Request(data)) return undefined;
   const test = decodeEntryRequest(data).downgradeVersionTest;
-  const named = /^(\d+)\.(\d+)\./.exec(test?.ver ?? "");
-  if (named === null) return undefined;
-  return newer({ major: 3, minor: 6 }, { major: Number(named[1]), minor: Number(named[2]) });
+  const named = parseVersion(test?.ver ?? "");
+  return named && newer({ major: 3, minor: 6 }, named);
 }
 
 /** Returns the reason why the migration is impossible, or undefined. */

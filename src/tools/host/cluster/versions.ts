@@ -1,6 +1,8 @@
 // The versions of etcd with a known bug that can damage data or membership, or serve stale data. The doctor reports
 // them, and the commands warn of them. Cairn reports the newest version of etcd, so no row applies to it.
+
 import { RELEASE_WITHOUT_METRIC } from "../../../base/version.ts";
+import { parseVersion } from "../../../core/cluster/versions.ts";
 
 export type KnownBug = {
   readonly minor: number;
@@ -54,14 +56,14 @@ export function releaseIn(metrics: string): string {
 
 /** The x of a version such as "3.x.16" or "v3.x.21-0". */
 export function minorOf(version: string): number | undefined {
-  const [, minor] = /^v?3\.(\d+)\./.exec(version) ?? [];
-  return minor === undefined ? undefined : Number(minor);
+  const parsed = parseVersion(version.replace(/^v/, ""));
+  return parsed?.major === 3 ? parsed.minor : undefined;
 }
 
 /** The worst bug of a version such as "3.5.16" or "3.5.21-k3s1", and the first version that has none of them. */
 export function knownBug(version: string): (KnownBug & { readonly wanted: string }) | undefined {
-  const [, minor, patch] = (/^3\.(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
-  const bugs = BUGS.filter((bug) => bug.minor === minor && patch! < bug.fixed);
+  const { major, minor, patch } = parseVersion(version) ?? {};
+  const bugs = BUGS.filter((bug) => major === 3 && bug.minor === minor && patch! < bug.fixed);
   return (
     bugs[0] && { ...bugs[0], wanted: `3.${minor}.${Math.max(...bugs.map(({ fixed }) => fixed))} or later` }
   );

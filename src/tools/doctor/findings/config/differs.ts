@@ -2,6 +2,7 @@
 // change that was made in one place only.
 
 import { recordedWords, sh } from "../../../../base/shell.ts";
+import { parseVersion } from "../../../../core/cluster/versions.ts";
 import { flagNames } from "../../../host/settings/flags.ts";
 import { KUBEADM_MANIFEST } from "../../../host/settings/static-pods.ts";
 import { restartComponentStep } from "../../advice/control-plane-steps.ts";
@@ -53,7 +54,7 @@ const PROPERTIES: readonly Property[] = [
       member.status &&
       (all.every((one) => !one.status || releaseOf(one)) ? releaseOf(member) : member.status.version),
     judge: (members, observation) => {
-      const minors = new Set(members.map(({ status }) => status!.version.split(".")[1]));
+      const minors = new Set(members.map(({ status }) => parseVersion(status!.version)?.minor));
       const isOver = members.every((one) => (uptimeSeconds(observation, one) ?? 0) > UPGRADE_SECONDS);
       return { severity: isOver && minors.size > 1 ? "warning" : "info" };
     },

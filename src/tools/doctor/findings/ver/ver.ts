@@ -1,5 +1,7 @@
 // Findings about versions. Bugs of etcd do not apply to Cairn, which reports the version that it is compatible with.
+
 import { sh } from "../../../../base/shell.ts";
+import { parseVersion } from "../../../../core/cluster/versions.ts";
 import { knownBug } from "../../../host/cluster/versions.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
@@ -109,8 +111,9 @@ type Objection = readonly [Severity, why: string, wanted: string];
 
 /** Undefined if the member has not reported a version of etcd 3. */
 function versionOf({ status }: MemberView): Version | undefined {
-  const match = /^3\.(\d+)\.(\d+)/.exec(status?.version ?? "");
-  return match ? { text: match.input, minor: Number(match[1]), patch: Number(match[2]) } : undefined;
+  const text = status?.version ?? "";
+  const parsed = parseVersion(text);
+  return parsed?.major === 3 ? { text, minor: parsed.minor, patch: parsed.patch } : undefined;
 }
 
 /** One occurrence for each version of etcd for which `judge` reports a problem. */
