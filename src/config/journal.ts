@@ -9,12 +9,7 @@ import type { FlagName } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
 
 /** Deployment tools always set these flags, so they are ignored instead of rejected. */
-const BOOTSTRAP_FLAGS: readonly FlagName[] = [
-  "initial-cluster",
-  "initial-cluster-state",
-  "discovery-srv",
-  "discovery-endpoints",
-];
+const BOOTSTRAP_FLAGS: readonly FlagName[] = ["initial-cluster", "discovery-srv", "discovery-endpoints"];
 
 export function journalConfig(values: FlagValues): Config["journal"] {
   const url = values.text("journal-url");

@@ -32,6 +32,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
   const isCorruptCheckGiven = values.set.has("corrupt-check-time");
   return {
     forceNewCluster: values.bool("force-new-cluster"),
+    mayCreateJournal: values.text("initial-cluster-state") !== "existing",
     heartbeatMillis: values.number("heartbeat-interval"),
     electionMillis: values.number("election-timeout"),
     preVote: values.bool("pre-vote"),

@@ -32,6 +32,8 @@ export type MemberOptions = {
   readonly initialCluster?: InitialCluster | undefined;
   /** If false, opening without data and without `initialCluster` fails (NoDataError) instead of creating a cluster. */
   readonly mayBeginAlone?: boolean | undefined;
+  /** If false, a replica that finds no journal refuses to start instead of creating an empty cluster. */
+  readonly mayCreateJournal?: boolean | undefined;
   /** Turns existing data into a single-member cluster. Ignored without data. */
   readonly forceNewCluster?: boolean | undefined;
   readonly clusterToken: string;

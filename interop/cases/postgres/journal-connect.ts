@@ -65,7 +65,7 @@ function addressAttempts({ port, dir }: Postgres, dead: number): Attempt[] {
     `[a]\nport=1\n[b]\n# c\nhost=127.0.0.2\nport=${port}\nuser=postgres\n`,
   );
   const queries = [
-    "dbname=postgres&user=clear",
+    "dbname=postgres&user=hashed",
     "options=-c%20work_mem%3D7MB",
     "options=-c+a",
     "ssl=true",

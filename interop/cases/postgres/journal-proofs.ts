@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import pg from "pg";
 import { type Journal, TRIMMED_HASHES_MAX } from "../../../src/ports/journal.ts";
-import { type Fields, silentLogger } from "../../../src/ports/logger.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { POSTGRES } from "../../../test/framework/needs.ts";
@@ -50,19 +49,25 @@ async function withoutWaiting(
   });
 }
 
-/** Opens a journal for a role that sees the standbys' positions, and for one that does not. */
-async function twoRoles({ primary }: PostgresPair, open: Open): Promise<Journal[]> {
+/** Opens a journal for a role that sees the standbys' positions, and for one that sees only their slots. */
+async function twoRoles({ primary, standby }: PostgresPair, open: Open): Promise<Journal[]> {
   await primary.sql(
     "create user seeing in role pg_read_all_stats; create schema authorization seeing",
     "create user plain; create schema authorization plain",
   );
-  const steps: unknown[] = [];
-  const logger = { ...silentLogger, warn: (_: string, fields?: Fields) => steps.push(fields?.["next-step"]) };
   const journals = await Promise.all(
-    ["seeing", "plain"].map((role) => open(urlOf(primary, role), { durability: "standby", logger })),
+    ["seeing", "plain"].map((role) => open(urlOf(primary, role), { durability: "standby" })),
   );
+  match(
+    await outcome(create(journals[1]!)),
+    /^durability.*GRANT pg_read_all_stats TO plain/,
+    "without a slot",
+  );
+  await primary.sql("select pg_create_physical_replication_slot('standby')");
+  await changeSetting(standby, "primary_slot_name", "standby");
+  await primary.waitFor("select active and restart_lsn is not null from pg_replication_slots");
+  await primary.waitFor("select count(*) = 1 from pg_stat_replication where sync_state = 'sync'");
   for (const journal of journals) check(await create(journal), "a write with a standby");
-  equal(steps, ["GRANT pg_read_all_stats TO plain"], "the warnings");
   return journals;
 }
 
@@ -96,9 +101,6 @@ async function wrongStandbys(pair: PostgresPair, open: Open): Promise<void> {
 
 async function stalledStandby(pair: PostgresPair, open: Open): Promise<void> {
   const journals = await twoRoles(pair, open);
-  await pair.primary.sql("select pg_create_physical_replication_slot('standby')");
-  await changeSetting(pair.standby, "primary_slot_name", "standby");
-  await pair.primary.waitFor("select active and restart_lsn is not null from pg_replication_slots");
   await withoutWaiting(pair, "walreceiver", async () => {
     await expectAppends(journals, 1, /^committed/, "a standby that has the commit");
     await whilePaused(pair.standby, "walreceiver", () =>
@@ -151,7 +153,8 @@ async function otherSenders(pair: PostgresPair, open: Open): Promise<void> {
   await withSender(primary, "logical", async () => {
     const [seeing, plain] = await Promise.all(journals.map((journal) => append(journal, 1)));
     equal(seeing, "committed", "a subscriber beside a standby that is seen to have the commit");
-    match(plain!, UNPROVEN, "a subscriber beside a standby whose position is unknown");
+    match(plain!, /^standby.*pg_read_all_stats/, "a role that could take any archiver for a standby");
+    await changeSetting(primary, NAMES, "orders, pg_receivewal, walreceiver");
     await standby.crash();
     await primary.waitFor("select count(*) = 1 from pg_stat_replication");
     await expectAppends(journals, 2, /^standby.*only physical/, "only a subscriber");

@@ -15,8 +15,7 @@ import { JOURNAL_FILE, namesIn, SET_ASIDE } from "../directory/layout.ts";
 /** Version 1 has no version field. Later versions begin with "format". */
 export const JOURNAL_FILE_FORMAT = 1;
 
-/** An "unverified" directory is older than every hash that the journal keeps, so it may have writes that were lost. */
-export type SetAsideReason = "damaged" | "replaced" | "unverified";
+export type SetAsideReason = "damaged" | "replaced";
 
 export type JournalFile = JournalIdentity & {
   /** True if an earlier process found damage that is not detected when the log is opened. */

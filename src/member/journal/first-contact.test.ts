@@ -10,11 +10,11 @@ import { DATA_DIRECTORY } from "../../sim/machine.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { REPAIRS_PER_DAY_MAX } from "../damage/repair/repair-history.ts";
-import { JOURNAL_FILE, SET_ASIDE } from "../directory/layout.ts";
+import { JOURNAL_FILE } from "../directory/layout.ts";
 import { CannotContinueError } from "../membership/advice.ts";
 import { clock, DIRECTORY, digest, newDisk, open } from "../testing/snapshots.ts";
 import type { World } from "../world.ts";
-import { joinJournal, requireVerifiable, resetDirectory, UnverifiedError } from "./first-contact.ts";
+import { joinJournal, requireVerifiable, resetDirectory } from "./first-contact.ts";
 import { firstRow, shortHash, shortHashBytes } from "./row.ts";
 import { quickReplicas, restart } from "./testing/replicas.ts";
 import { FIRST_ROW, hasher, proposal, rowAfter } from "./testing/rows.ts";
@@ -98,7 +98,16 @@ test("a replica takes an empty directory, but not that of a Raft member", async 
   assert.equal(await disk.exists(`/data/${JOURNAL_FILE}`), false);
 });
 
-test("data that the journal cannot confirm is set aside, until three such directories await the operator", async () => {
+test("a replica of an existing cluster does not create an empty one in place of a dropped journal", async () => {
+  const dropped = { read: async () => undefined } as unknown as Journal;
+  await assert.rejects(
+    joinJournal(dropped, "/data", worldOn(newDisk()), false),
+    (error: CannotContinueError) => /contains no journal/.test(JSON.stringify(error.fields)),
+  );
+  assert.deepEqual(await joinJournal(journalWith({}), "/data", worldOn(newDisk()), false), IDENTITY);
+});
+
+test("data that the journal cannot confirm awaits the operator", async () => {
   const own = rowAfter(FIRST_ROW, { entries: [proposal(1)] });
   const log = { hardState: { term: own.seq, vote: shortHash(own), commit: own.index } } as Log;
   const disk = newDisk();
@@ -106,10 +115,6 @@ test("data that the journal cannot confirm is set aside, until three such direct
     const journal = journalWith({ first: 2, rows: [rowAfter(own)], trimmedHash });
     return requireVerifiable(log, { journal, identity: IDENTITY }, "/data", worldOn(disk));
   };
-  for (const name of ["1-damaged", "2-unverified", "3-unverified", "4-unverified"]) {
-    await assert.rejects(check(), UnverifiedError);
-    disk.place(`/data/${SET_ASIDE}/${name}`, new Uint8Array(1));
-  }
   await assert.rejects(check(), /too far behind/);
   await check(shortHashBytes(shortHash(own)));
 });

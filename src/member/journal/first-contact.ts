@@ -9,7 +9,6 @@ import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { recover } from "../../storage/log/recovery/recover.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
-import { namesIn, SET_ASIDE } from "../directory/layout.ts";
 import { layoutOf } from "../directory/start-check.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";
 import type { World } from "../world.ts";
@@ -26,20 +25,18 @@ const ASSUMED_OUTAGE_MILLIS = 5000;
  * replica's journal may then be lost in a failover.
  */
 const CREATIONS_MAX = 5;
-/** Only an operator may delete an unverified directory, so a replica that has this many does not add another. */
-const UNVERIFIED_MAX = 3;
-
-/** Thrown at startup for a directory that must be moved aside as "unverified". */
-export class UnverifiedError extends Error {
-  override readonly name = "UnverifiedError";
-}
 
 export function random64(random: Random): bigint {
   return new DataView(Uint8Array.from(random.bytes(8)).buffer).getBigUint64(0);
 }
 
 /** Waits for the database. On return, the data directory is either empty or belongs to the returned journal. */
-export async function joinJournal(journal: Journal, data: string, world: World): Promise<JournalIdentity> {
+export async function joinJournal(
+  journal: Journal,
+  data: string,
+  world: World,
+  mayCreate = true,
+): Promise<JournalIdentity> {
   const { disk } = world;
   const file = await readJournalFile(disk, data);
   const layout = await layoutOf(disk, data, "");
@@ -52,8 +49,20 @@ export async function joinJournal(journal: Journal, data: string, world: World):
     layout.format === undefined ? Promise.resolve(false) : holdsEntries(data, world);
   const found = await retryUntilReachable(world, async () => {
     const page = await journal.read(0, 1);
-    return page?.identity ?? ((await hasData()) ? undefined : create(journal, world));
+    return page?.identity ?? (!mayCreate || (await hasData()) ? undefined : create(journal, world));
   });
+  if (found === undefined && !(await hasData()))
+    throw new CannotContinueError(
+      "cannot use the journal",
+      advice(
+        "--initial-cluster-state is existing, but the database contains no journal. Nothing was changed",
+        [
+          "check --journal-url and --journal-schema",
+          "if the database has lost its content: run cairn journal recover --data-dir on a replica that has data, or cairn journal import on a backup",
+          "only to create an empty cluster: start once with --initial-cluster-state=new",
+        ],
+      ),
+    );
   const own = file === "unreadable" ? undefined : file;
   const isForeign = own !== undefined && own.clusterId !== found?.clusterId;
   if (found === undefined || (isForeign && (await hasData()))) {
@@ -95,14 +104,15 @@ export async function requireVerifiable(
     return;
   const index = Math.max(log.hardState?.commit ?? 0, log.checkpointMeta?.appliedIndex ?? 0);
   if (rowStatus(position, page) !== "unknown" || hasFewerEntries(page, index)) return;
-  const parent = `${data}/${SET_ASIDE}`;
-  const earlier = ((await namesIn(world.disk, parent)) ?? []).filter((name) => name.endsWith("unverified"));
-  if (earlier.length < UNVERIFIED_MAX) throw new UnverifiedError();
   throw new CannotContinueError(
     "this replica is too far behind to compare its data with the journal",
-    advice(`${parent} already has ${earlier.length} unverified directories`, [
-      "move or delete them, and restart this replica",
-    ]),
+    advice(
+      "if the database has failed over or was restored since this replica last ran, its directory may be the only copy of acknowledged writes. Nothing was changed",
+      [
+        `in that case, save them: ${sh`cairn export --data-dir ${data} saved.db`}`,
+        `move ${data} away, and start this replica again. It then rebuilds from the journal`,
+      ],
+    ),
   );
 }
 
@@ -120,10 +130,7 @@ export async function resetDirectory(
   logger.warn("moved the local data aside; rebuilding from the journal", {
     why,
     path,
-    "next-step":
-      why === "unverified"
-        ? "if the database has failed over or was restored since this replica last ran, that path may have lost writes: save them with cairn export. Otherwise delete it"
-        : "delete that path once the cluster is healthy",
+    "next-step": "delete that path once the cluster is healthy",
   });
   await writeJournalFile(disk, data, identity);
 }

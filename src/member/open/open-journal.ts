@@ -12,13 +12,7 @@ import { isDamage } from "../damage/rebuild/damaged-log.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
 import { stampStart } from "../directory/start-stamp.ts";
 import { writeJournalFile } from "../journal/directory.ts";
-import {
-  joinJournal,
-  random64,
-  requireVerifiable,
-  resetDirectory,
-  UnverifiedError,
-} from "../journal/first-contact.ts";
+import { joinJournal, random64, requireVerifiable, resetDirectory } from "../journal/first-contact.ts";
 import { JournalEngine } from "../journal/journal-engine.ts";
 import { Marks } from "../journal/marks.ts";
 import { decodeEnvelope } from "../journal/messages.ts";
@@ -45,16 +39,15 @@ export async function openJournalMember(
     throw new CannotContinueError("cannot use the journal", {
       error: "--wal-dir is not supported on a replica: use --data-dir",
     });
-  const identity = await joinJournal(journal, options.dataDirectory, world);
+  const identity = await joinJournal(journal, options.dataDirectory, world, options.mayCreateJournal);
   const open = () =>
     openOnLog(options, world, (opened) => start(opened, { journal, identity }, options, world));
   try {
     return await open();
   } catch (error) {
-    const isDamaged = error instanceof LogOpenError && (await isDamage(error, world.disk));
-    if (isDamaged) world.logger.warn("found damaged data", { path: error.path, reason: error.message });
-    else if (!(error instanceof UnverifiedError)) throw error;
-    await resetDirectory(options.dataDirectory, identity, isDamaged ? "damaged" : "unverified", world);
+    if (!(error instanceof LogOpenError && (await isDamage(error, world.disk)))) throw error;
+    world.logger.warn("found damaged data", { path: error.path, reason: error.message });
+    await resetDirectory(options.dataDirectory, identity, "damaged", world);
     return open();
   }
 }

@@ -109,7 +109,8 @@ export class Connection {
     // `pg` needs the host name to verify the certificate, but must connect to the address that was already resolved.
     const dial = socket.connect.bind(socket);
     socket.connect = () => dial(this.#address);
-    const check = new LoginCheck(target, usesTls);
+    const isServerKnown = "path" in this.#address || (ssl !== false && ssl.rejectUnauthorized === true);
+    const check = new LoginCheck(target, usesTls, isServerKnown);
     const options = {
       stream: () => socket,
       host: host.name,

@@ -4,6 +4,7 @@ import { readFile, stat } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext, type SecureVersion } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
 import { JournalError } from "../../ports/journal.ts";
+import { decodeText } from "../decode-text.ts";
 import { pemBlocks } from "../x509/pem.ts";
 import type { Host, Target } from "./url.ts";
 
@@ -115,7 +116,7 @@ function revocationLists(text: string): string[] {
 
 async function readIfPresent(path: string): Promise<string | undefined> {
   if ((await stat(path).catch(() => undefined)) === undefined) return undefined;
-  return readFile(path, "utf8").catch((error: unknown) => {
+  return readFile(path).then(decodeText, (error: unknown) => {
     throw new JournalError("denied", errorText(error));
   });
 }

@@ -5,10 +5,18 @@ import { otherFormatText } from "../../base/format-version.ts";
 import { JOURNAL_FORMAT, JournalError, type JournalFailure } from "../../ports/journal.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Columns, Connection, QueryResult, Statement, Value } from "./connection.ts";
-import { COMMIT_TIMED_OUT, type Durability, NO_FSYNC, NO_KEY, NO_STANDBY, UNLOGGED } from "./durability.ts";
+import {
+  COMMIT_TIMED_OUT,
+  type Durability,
+  NO_FSYNC,
+  NO_KEY,
+  NO_STANDBY,
+  UNLOGGED,
+  unseenStandbys,
+} from "./durability.ts";
 import { DEFAULT_SCHEMA, installSql, type Procedure, quoteSchema, ROUTINES, TABLES } from "./schema.ts";
 import { DEADLINE_MILLIS } from "./session.ts";
-import { SEES_POSITIONS } from "./standby-proof.ts";
+import { SEES_POSITIONS, SLOTS_SUFFICE } from "./standby-proof.ts";
 
 /** The first PostgreSQL version with vacuum_truncate. */
 const VERSION_MIN = 12;
@@ -17,6 +25,7 @@ const WHOLE_LOG_MILLIS = 300_000;
 /** transaction_read_only is also on while the server is in recovery. */
 const SHOW_READ_ONLY: Statement = { text: "SHOW transaction_read_only" };
 const SHOW_STANDBYS: Statement = { text: "SHOW synchronous_standby_names" };
+const CHECK_SLOTS: Statement = { text: `SELECT ${SLOTS_SUFFICE}, quote_ident(current_user)` };
 /** The statistics of a table that consists of dead rows can make any other plan look cheaper than an index scan. */
 const PREFER_INDEXES: Statement = {
   text: `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
@@ -37,7 +46,8 @@ export class Database {
   /** If no schema was configured, it is chosen once, on the first connection. */
   #schema: string | undefined;
   #lastServer = "";
-  #hasWarnedOfProof = false;
+  /** The connections whose role sees the standbys only through their slots. */
+  readonly #withoutPositions = new WeakSet<Connection>();
 
   constructor(schema: string | undefined, durability: Durability, logger: Logger) {
     if (schema !== undefined) quoteSchema(schema);
@@ -54,13 +64,13 @@ export class Database {
       refuse(connection, "format", `PostgreSQL ${VERSION_MIN} or later is required`);
     if (this.#durability !== "storage" && fsync !== "on") refuse(connection, "durability", NO_FSYNC);
     if (this.#durability === "standby" && standbys === "") refuse(connection, "standby", NO_STANDBY);
+    if (this.#durability === "standby") await this.#requireProof(connection);
     this.#schema ??= await chooseSchema(connection, defaultSchema(searchPath!, ownSchema ?? undefined));
     await this.#inspect(connection);
     const { server } = connection;
     if (server === this.#lastServer) return;
     this.#lastServer = server;
     this.#logger.info("connected to the journal's database", { server, schema: this.#schema });
-    if (this.#durability === "standby") await this.#warnOfWeakProof(connection);
     if (fullPages !== "on")
       this.#logger.warn("full_page_writes is off: turn it on unless the storage never tears a page", {
         server,
@@ -103,6 +113,8 @@ export class Database {
     // Recheck the standby setting after the commit, because clearing synchronous_standby_names releases waiting commits
     // without a warning. A backend sees the change at its next statement.
     const statements = this.#durability === "standby" ? [call, SHOW_STANDBYS] : [call];
+    // A standby without a slot can connect at any time.
+    if (this.#withoutPositions.has(connection)) statements.push(CHECK_SLOTS);
     const result = await connection
       .exchange(statements, name === "initialize" ? WHOLE_LOG_MILLIS : DEADLINE_MILLIS)
       .catch((error: JournalError) => {
@@ -111,18 +123,16 @@ export class Database {
       });
     requireClean(connection, result);
     if (result.rows[1]?.[0] === "") refuse(connection, "standby", NO_STANDBY);
+    if (result.rows[2]?.[0] === "f") refuse(connection, "standby", unseenStandbys(result.rows[2][1]!));
     return result.rows[0]![0] === "t";
   }
 
-  async #warnOfWeakProof(connection: Connection): Promise<void> {
-    if (this.#hasWarnedOfProof) return;
-    const [row] = await select(connection, { text: `SELECT ${SEES_POSITIONS}, quote_ident(current_user)` });
-    if (row![0] === "t") return;
-    this.#hasWarnedOfProof = true;
-    this.#logger.warn(
-      "this role can see that a standby is connected, but not that it has each commit, unless it uses a replication slot",
-      { server: connection.server, "next-step": `GRANT pg_read_all_stats TO ${row![1]}` },
-    );
+  async #requireProof(connection: Connection): Promise<void> {
+    const text = `SELECT ${SEES_POSITIONS}, ${SLOTS_SUFFICE}, quote_ident(current_user)`;
+    const [seesPositions, slotsSuffice, role] = (await select(connection, { text }))[0]!;
+    if (seesPositions === "t") return;
+    if (slotsSuffice !== "t") refuse(connection, "durability", unseenStandbys(role!));
+    this.#withoutPositions.add(connection);
   }
 
   /**

@@ -9,6 +9,10 @@ export const NO_FSYNC: string =
 export const NO_STANDBY: string =
   "synchronous_standby_names is empty, so a failover loses acknowledged writes: name a standby there, or set " +
   "--journal-durability to storage if the storage replicates, or to single-copy if one copy is enough";
+export const unseenStandbys = (role: string): string =>
+  "this role cannot see whether a standby has each commit, so a failover could lose acknowledged writes: run " +
+  `GRANT pg_read_all_stats TO ${role}; or list the standbys by name in synchronous_standby_names, and give each a ` +
+  "replication slot; or accept that risk with --journal-durability single-copy";
 export const UNPROVEN: string =
   "the standbys in synchronous_standby_names have not confirmed a commit, so it is not acknowledged: " +
   "check that pg_stat_replication lists them as streaming, and that the setting matches only physical standbys, " +

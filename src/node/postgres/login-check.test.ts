@@ -60,12 +60,22 @@ test("require_auth decides which requests are answered", async () => {
     ["scram-sha-256", [SCRAM, ACCEPT], /did not complete/, /r=.{24}$/],
     ["scram-sha-256", [SCRAM, CLEARTEXT], /requested the method "password"/, /r=.{24}$/],
     ["scram-sha-256", [SCRAM + CLEARTEXT], /requested the method "password"/, /^$/],
+    ["", [CLEARTEXT], /no certificate proves which server/, /^$/],
     ["", [GSS], /GSSAPI/, /^$/],
   ] as const) {
     const found = await login({ PGREQUIREAUTH: list }, replies);
     assert.match(found[0], outcome, list);
     assert.match(found[1], sent, list);
   }
+});
+
+test("a CA turns verification on, unless sslmode is set", () => {
+  const modeOf = (query: string, environment = {}) =>
+    parseTarget(`postgres://u@h/d${query}`, environment).parameters["sslmode"];
+  assert.deepEqual(
+    [modeOf(""), modeOf("", { PGSSLROOTCERT: "ca.crt" }), modeOf("?sslrootcert=ca.crt&sslmode=verify-ca")],
+    ["prefer", "verify-full", "verify-ca"],
+  );
 });
 
 test("an invalid require_auth is rejected", () => {
@@ -76,7 +86,7 @@ test("an invalid require_auth is rejected", () => {
 test("a password file is read at each login, and needs no escaping", async (context) => {
   const dir = mkdtempSync(join(tmpdir(), "cairn-password-"));
   context.after(() => rmSync(dir, { recursive: true }));
-  const environment = { PGPASSWORD_FILE: join(dir, "token") };
+  const environment = { PGPASSWORD_FILE: join(dir, "token"), PGREQUIREAUTH: "password" };
   assert.match((await login(environment, [CLEARTEXT]))[0], /missing or empty/);
   for (const ending of ["", "\n", "\r\n"]) {
     const token = ` db:5432/?a=%2F&b=\\:${ending.length}`;

@@ -11,12 +11,15 @@ type Parsing = { attachListeners(stream: Pick<Duplex, "on">): void };
 export class LoginCheck {
   readonly #target: Target;
   readonly #usesTls: boolean;
+  /** True if a CA vouches for the server, or if it is behind a Unix socket. */
+  readonly #isServerKnown: boolean;
   /** The method of the server's last request. */
   #method: LoginMethod = "none";
   #offersBinding = false;
   #isCompleted = false;
 
-  constructor(target: Target, usesTls: boolean) {
+  constructor(target: Target, usesTls: boolean, isServerKnown: boolean) {
+    this.#isServerKnown = isServerKnown;
     this.#target = target;
     this.#usesTls = usesTls;
   }
@@ -62,6 +65,13 @@ export class LoginCheck {
       const what = method === "none" ? "did not complete authentication" : `requested the method "${method}"`;
       return new JournalError("denied", `require_auth=${parameters["require_auth"]}, but the server ${what}`);
     }
+    // Unlike in libpq. Anybody who answers at that address could ask for it.
+    if (method === "password" && !this.#isServerKnown && !parameters["require_auth"])
+      return new JournalError(
+        "denied",
+        "the server asks for the password as cleartext, but no certificate proves which server it is: set sslrootcert " +
+          "and sslmode=verify-full, or let it use scram-sha-256. To send the password anyway, set require_auth=password",
+      );
     if (parameters["channel_binding"] === "require" && !(method === "scram-sha-256" && this.#offersBinding))
       return new JournalError("denied", "channel_binding=require needs TLS and a login by scram-sha-256");
     return undefined;

@@ -68,7 +68,7 @@ COMMIT;
 --   GRANT USAGE ON SCHEMA ${s} TO the_role;
 --   GRANT SELECT, INSERT, UPDATE, DELETE, TRUNCATE ON ALL TABLES IN SCHEMA ${s} TO the_role;
 --   GRANT EXECUTE ON ALL PROCEDURES IN SCHEMA ${s} TO the_role;
--- With --journal-durability standby, this lets any role see that the standby has each commit:
+-- With --journal-durability standby, any role needs this to see that the standby has each commit:
 --   GRANT pg_read_all_stats TO the_role;
 `;
 }

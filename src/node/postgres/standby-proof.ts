@@ -23,10 +23,21 @@ const SENDERS = `(
       ) senders`;
 export const STANDBYS: string = `${SENDERS} WHERE is_standby`;
 
-/** True if the role can see the position of every standby, directly or through its replication slot. */
-export const SEES_POSITIONS: string = `pg_has_role('pg_read_all_stats', 'USAGE') OR coalesce((
-  SELECT bool_and(pid IN (SELECT active_pid FROM pg_replication_slots WHERE active)) FROM ${STANDBYS}
-), false)`;
+/** The names in a value of synchronous_standby_names, given as an SQL expression in lower case. */
+const namesIn = (setting: string): string => String.raw`ARRAY(
+          SELECT coalesce(replace(word[1], '""', '"'), word[2])
+          FROM regexp_matches(${setting}, '"((?:[^"]|"")*)"|([^\s,()]+)', 'g') word)`;
+const NAMES = namesIn("lower(current_setting('synchronous_standby_names'))");
+
+export const SEES_POSITIONS = "pg_has_role('pg_read_all_stats', 'USAGE')";
+
+/**
+ * Whether the proof holds for a role that does not see the positions. Such a role takes any archiver for a standby, so
+ * the setting must name the standbys. It sees how far they are only through their replication slots.
+ */
+export const SLOTS_SUFFICE: string = `'*' <> ALL (${NAMES}) AND NOT EXISTS (
+  SELECT FROM ${STANDBYS} AND lower(application_name) = ANY (${NAMES})
+    AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE active))`;
 
 /**
  * The commit record ends between `before_commit` and the flush position after the commit, and PostgreSQL does not tell
@@ -68,9 +79,7 @@ BEGIN
         INTO has_other_sender, positions, least_lead FROM ${SENDERS}
           LEFT JOIN pg_get_replication_slots() ON active_pid = pid
           CROSS JOIN LATERAL (SELECT CASE WHEN active THEN restart_lsn ELSE after_commit END AS reached) slot
-        WHERE ARRAY['*', lower(application_name)] && ARRAY(
-          SELECT coalesce(replace(word[1], '""', '"'), word[2])
-          FROM regexp_matches(names, '"((?:[^"]|"")*)"|([^\s,()]+)', 'g') word);
+        WHERE ARRAY['*', lower(application_name)] && ${namesIn("names")};
     END IF;
     EXIT WHEN CASE WHEN has_other_sender THEN least_lead >= 0
       ELSE positions[needed] >= after_commit OR positions[needed] > before_commit AND NOT is_exact END;

@@ -91,7 +91,8 @@ export function parseTarget(url: string, environment: Environment): Target {
   parameters["user"] ||= account().username || refuse("no user name is specified");
   parameters["dbname"] ||= parameters["user"];
   const trustsSystem = parameters["sslrootcert"] === "system";
-  parameters["sslmode"] ||= trustsSystem ? "verify-full" : "prefer";
+  // libpq would fall back to a connection without TLS, although the user has named a CA.
+  parameters["sslmode"] ||= parameters["sslrootcert"] ? "verify-full" : "prefer";
   if (trustsSystem && parameters["sslmode"] !== "verify-full")
     refuse("sslrootcert=system needs sslmode=verify-full");
   if (parameters["sslnegotiation"] === "direct" && !/^(require|verify)/.test(parameters["sslmode"]))

@@ -250,19 +250,19 @@ for (const absence of ["kill", "pause"] as const) {
     assert.ok(await hasLostWrite(leader, DIRECTORY));
   });
 
-  test(`a replica that returns from a ${absence} moves its data aside if the journal has no hash for it`, async () => {
+  test(`a replica that returns from a ${absence} keeps its data and stays down if the journal has no hash for it`, async () => {
     const all = await loseAndTrim(absence);
     const { cluster, leader } = all;
     forgetHashes(all);
     leader.resume();
     await cluster.until("it exits", () => !leader.on);
     cluster.network.heal();
-    await converges(cluster);
-    assert.ok(await hasLostWrite(leader, `${DATA_DIRECTORY}/set-aside/1-unverified/member/cairn`));
+    assert.match(await refusal(cluster, leader), /cairn export --data-dir/);
+    assert.ok(await hasLostWrite(leader, DIRECTORY));
   });
 }
 
-test("a replica moves nothing aside if its trimmed row is confirmed, and at most three directories if not", async () => {
+test("a replica that was away starts only if its trimmed row is confirmed", async () => {
   const all = await replicas(2, SMALL);
   const { cluster, follower } = all;
   follower.kill();
@@ -272,10 +272,7 @@ test("a replica moves nothing aside if its trimmed row is confirmed, and at most
   follower.kill();
   await outgrow(all);
   forgetHashes(all);
-  // The simulated disk lists only files, so files stand for the earlier directories.
-  for (const n of [1, 2, 3])
-    follower.disk.place(`${DATA_DIRECTORY}/set-aside/${n}-unverified`, new Uint8Array());
-  assert.match(await refusal(cluster, follower), /3 unverified directories/);
+  assert.match(await refusal(cluster, follower), /may be the only copy/);
 });
 
 for (const role of ["leader", "follower"] as const) {
