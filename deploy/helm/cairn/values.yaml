@@ -67,10 +67,12 @@ tls:
   # Additional DNS names under which clients reach the members. No IP addresses.
   extraNames: []
 
+# Set one of s3.url, volume.create and volume.existingClaim.
 backup:
   enabled: true
-  # Used unless s3.url is set. The claim stays when the release is uninstalled.
+  # The claim stays when the release is uninstalled, but is deleted with the namespace, like the members' data.
   volume:
+    create: false
     size: 20Gi
     className: ""
     existingClaim: ""
@@ -85,6 +87,8 @@ backup:
     caSecret: ""
   # A Secret whose backup.key is an age identity. Keep a copy outside Kubernetes: every restore needs it.
   encryptionKeySecret: ""
+  # Allows a bucket without that key. Every reader of the bucket then sees all values.
+  unencrypted: false
   # Additional flags for cairn backup run, such as --window=72h.
   extraArgs: []
   # Annotations of the backup's service account, such as the role that may write to the bucket.
@@ -93,6 +97,14 @@ backup:
     requests:
       cpu: 100m
       memory: 256Mi
+
+# Closes the peer and metrics ports to pods outside this release. Both lists are the "from" of a NetworkPolicy.
+networkPolicy:
+  enabled: true
+  # Empty for every client.
+  clientsFrom: []
+  # Such as [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } } }].
+  metricsFrom: []
 
 # These need the Prometheus Operator.
 monitoring:

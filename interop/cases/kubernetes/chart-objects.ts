@@ -11,8 +11,10 @@ import { CHART, Release, withApiServer } from "./helm.ts";
 import { admitPod, type Workload } from "./pods.ts";
 
 const ON_DATABASE = { engine: "postgresql", postgresql: { url: "postgres://cairn@db/app" } };
+const ON_VOLUME = { backup: { volume: { create: true } } };
+const PROMETHEUS = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "monitoring" } } };
 const VARIANTS: Readonly<Record<string, object>> = {
-  defaults: {},
+  defaults: ON_VOLUME,
   smallest: { replicas: 1, tls: { enabled: false }, backup: { enabled: false }, antiAffinity: "preferred" },
   "cert-manager": {
     replicas: 5,
@@ -27,12 +29,17 @@ const VARIANTS: Readonly<Record<string, object>> = {
       runbookBaseUrl: "https://git.example/cairn/",
       disabledAlerts: ["CairnDiskSlow"],
     },
+    networkPolicy: { metricsFrom: [PROMETHEUS], clientsFrom: [{ podSelector: {} }] },
     nodeSelector: { role: "store" },
     tolerations: [{ key: "store", operator: "Exists" }],
     podAnnotations: { team: "platform" },
     priorityClassName: "system-cluster-critical",
   },
-  "own-issuer": { tls: { source: "certManager", issuerRef: { name: "company", kind: "ClusterIssuer" } } },
+  "own-issuer": {
+    backup: { s3: { url: "s3://b/a" }, unencrypted: true },
+    networkPolicy: { enabled: false },
+    tls: { source: "certManager", issuerRef: { name: "company", kind: "ClusterIssuer" } },
+  },
   database: {
     engine: "postgresql",
     replicas: 2,
@@ -52,6 +59,7 @@ const VARIANTS: Readonly<Record<string, object>> = {
     podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
   },
   token: {
+    ...ON_VOLUME,
     engine: "postgresql",
     postgresql: {
       ...ON_DATABASE.postgresql,
@@ -89,6 +97,7 @@ const REFUSED: readonly (readonly [object, RegExp])[] = [
   [{ tls: { extraNames: ["10.0.0.5"] } }, /extraNames/],
   [{ extraArgs: ["--force-new-cluster"] }, /second cluster/],
   [{ tls: { source: "secrets" } }, /needs tls.\w+Secret/],
+  [{ monitoring: { podMonitor: true } }, /keep Prometheus out/],
   [{ replicas: 5 }, /has formed as/],
   [{ replicas: 1 }, /has formed as/],
   [{ tls: { enabled: false } }, /has formed as/],
@@ -140,6 +149,17 @@ async function checkRules(release: Release): Promise<void> {
   check(!/cairn\|etcd|CairnDiskSlow/.test(text), "a rule sees other releases, or is disabled");
 }
 
+async function checkPolicies(releases: ReadonlyMap<string, Release>): Promise<void> {
+  const openTo = (variant: string, field: string): Promise<string> =>
+    releases
+      .get(variant)!
+      .kubectl(["get", "networkpolicies", `--output=jsonpath={.items[*].spec.ingress[*].${field}}`]);
+  equal(await openTo("defaults", "ports[*].port"), "2379", "the ports that other pods reach");
+  equal(await openTo("cert-manager", "ports[*].port"), "2379 2381 2384", "the ports with metricsFrom");
+  match(await openTo("cert-manager", "from"), /"monitoring"/, "the scraper");
+  equal(await openTo("own-issuer", "from"), "", "without a policy");
+}
+
 async function upgradeAndUninstall(release: Release): Promise<void> {
   const kept = () =>
     release.kubectl([
@@ -157,12 +177,15 @@ async function upgradeAndUninstall(release: Release): Promise<void> {
   for (const [values, reason] of REFUSED) await refuses("upgrade", values, reason);
 
   // Without access to a cluster, the chart cannot run its checks, so the API server must reject the change instead.
-  const rendered = await release.helm(["template", "cairn", CHART], { replicas: 5 });
+  const rendered = await release.helm(["template", "cairn", CHART], { ...ON_VOLUME, replicas: 5 });
   check(!rendered.includes("helm.sh/hook"), "helm template has hooks, which kubectl would apply immediately");
   const apply = ["apply", "--server-side", "--force-conflicts", "--dry-run=server", "--filename=-"];
   const { stderr } = await release.api.tryKubectl(apply, { input: rendered });
   match(stderr, /Secret "cairn-ca-tls" is invalid.*immutable/, "a new CA");
   match(stderr, /StatefulSet(\.apps)? "cairn" is invalid/, "other members");
+
+  await refuses("template", {}, /choose where the backup goes/);
+  await refuses("template", { backup: { s3: { url: "s3://b/a" } } }, /in the clear/);
 
   await release.helm(["uninstall", "cairn"]);
   await refuses("install", {}, /volumes are gone/);
@@ -195,6 +218,7 @@ export const cases: readonly Case[] = [
           await installVariant(releases.get(name)!, values);
         }
         await checkRules(releases.get("cert-manager")!);
+        await checkPolicies(releases);
         await releases.get("database")!.helm(["upgrade", "cairn", CHART, "--reuse-values"], { replicas: 4 });
         await upgradeAndUninstall(releases.get("defaults")!);
         console.log(

@@ -18,6 +18,7 @@ import { Pods } from "./pods.ts";
 const MEMBERS = ["cairn-0", "cairn-1", "cairn-2"];
 const REPLICAS = ["cairn-0", "cairn-1"];
 const BACKUP = "cairn-backup-0";
+const ON_VOLUME = { backup: { volume: { create: true } } };
 const WAIT_MILLIS = 120_000;
 const PEERS = "cairn-peers.store.svc.cluster.local";
 
@@ -191,7 +192,7 @@ async function restoreAll(
 async function restoreTwice(release: Release, pods: Pods): Promise<void> {
   const write = async (key: string): Promise<number> =>
     JSON.parse(await etcdctl(pods, `put ${key} value -w json`)).header.revision;
-  await install(release, pods, MEMBERS, {});
+  await install(release, pods, MEMBERS, ON_VOLUME);
   await put(pods, "a");
   await holdAll(release, pods, MEMBERS);
   await saveBackup(release, pods);
@@ -313,7 +314,7 @@ export const cases: readonly Case[] = [
     limitMs: 600_000,
     run: () =>
       withPods(async (release, pods) => {
-        await install(release, pods, MEMBERS, {});
+        await install(release, pods, MEMBERS, ON_VOLUME);
         await put(pods, "a");
         await checkConfinement(pods);
         const ids = await memberIds(pods);
@@ -329,7 +330,7 @@ export const cases: readonly Case[] = [
     limitMs: 900_000,
     run: () =>
       withPods(async (release, pods) => {
-        await install(release, pods, MEMBERS, {});
+        await install(release, pods, MEMBERS, ON_VOLUME);
         await put(pods, "a");
         const before = await memberIds(pods);
         await pods.start(["cairn-3"]);

@@ -22,7 +22,9 @@ case ",${ETCD_INITIAL_CLUSTER:-$POD_NAME=}" in
   ;;
 esac
 
-# This value is set only for members of a Raft cluster that has already formed.
+# A replica rebuilds from PostgreSQL by itself.
+[ -z "${ETCD_JOURNAL_URL:-}" ] || exit 0
+# This value is set only once the cluster has formed.
 [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = existing ] || exit 0
 # cairn member join keeps this marker file until it has finished.
 [ ! -e "$ETCD_DATA_DIR/member" ] || [ -e "$ETCD_DATA_DIR/cairn-heal.json" ] || exit 0

@@ -32,6 +32,8 @@ volumeMounts:
 {{- with $s3.region }}{{ $store = append $store (printf "--s3-region=%s" .) }}{{ end }}
 {{- if $s3.caSecret }}{{ $store = append $store "--s3-cacert=/etc/cairn/s3/ca.crt" }}{{ end }}
 {{- if $backup.encryptionKeySecret }}{{ $store = append $store "--encryption-key-file=/etc/cairn/encryption/backup.key" }}{{ end }}
+{{- $own := list "--listen-metrics=:2384" }}
+{{- if $backup.unencrypted }}{{ $own = append $own "--unencrypted" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "cairn.metadata" (list . "-backup") | nindent 2 }}
@@ -57,7 +59,7 @@ spec:
         - name: backup
           {{- include "cairn.container" . | nindent 10 }}
           command: [cairn, backup, run]
-          args: {{- concat $store (list "--listen-metrics=:2384") $backup.extraArgs | toYaml | nindent 12 }}
+          args: {{- concat $store $own $backup.extraArgs | toYaml | nindent 12 }}
           ports:
             - { name: metrics, containerPort: 2384 }
           # Not /health, which fails for reasons that a restart does not fix.

@@ -20,6 +20,19 @@
 {{- if and (ne .Values.tls.source "secrets") (or .Values.tls.memberSecret .Values.tls.clientSecret) }}
 {{- fail "tls.memberSecret and tls.clientSecret need tls.source=secrets" }}
 {{- end }}
+{{- with .Values.backup }}
+{{- $hasClaim := or .volume.existingClaim .volume.create (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "%s-backup" $name)) }}
+{{- if and .enabled (not .s3.url) (not $hasClaim) }}
+{{- fail "choose where the backup goes: backup.s3.url keeps it outside this Kubernetes cluster. backup.volume.create=true keeps it on a volume that is deleted with this namespace, together with the data. backup.enabled=false keeps none" }}
+{{- end }}
+{{- /* An upgrade may have a store without a key already. The backup itself refuses to create one. */}}
+{{- if and .enabled .s3.url $.Release.IsInstall (not .encryptionKeySecret) (not .unencrypted) }}
+{{- fail "the bucket would hold all values, including Secrets, in the clear: set backup.encryptionKeySecret, or accept that with backup.unencrypted=true" }}
+{{- end }}
+{{- if and .encryptionKeySecret .unencrypted }}
+{{- fail "set either backup.encryptionKeySecret or backup.unencrypted" }}
+{{- end }}
+{{- end }}
 {{- range .Values.extraArgs }}
 {{- if regexMatch "^--(force-new-cluster|initial-(cluster|advertise)|discovery|name|data-dir|wal-dir|config-file|journal)" . }}
 {{- fail (printf "extraArgs: %s could start a second cluster or lose data. To recover a cluster, see \"Repairs\" in docs/kubernetes.md" .) }}

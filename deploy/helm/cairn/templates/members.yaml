@@ -11,9 +11,6 @@
   value: {{ include "cairn.url" (list . "$(POD_NAME)" 2379) }}
 - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
   value: {{ include "cairn.url" (list . "$(POD_NAME)" 2380) }}
-{{- if eq .Values.engine "raft" }}
-- name: ETCD_INITIAL_CLUSTER
-  value: {{ include "cairn.members" . | quote }}
 # Unset until the cluster has formed; then "existing" (formed.yaml).
 - name: ETCD_INITIAL_CLUSTER_STATE
   valueFrom:
@@ -21,6 +18,9 @@
       name: {{ include "cairn.name" . }}-formed
       key: state
       optional: true
+{{- if eq .Values.engine "raft" }}
+- name: ETCD_INITIAL_CLUSTER
+  value: {{ include "cairn.members" . | quote }}
 {{- else }}
 {{- with .Values.postgresql }}
 - name: ETCD_JOURNAL_URL
