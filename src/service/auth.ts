@@ -63,6 +63,7 @@ import type { CostlyWrites } from "./admission/costly-writes.ts";
 import { retryableIfSentAway } from "./admission/divert.ts";
 import { type Handler, ReplyWaiter, unary } from "./handler.ts";
 import type { Headers } from "./headers.ts";
+import { loginName } from "./login-name.ts";
 import type { Request } from "./request.ts";
 
 /** Any client can trigger the log line for a failed login, so long user names are truncated to this length. */
@@ -336,7 +337,11 @@ export class AuthService {
     }
     if (refused !== undefined) {
       const error = refused.message.replace("etcdserver: ", "auth: ");
-      logger.warn("invalid authentication was requested", { user: name.slice(0, LOGGED_NAME_MAX), error });
+      logger.warn("invalid authentication was requested", {
+        user: loginName(store, name).slice(0, LOGGED_NAME_MAX),
+        error,
+        "remote-host": host,
+      });
     }
     return refused;
   }

@@ -73,7 +73,9 @@ test("a read is found in a transaction of any depth and length", () => {
     let txn: TxnRequest = { compare: [], success: Array(padding).fill(get("a")), failure: [get("secret")] };
     for (let level = 0; level < depth; level++)
       txn = { compare: [], success: [{ request: { case: "requestTxn", value: txn } }], failure: [] };
-    const list = AUDIT_ROWS["/etcdserverpb.KV/Txn"].describe!(requestOf(encodeTxnRequest(txn))).keys!;
+    const list = AUDIT_ROWS["/etcdserverpb.KV/Txn"].describe!(requestOf(encodeTxnRequest(txn)), {
+      user: () => undefined,
+    }).keys!;
     assert.deepEqual(new KeyUses().addBranches(txn).list, list);
     assert.ok(
       list.some((use) => use.op === "get" && overlaps(use, { key: "secret" })),

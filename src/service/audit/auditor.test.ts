@@ -89,7 +89,8 @@ test("each RPC is described by its kind, keys and arguments, without values and 
     ["Snapshot", "", "administration get  end=\0"],
     ["Defragment AuthEnable AuthDisable", "", "administration"],
     ["Watch LeaseLeases MemberList Status Hash HashKV AuthStatus UserList RoleList", "", "read"],
-    ["Authenticate UserAdd UserDelete UserChangePassword", AB, "administration user=a"],
+    ["Authenticate", AB, "administration user=(unknown user)"],
+    ["UserAdd UserDelete UserChangePassword", AB, "administration user=a"],
     ["UserGrantRole UserRevokeRole", AB, "administration user=a role=b"],
     ["UserGet", A, "read user=a"],
     ["RoleGet", A, "read role=a"],
@@ -109,7 +110,11 @@ test("each RPC is described by its kind, keys and arguments, without values and 
   for (const [names, message, expected] of rows)
     for (const name of names.split(" ")) {
       const { kind, describe } = Object.entries(AUDIT_ROWS).find(([path]) => path.endsWith(`/${name}`))![1];
-      assert.equal(show({ kind, ...describe?.(requestOf(latin1ToBytes(message))) }), expected, name);
+      assert.equal(
+        show({ kind, ...describe?.(requestOf(latin1ToBytes(message)), { user: () => undefined }) }),
+        expected,
+        name,
+      );
     }
 });
 
@@ -189,7 +194,7 @@ test("denials and failed logins are recorded whatever the policy says, and their
       "user=ada Range read get a PermissionDenied ",
       "Range read get a InvalidArgument ",
       "Range read get a Unauthenticated ",
-      "Authenticate administration user=a InvalidArgument ",
+      "Authenticate administration user=(unknown user) InvalidArgument ",
       "user=ada address=127.0.0.1 Range read get a PermissionDenied count=1 atRevision=1",
     ],
   );

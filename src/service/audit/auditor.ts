@@ -255,7 +255,7 @@ class AuditedRequest implements CallObserver, DecodeListener {
     this.#request = undefined;
     request.audit = undefined;
     try {
-      this.subject = this.#rpc.describe!(request);
+      this.subject = this.#rpc.describe!(request, this.#parts.replica.applyContext.access.store);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
     }

@@ -17,6 +17,7 @@ import {
 } from "../../wire/generated/v3electionpb.ts";
 import { decodeLockRequest, decodeUnlockRequest } from "../../wire/generated/v3lockpb.ts";
 import { LOAD_PATH } from "../../wire/load.ts";
+import { loginName, type Users } from "../login-name.ts";
 import type { Request } from "../request.ts";
 import { KeyUses } from "./key-uses.ts";
 import type { Details, KeyUse, Kind } from "./line.ts";
@@ -33,7 +34,7 @@ export type Subject = {
 /** `describe` throws a DecodeError for an invalid request. */
 export type AuditRow = {
   readonly kind: Kind;
-  readonly describe?: ((request: Request) => Subject) | undefined;
+  readonly describe?: ((request: Request, users: Users) => Subject) | undefined;
 };
 
 const READ: AuditRow = { kind: "read" };
@@ -164,7 +165,12 @@ export const AUDIT_ROWS: Readonly<Record<MethodPath | typeof LOAD_PATH, AuditRow
   "/etcdserverpb.Auth/AuthEnable": ADMINISTRATION,
   "/etcdserverpb.Auth/AuthDisable": ADMINISTRATION,
   "/etcdserverpb.Auth/AuthStatus": READ,
-  "/etcdserverpb.Auth/Authenticate": details(pb.decodeAuthenticateRequest, user),
+  "/etcdserverpb.Auth/Authenticate": {
+    kind: "administration",
+    describe: (request, users) => ({
+      details: { user: loginName(users, request.decode(pb.decodeAuthenticateRequest).name) },
+    }),
+  },
   "/etcdserverpb.Auth/UserAdd": details(pb.decodeAuthUserAddRequest, user),
   "/etcdserverpb.Auth/UserGet": details(pb.decodeAuthUserGetRequest, user, "read"),
   "/etcdserverpb.Auth/UserList": READ,
