@@ -166,3 +166,6 @@ export const MEMBER_REFUSALS: readonly EtcdError[] = [
   CANNOT_KEEP_UP,
   NO_CONNECTION,
 ];
+
+/** Ends the error for a write whose response is too large. Without it, that error means that nothing was changed. */
+export const APPLIED_SUFFIX = "; the request was applied, and only its response is lost";

@@ -68,6 +68,21 @@ test("unread responses leave no memory for further large ones", async () => {
   assert.ok("responses" in (await serving.call("KV/Txn", long, decodeTxnResponse)));
 });
 
+test("a response that outgrows its limit after the proposal says that the write was applied", async (t) => {
+  const serving = await filled();
+  const { replica } = serving.machine.member;
+  const { budget } = replica.applyContext;
+  const propose = replica.engine.propose.bind(replica.engine);
+  t.mock.method(replica.engine, "propose", (...args: Parameters<typeof propose>) => {
+    budget.hold(200 << 20);
+    return propose(...args);
+  });
+  const before = replica.store.currentRevision;
+  const long = txn([op.range(rangeRequest("k", "l")), op.put(putRequest("a", "b"))]);
+  assert.match(await serving.fails("KV/Txn", long), /^8 .*larger than max.*; the request was applied/);
+  assert.equal(replica.store.currentRevision, before + 1);
+});
+
 test("a replay reads no values for responses", async () => {
   const serving = await filled();
   const all = op.range(rangeRequest("k", "l"));

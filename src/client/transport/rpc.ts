@@ -3,7 +3,7 @@
 
 import type { Duplex } from "node:stream";
 import { errorText } from "../../base/error-text.ts";
-import { Code, errors, MEMBER_REFUSALS } from "../../base/errors.ts";
+import { APPLIED_SUFFIX, Code, errors, MEMBER_REFUSALS } from "../../base/errors.ts";
 import { joinHostPort, unmapped } from "../../base/host-port.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
@@ -446,6 +446,7 @@ function metadataOf(token: string): { token: string; plain: Metadata; withLeader
 /** Whether a request that was sent and ended with this error may have been applied. */
 function leavesOutcomeOpen(error: RpcError): boolean {
   if (error.temporary) return !REFUSALS.some((refusal) => error.is(refusal));
+  if (error.description.endsWith(APPLIED_SUFFIX)) return true;
   // An oversized response has the same error message as an oversized request, so only `maybeApplied` tells them apart.
   return error.maybeApplied || error.code === Code.Canceled || error.code === Code.Internal;
 }

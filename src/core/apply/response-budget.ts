@@ -1,6 +1,6 @@
 // Limits the size of responses before they are built, using the row sizes in the index. A rejection affects only the
 // caller: the entry is applied in the same way on every member.
-import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
+import { APPLIED_SUFFIX, Code, type EtcdError, etcdError } from "../../base/errors.ts";
 
 /**
  * The limit for one response, and for all unread responses combined. It allows 128 values of the default maximum size.
@@ -69,4 +69,9 @@ export class ResponseBudget {
   release(bytes: number): void {
     this.#heldBytes -= bytes;
   }
+}
+
+/** Turns the refusal of a response into the error for a write that was applied nevertheless. */
+export function afterApplied({ code, message }: EtcdError): EtcdError {
+  return etcdError(code, `${message}${APPLIED_SUFFIX}`);
 }

@@ -9,6 +9,7 @@ import { InapplicableError } from "../../base/inapplicable.ts";
 import { type Applied, Applier } from "../../core/apply/applier.ts";
 import type { CurrentEntry } from "../../core/apply/context.ts";
 import { mayBeAppliedByOlder, mayHaveOlderMembers } from "../../core/apply/older-versions.ts";
+import { afterApplied } from "../../core/apply/response-budget.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
 import type { MemberChange } from "../../core/cluster/membership.ts";
 import { convertV2EntryData } from "../../storage/etcdfile/v2-request.ts";
@@ -149,6 +150,7 @@ export class ApplyLoop {
   #warnIfDisputed({ index, data }: Entry, error: EtcdError): void {
     const { applyContext, logger } = this.#replica;
     if (!mayBeAppliedByOlder(applyContext, decodeEntryRequest(data), error)) return;
+    this.#replica.counters.disputedEntries++;
     logger.warn(
       "rejected a request that etcd 3.5 or 3.6 may have applied; the members' data may differ now",
       {
@@ -262,8 +264,8 @@ export class ApplyLoop {
 }
 
 /** Builds the result for a request that was applied but whose reply is too large. */
-function oversizedReply({ id, op }: Applied, error: EtcdError): Applied {
-  return { id, op, response: undefined, error };
+function oversizedReply({ id, op, error }: Applied, refusal: EtcdError): Applied {
+  return { id, op, response: undefined, error: error ?? afterApplied(refusal) };
 }
 
 /** First byte of a request of the v2 API, in a log that etcd 3.5 started. No current entry starts with it. */

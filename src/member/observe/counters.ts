@@ -19,6 +19,8 @@ export class Counters {
   leaderChanges = 0;
   leasesGranted = 0;
   leasesRevoked = 0;
+  /** Entries that this member has rejected, and that etcd 3.5 or 3.6 may have applied. */
+  disputedEntries = 0;
   leasesRenewed = 0;
   leasesExpired = 0;
   learnersPromoted = 0;

@@ -33,6 +33,7 @@ function setup(own: readonly Space[], peers: (n: number, revision: number) => Pe
   const lines: string[] = [];
   const asked: number[] = [];
   const looks = [...own];
+  const counters = { disputedEntries: 0 };
   const log = (message: string): void => void lines.push(message);
   const member: CheckedMember = {
     localId: id(1),
@@ -48,6 +49,7 @@ function setup(own: readonly Space[], peers: (n: number, revision: number) => Pe
         })),
     },
     engine: { isLeader: true },
+    counters,
     store: {
       liveBytes: 0,
       compactionHashes: own.map(({ hash, revision, compacted }) => ({
@@ -85,8 +87,18 @@ function setup(own: readonly Space[], peers: (n: number, revision: number) => Pe
     hashByRevision: () => Promise.resolve(hashOf(1, looks.length > 1 ? looks.shift()! : looks[0]!)),
     raiseCorrupt: (who) => void alarms.push(Number(who)),
   };
-  return { member, actions, check: new CorruptionCheck(member, actions), alarms, lines, asked };
+  return { member, actions, check: new CorruptionCheck(member, actions), alarms, lines, asked, counters };
 }
+
+test("a mixed cluster is compared once after entries that an older etcd may have applied", async () => {
+  const { check, alarms, asked, counters } = setup([space(7)], (n) => space(7, n === 3 ? 51 : 50));
+  await check.afterDisputes();
+  assert.deepEqual(asked, []);
+  counters.disputedEntries = 2;
+  await check.afterDisputes();
+  await check.afterDisputes();
+  assert.deepEqual([alarms, asked.length], [[3], 2]);
+});
 
 test("the periodic check raises an alarm for a member with another hash, or ahead of the leader", async () => {
   const alarmed = async (own: readonly Space[], third: Peer): Promise<number[]> => {

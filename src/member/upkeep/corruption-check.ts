@@ -34,6 +34,7 @@ export interface CheckedMember {
   readonly membership: { members(): readonly ClusterMember[] };
   readonly engine: { readonly isLeader: boolean };
   readonly store: { readonly compactionHashes: readonly KeyValueHash[]; readonly liveBytes: number };
+  readonly counters: { readonly disputedEntries: number };
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -59,6 +60,8 @@ const KIND_TIMEOUT_MILLIS = 2000;
 const PEER_SLOWNESS_MAX = 3;
 /** The approximate speed of a hash that reads every value, as etcd's does (decision 182). */
 const FULL_HASH_BYTES_PER_MILLI = 500_000;
+/** The shortest time between two checks that disputed entries cause. */
+const DISPUTE_MILLIS = 300_000;
 
 export class CorruptionCheck implements Job {
   readonly #member: CheckedMember;
@@ -66,6 +69,7 @@ export class CorruptionCheck implements Job {
   readonly #timers: Timer[] = [];
   /** Revision of the newest compaction whose hashes were equal on all members. */
   #latestChecked = 0;
+  #disputesChecked = 0;
 
   constructor(member: CheckedMember, actions: CheckActions) {
     this.#member = member;
@@ -85,6 +89,10 @@ export class CorruptionCheck implements Job {
     if (compactHashCheckMillis > 0) this.#everyAsLeader(compactHashCheckMillis, () => this.compactions());
     const { corrupt = 0, compactHash = 0 } = impliedCheckMillis ?? {};
     if (corruptCheckMillis === 0 && corrupt > 0) this.#everyAmongCairn(corrupt, () => this.periodic());
+    if (corrupt > 0) {
+      const fatal = (error: unknown): void => this.#member.fatal(error);
+      this.#timers.push(every(this.#member.clock, DISPUTE_MILLIS, () => this.afterDisputes(), fatal));
+    }
     if (compactHashCheckMillis === 0 && compactHash > 0)
       this.#everyAmongCairn(compactHash, () => this.compactions());
   }
@@ -122,7 +130,18 @@ export class CorruptionCheck implements Job {
     return undefined;
   }
 
-  /** The leader compares the current key spaces of all members with its own. */
+  /**
+   * A hash pauses the writes of an etcd member, so a mixed cluster is compared only if an entry may have split it. Any
+   * member does that, because the leader may run etcd.
+   */
+  async afterDisputes(): Promise<void> {
+    const { disputedEntries } = this.#member.counters;
+    if (disputedEntries === this.#disputesChecked) return;
+    this.#disputesChecked = disputedEntries;
+    await this.periodic();
+  }
+
+  /** Compares the current key spaces of all members with this member's. */
   async periodic(): Promise<void> {
     const { logger, localId } = this.#member;
     try {

@@ -14,7 +14,7 @@ import {
   type WithLater,
 } from "../../core/apply/later-range.ts";
 import { formOf } from "../../core/apply/range.ts";
-import { RESPONSE_ROWS_MAX } from "../../core/apply/response-budget.ts";
+import { afterApplied, RESPONSE_ROWS_MAX } from "../../core/apply/response-budget.ts";
 import { readKeyValues, rowBytes } from "../../core/apply/rows.ts";
 import { addRow } from "../../core/mvcc/cold-rows.ts";
 import type { KeyName, SlotList } from "../../core/mvcc/contract.ts";
@@ -98,7 +98,7 @@ function* fillAll(context: ApplyContext, later: LaterRanges, pace: Pace): Steps<
     if (rows > RESPONSE_ROWS_MAX) break;
   }
   budget.begin(true);
-  if (!budget.admits(rows, bytes)) return budget.refused;
+  if (!budget.admits(rows, bytes)) return afterApplied(budget.refused!);
   budget.hold(bytes);
   try {
     for (const [i, range] of later.ranges.entries()) yield* fill(context, range, prepared[i]!, pace);

@@ -40,6 +40,7 @@ import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithout
 import {
   checkImageVersion,
   downgradeSteps,
+  refuseDisagreeingEtcd,
   refuseUnknownFlags,
   serverOf,
   versionIn,
@@ -101,6 +102,8 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   else if (server === "etcd") refuseUnknownFlags(local.settings, minor);
   if (!isThere && facts.hasTwoHistories && (server === "cairn" || found.others.length === 0))
     throw new Refusal(facts.problem!);
+  if (!isThere)
+    await refuseDisagreeingEtcd(procedure, found, server === "etcd" ? program.version : undefined);
   const downgrade = isThere ? [] : await downgradeSteps(procedure, minor, found, facts);
   // The version can be lowered only while the member serves, and the rest of the plan needs the operator to stop it.
   if (downgrade.length > 0 && local.service === undefined)

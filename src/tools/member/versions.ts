@@ -1,13 +1,15 @@
 // What `cairn member switch` and `join` must know about versions. An etcd that is older than its cluster, or that is given a flag of
 // another version, exits at its start, after the member has already been removed. So both are settled before that.
 
+import { errors } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
 import { experimentalFlag } from "../../config/experimental-flags.ts";
 import { OLDEST_PEER } from "../../core/cluster/versions.ts";
 import { DowngradeAction } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, networkOf, orProblem, releaseOf, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
-import { minorOf } from "../host/cluster/versions.ts";
+import { firstToAgree, minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
@@ -107,6 +109,40 @@ export async function downgradeSteps(
       run: (report) => waitUntil(() => lower(access, peers, minor), DOWNGRADE_SECONDS, report),
     },
   ];
+}
+
+/**
+ * Refuses to begin a mix of Cairn and an etcd that would apply requests which Cairn rejects. They differ only in what
+ * they check for a user or under an alarm, so a cluster with neither may go on. So may one that is mixed already, which
+ * a refusal would keep so. `version` is that of the etcd to which the member switches, if it does.
+ */
+export async function refuseDisagreeingEtcd(
+  { access }: Pick<Procedure, "access">,
+  { others }: Pick<Surroundings, "others">,
+  version: string | undefined,
+): Promise<void> {
+  const serving = others.filter(({ state }) => state === "serving");
+  const versions = version === undefined ? serving.map(({ status }) => status?.version ?? "") : [version];
+  const old = versions.find((each) => firstToAgree(each) !== undefined);
+  if (old === undefined || serving.length === 0) return;
+  for (const peer of serving)
+    if ((await serverOf(access, peer)) === (version === undefined ? "cairn" : "etcd")) return;
+  const options = { timeoutMillis: access.timeoutMillis };
+  const ask = <T>(call: (client: ServiceClient) => Promise<T>): Promise<T | RpcError> =>
+    orProblem(withClient(access, serving[0]!.endpoint!, call));
+  const [auth, alarms] = await Promise.all([
+    ask((client) => client.auth.status(options)),
+    ask((client) => client.maintenance.alarmList(options)),
+  ]);
+  const hasUsers =
+    auth instanceof RpcError ? auth.is(errors.userEmpty) || auth.is(errors.permissionDenied) : auth.enabled;
+  const hasAlarm = !(alarms instanceof RpcError) && alarms.alarms.length > 0;
+  if (!hasUsers && !hasAlarm) return;
+  const fix = version === undefined ? "Upgrade the other members to" : "Use";
+  throw new Refusal(
+    `etcd ${old} applies some requests that Cairn rejects ${hasUsers ? "for lack of a permission" : "under an alarm"}, so the members' data could differ. ` +
+      `${fix} etcd ${firstToAgree(old)} or a later patch release${hasUsers ? "" : ", or end the alarm"} first`,
+  );
 }
 
 /** Requests the next lower version, and returns what is still missing. */

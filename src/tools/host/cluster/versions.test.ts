@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SERVER_VERSION } from "../../../base/version.ts";
-import { knownFault } from "./versions.ts";
+import { firstToAgree, knownFault } from "./versions.ts";
 
 test("a version is warned of until the release that fixes it", () => {
   const faults = {
@@ -22,4 +22,11 @@ test("a version is warned of until the release that fixes it", () => {
     assert.match(knownFault(version) ?? "", text, version);
   for (const version of ["3.5.31", "3.6.12", "3.7.5", SERVER_VERSION, ""])
     assert.equal(knownFault(version), undefined, version);
+});
+
+test("an etcd that applies requests which Cairn rejects is told its first patch release that agrees", () => {
+  assert.deepEqual(
+    ["3.5.32", "v3.6.5-0", "3.7.0", "3.5.33", "3.6.14", "3.7.5", "3.8.0", ""].map(firstToAgree),
+    ["3.5.33", "3.6.14", "3.7.1", ...Array(5).fill(undefined)],
+  );
 });

@@ -74,3 +74,15 @@ export function knownFault(version: string): string | undefined {
   const bug = knownBug(version);
   return bug && `etcd ${version} ${bug.effect}: upgrade it to ${bug.wanted}`;
 }
+
+/**
+ * By minor version, the first patch release that checks the permissions and the quota of a nested txn as Cairn does
+ * (decision 310).
+ */
+const FIRST_TO_AGREE: Readonly<Record<number, number>> = { 5: 33, 6: 14, 7: 1 };
+
+/** If this version of etcd applies requests that Cairn rejects, returns the first patch release that does not. */
+export function firstToAgree(version: string): string | undefined {
+  const [, minor = 0, patch = 0] = (/^v?3\.(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
+  return patch < (FIRST_TO_AGREE[minor] ?? 0) ? `3.${minor}.${FIRST_TO_AGREE[minor]}` : undefined;
+}
