@@ -12,13 +12,18 @@ export type Responses = {
   /** `version` is null if the key does not exist. */
   head: { version: Version | null; seenAt: number };
   value: Value;
+  /** The key's version and its value, from one read. */
+  current: { version: Version | null; value?: Value };
+  /** `revision` is that of the key's last deletion, or null if there was none from `since` on. */
+  deletion: { revision: number | null; since: number; end: "more" | "start" | "compacted" };
   history: {
     versions: (Version & { bytes: number; seenAt: number })[];
     end: "more" | "created" | "compacted";
   };
   write: { revision: number };
   leases: { total: number; leases: { id: string; ttl: number; grantedTtl: number }[] };
-  lease: { total: number; keys: string[] };
+  /** `ttl` is negative if the lease has ended. */
+  lease: { ttl: number; total: number; keys: string[] };
   access: Access;
 };
 
@@ -110,8 +115,9 @@ export type Sample = {
   tolerance: string;
   /** Shares of the requests over `spanSeconds`, busiest method first. */
   methods: { name: string; share: number }[];
+  /** Null if no member has given its status. */
   alarms: string[] | null;
-  totals: Record<"keys" | "revision" | "bytes" | "quota" | "watchers", Figure>;
+  totals: Record<"keys" | "revision" | "compacted" | "bytes" | "quota" | "watchers", Figure>;
 };
 /** `backup` is null if no backup URL is configured. */
 export type Overview = Sample & {
@@ -139,6 +145,8 @@ export type Load = {
   callers: LoadRow[];
   /** The largest prefixes with their history, as one member has counted them. */
   sizes: { name: string; bytes: number; keys: number }[];
+  /** The prefixes or single keys that have grown most, by a share of the quota. */
+  grown: { name: string; isKey: boolean; share: number }[];
   /** The members whose requests are not in the rows. */
   missing: { name: string; reason: "uncounted" | "denied" | "silent" }[];
 };
@@ -150,8 +158,8 @@ export type Listing = { rows: Row[]; next: string | null; remaining: number };
  * One step of a scan. The next step passes the same `revision`, and `next` as `from`. A `next` of null ends the scan.
  */
 export type ScanStep = { revision: number; next: string | null; scanned: number; remaining: number };
-/** Usage of one group of keys. Keys outside any folder form the group whose `key` is the scanned prefix. */
-export type Share = { key: string; keys: number; bytes: number };
+/** Usage of one group of keys. Keys outside any folder form the group whose `key` is the scanned prefix. `history` is the estimated size of older versions. */
+export type Share = { key: string; keys: number; bytes: number; history: number };
 export type Usage = { groups: Share[]; largest: Share[] };
 export const LARGEST_MAX = 15;
 

@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { useContext, useLayoutEffect, useState } from "preact/hooks";
 import { type Problem, Scope, sessionKey, useCall, useResponse } from "./calls.ts";
+import { hasDrafts, setDraftsUser } from "./drafts.ts";
 import { AccessView, LeasesView } from "./inventory.tsx";
 import { onKey, SHORTCUTS } from "./keyboard.ts";
 import { KeysView } from "./keys.tsx";
@@ -48,6 +49,11 @@ function App({ route }: { route: Route }) {
 function Header({ clusters, current }: { clusters: string[]; current: string }) {
   const { cluster, writable, needsLogin } = useContext(Scope);
   const call = useCall();
+  const signOut = async (): Promise<void> => {
+    if (hasDrafts(cluster) && !confirm("Signing out discards your drafts. Sign out?")) return;
+    setDraftsUser(cluster, "");
+    await call("logout", {}).then(needsLogin, needsLogin);
+  };
   return (
     <header class="top">
       <a class="brand" href={link({})}>
@@ -80,7 +86,7 @@ function Header({ clusters, current }: { clusters: string[]; current: string }) 
         {writable ? "Writes allowed" : "Read-only"}
       </span>
       {sessionStorage.getItem(sessionKey(cluster)) && (
-        <Button kind="plain" press={() => call("logout", {}).then(needsLogin, needsLogin)}>
+        <Button kind="plain" press={signOut}>
           Sign out
         </Button>
       )}
@@ -123,15 +129,19 @@ function Login({ done }: { done(): void }) {
   const call = useCall();
   const [problem, setProblem] = useState<Problem>();
   useLayoutEffect(() => document.querySelector("input")?.focus(), []);
-  const submit = (fields: object) =>
+  const submit = (fields: Record<string, string>) =>
     call("login", fields).then(({ session }) => {
       sessionStorage.setItem(sessionKey(cluster), session);
+      setDraftsUser(cluster, fields["user"]!);
       done();
     }, setProblem);
   return (
     <Form kind="card login" submit={submit}>
       <h1>Sign in to {cluster}</h1>
       <p class="quiet">Sign in as a user of this cluster. You will see what that user's roles allow.</p>
+      {hasDrafts(cluster) && (
+        <p class="notice warning">Your draft is kept if you sign in as the same user.</p>
+      )}
       <label>
         User
         <input name="user" autocomplete="username" autocapitalize="none" required />
@@ -169,6 +179,7 @@ function show(): void {
 
 document.getElementById("app")!.replaceChildren();
 addEventListener("hashchange", show);
+addEventListener("beforeunload", (event) => hasDrafts() && event.preventDefault());
 addEventListener("keydown", onKey);
 prefersDark.addEventListener("change", show);
 show();

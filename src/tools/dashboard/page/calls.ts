@@ -77,7 +77,9 @@ export function useResponse<N extends keyof Responses>(name: N, query: object | 
       update(change);
       const mayPass = change.problem?.kind === "unavailable" || change.problem?.kind === "busy";
       const rest =
-        !mayPass && (name === "list" || name === "leases") ? REST_FACTOR * (performance.now() - started) : 0;
+        !mayPass && ["list", "leases", "lease"].includes(name)
+          ? REST_FACTOR * (performance.now() - started)
+          : 0;
       if (live || mayPass) setTimeout(() => void ask(), Math.max(LIVE_MILLIS, rest));
     };
     void ask();

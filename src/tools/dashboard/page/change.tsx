@@ -1,49 +1,50 @@
 // The dialog for every write: shows the diff, asks for confirmation, and sends the revision on which the diff is based.
-// After a conflict, the draft is kept and compared with the newer value.
+// It keeps the value that it has read, because a compaction may remove that version. Only "Discard" drops a typed text.
 import { useContext, useLayoutEffect, useState } from "preact/hooks";
-import type { Value } from "./api.ts";
+import type { Responses, Value } from "./api.ts";
 import { type Problem, Scope, useCall, useResponse } from "./calls.ts";
-import { count } from "./format.ts";
+import { type Change, draftsOf } from "./drafts.ts";
+import { count, duration } from "./format.ts";
 import { Button, Dialog, Form, Notice, Pending } from "./parts.tsx";
-import { Diff } from "./text.tsx";
+import { Code, Diff } from "./text.tsx";
 
-export type Change = {
-  action: keyof typeof VERBS;
-  key: string;
-  /** The revision of the key's last change; 0 if it does not exist. */
-  expected: number;
-  reveal?: boolean;
-  /** The version to restore. */
-  source?: { revision: number; seenAt: number };
-};
+type Current = Responses["current"];
 type Props = { change: Change; done(key: string): void; close(): void };
-type Draft = { key: string; text: string };
+type Step = Props & { base: Current; update(fields: Partial<Change>): void; discard(): void };
 
 const VERBS = { create: "Create", edit: "Change", restore: "Restore", delete: "Delete" };
+const ABSENT: Current = { version: null };
 
 export function ChangeDialog(props: Props) {
   const { change, close } = props;
+  const { action, key, reveal } = change;
   const { cluster } = useContext(Scope);
-  const [draft, setDraft] = useState<Draft>();
-  const [isEditing, setEditing] = useState(change.action === "create" || change.action === "edit");
-  const review = (fields: object): void => {
-    setDraft(fields as Draft);
-    setEditing(false);
+  const isTyped = action === "create" || action === "edit";
+  const [isEditing, setEditing] = useState(isTyped);
+  const [, redraw] = useState({});
+  const fetched = useResponse("current", change.base || action === "create" ? undefined : { key, reveal });
+  const base = change.base ?? (action === "create" ? ABSENT : fetched.response);
+  const { changes } = draftsOf(cluster);
+  const update = (fields: Partial<Change>): void => {
+    redraw({ ...Object.assign(change, { base }, fields) });
+    if (change.text !== undefined) changes.add(change);
   };
+  const discard = (): void => {
+    changes.delete(change);
+    close();
+  };
+  const step = base && { ...props, base, update, discard };
   return (
-    <Dialog title={`${VERBS[change.action]} a key in ${cluster}`} close={close}>
-      {isEditing ? (
-        <Editor {...props} draft={draft} review={review} />
+    <Dialog title={`${VERBS[action]} a key in ${cluster}`} close={close}>
+      {step === undefined ? (
+        <Pending of={fetched} />
+      ) : isEditing ? (
+        <Editor {...step} review={() => setEditing(false)} />
       ) : (
-        <Review {...props} draft={draft} back={draft ? () => setEditing(true) : close} />
+        <Review {...step} back={isTyped ? () => setEditing(true) : undefined} />
       )}
     </Dialog>
   );
-}
-
-function useBefore({ key, expected, reveal }: Change) {
-  const fetched = useResponse("value", expected > 0 ? { key, revision: expected, reveal } : undefined);
-  return { ...fetched, isReady: expected === 0 || fetched.response !== undefined };
 }
 
 /** Focuses the first match when `isReady`. The confirmation button never gets the focus automatically. */
@@ -51,37 +52,49 @@ function useFocus(selector: string, isReady: boolean): void {
   useLayoutEffect(() => document.querySelector<HTMLElement>(`dialog ${selector}`)?.focus(), [isReady]);
 }
 
-function Editor({
-  change,
-  close,
-  draft,
-  review,
-}: Props & { draft: Draft | undefined; review(fields: object): void }) {
-  const before = useBefore(change);
-  useFocus(":read-write", before.isReady);
-  if (!before.isReady) return <Pending of={before} />;
+function Editor({ change, base, update, discard, review }: Step & { review(): void }) {
+  useFocus(":read-write", true);
+  const text = change.text ?? base.value?.text ?? "";
   return (
-    <Form kind="stack" submit={review}>
+    <Form
+      kind="stack"
+      submit={() => {
+        update({ text });
+        review();
+      }}
+    >
       <label>
         Key
         <input
           name="key"
           required
           readOnly={change.action === "edit"}
-          defaultValue={draft?.key ?? change.key}
+          value={change.key}
+          onInput={({ currentTarget }) =>
+            update({ key: currentTarget.value, base: ABSENT, wasRebased: false })
+          }
         />
       </label>
       <label>
         Value
         <textarea
           name="text"
-          rows={14}
+          rows={change.wasRebased ? 9 : 14}
           spellcheck={false}
-          defaultValue={draft?.text ?? before.response?.text}
+          value={text}
+          onInput={({ currentTarget }) => update({ text: currentTarget.value })}
         />
       </label>
+      {change.wasRebased && base.value && (
+        <div class="card">
+          <header>
+            <h2>The stored value, as of revision {count(base.version?.revision)}</h2>
+          </header>
+          <Code value={base.value} />
+        </div>
+      )}
       <footer class="line">
-        <Button press={close}>Cancel</Button>
+        <Button press={discard}>{change.text === undefined ? "Cancel" : "Discard"}</Button>
         <button type="submit" class="primary">
           Review
         </button>
@@ -90,74 +103,117 @@ function Editor({
   );
 }
 
-function useWrite({ change, done, close }: Props, draft: Draft | undefined) {
+/** A restored version gets its own lease back if that is alive. Otherwise the key keeps the lease that it has. */
+function useLease({ source, action }: Change, { version }: Current) {
+  const [own, kept] = [source?.lease ?? "", version?.lease ?? ""];
+  const fetched = useResponse("lease", own === "" ? undefined : { id: own, withoutKeys: true }, true);
+  const ttl = fetched.response?.ttl ?? -1;
+  if (ttl >= 0)
+    return {
+      fetched,
+      isReady: true,
+      lease: own,
+      text: `The key gets this version's lease, ${own}, and is deleted in ${duration(ttl)} unless that is renewed.`,
+    };
+  const ended = own === "" ? "" : `This version's lease, ${own}, has ended. `;
+  const after =
+    kept === ""
+      ? ended && "The restored key has no lease, and never expires."
+      : `The key keeps its lease, ${kept}.`;
+  const isReady = own === "" || fetched.response !== undefined;
+  return { fetched, isReady, lease: "", text: action === "delete" || !isReady ? "" : ended + after };
+}
+
+function useWrite({ change, base, update, discard, done }: Step, lease: string) {
   const call = useCall();
-  const key = draft?.key ?? change.key;
-  const [expected, setExpected] = useState(change.expected);
+  const { key, reveal, text, source, action } = change;
   const [problem, setProblem] = useState<Problem>();
   const [isSending, setSending] = useState(false);
+  const isConflict = problem?.kind === "conflict";
+  const theirs = useResponse("current", isConflict ? { key, reveal } : undefined);
   const send = async (): Promise<void> => {
     setSending(true);
+    const expected = base.version?.revision ?? 0;
     await call("write", {
-      ...change.source,
+      ...source,
       key,
       expected,
-      action: draft ? "put" : change.action,
-      text: draft?.text,
+      lease,
+      text,
+      action: text === undefined ? action : "put",
     }).then(() => {
-      close();
+      discard();
       done(key);
     }, setProblem);
     setSending(false);
   };
-  const compareAgain = () =>
-    call("head", { key }).then(({ version }) => {
-      setExpected(version?.revision ?? 0);
-      setProblem(undefined);
-    }, setProblem);
-  return { key, expected, problem, isSending, send, compareAgain };
+  const compareAgain = (): void => {
+    update({ base: theirs.response!, wasRebased: true });
+    setProblem(undefined);
+  };
+  return { problem, isSending, send, compareAgain, theirs: isConflict ? theirs : undefined };
 }
 
-function Review(props: Props & { draft: Draft | undefined; back(): void }) {
-  const { change, draft, back } = props;
-  const { key, expected, problem, isSending, send, compareAgain } = useWrite(props, draft);
-  const before = useBefore({ ...change, key, expected });
-  const source = useResponse("value", change.source && { ...change.source, key, reveal: change.reveal });
-  const after = draft ? draftValue(draft.text) : source.response;
-  const isReady = before.isReady && (!change.source || after !== undefined);
+function Review(props: Step & { back: (() => void) | undefined }) {
+  const { change, base, back, discard } = props;
+  const { key, reveal, text, action } = change;
+  const lease = useLease(change, base);
+  const { problem, isSending, send, compareAgain, theirs } = useWrite(props, lease.lease);
+  const source = useResponse("value", change.source && { ...change.source, key, reveal });
+  const [before, after] = [base.value, text === undefined ? source.response : draftValue(text)];
+  const isReady = lease.isReady && (!change.source || after !== undefined);
+  const merge = (): void => {
+    if (theirs?.response) compareAgain();
+    back!();
+  };
   useFocus(".stack > footer button", isReady && !isSending);
   return (
     <div class="stack">
       <code>{key}</code>
       <div class="card">
         {isReady ? (
-          <Diff before={before.response} after={after} />
+          <Diff before={before} after={after} />
         ) : (
-          <Pending of={before.isReady ? source : before} />
+          <Pending of={lease.isReady ? source : lease.fetched} />
         )}
       </div>
-      {before.response?.format === "json" && after?.format === "text" && (
+      {before?.format === "json" && after?.format === "text" && (
         <p class="notice warning">The old value is JSON, and the new one is not.</p>
       )}
-      {before.response?.object && (
+      {before?.object && (
         <p class="notice warning">This bypasses the checks of the Kubernetes API server. Prefer kubectl.</p>
       )}
+      {lease.text && <p class={change.source ? "notice warning" : "quiet"}>{lease.text}</p>}
       <p class="quiet">
         The change is applied only if the key{" "}
-        {expected > 0 ? `is still at revision ${count(expected)}` : "does not exist"}.
+        {base.version ? `is still at revision ${count(base.version.revision)}` : "does not exist"}.
       </p>
       <Notice problem={problem} />
+      {theirs && (
+        <div class="card">
+          <header>
+            <h2>
+              {theirs.response?.version === null
+                ? "The key was deleted meanwhile"
+                : "What has changed meanwhile"}
+            </h2>
+          </header>
+          {theirs.response ? <Diff before={before} after={theirs.response.value} /> : <Pending of={theirs} />}
+        </div>
+      )}
       <footer class="line">
-        <Button press={back}>{draft ? "Back" : "Cancel"}</Button>
-        {problem?.kind === "conflict" ? (
-          <Button press={compareAgain}>Compare again</Button>
+        <Button press={back ? merge : discard}>{back ? "Back" : "Cancel"}</Button>
+        {theirs ? (
+          <Button disabled={!theirs.response} press={compareAgain}>
+            Compare again
+          </Button>
         ) : (
           <Button
-            kind={change.action === "delete" ? "primary critical" : "primary"}
+            kind={action === "delete" ? "primary critical" : "primary"}
             disabled={!isReady || isSending}
             press={send}
           >
-            {VERBS[change.action]} the key
+            {VERBS[action]} the key
           </Button>
         )}
       </footer>

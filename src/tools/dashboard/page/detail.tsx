@@ -1,15 +1,18 @@
 // The live view of one key. Only the key's revision is polled; the value is fetched when the revision changes.
-import { useContext, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { KubernetesObject, Value } from "./api.ts";
 import { Scope, useResponse } from "./calls.ts";
-import { type Change, ChangeDialog } from "./change.tsx";
+import type { Change } from "./drafts.ts";
 import { count, size } from "./format.ts";
 import { History } from "./history.tsx";
 import { Button, Icon, Pending } from "./parts.tsx";
 import { go, type Route } from "./route.ts";
 import { Code } from "./text.tsx";
 
-/** Keeps the last version after a deletion, so that it can be restored. */
+/** The number of revisions in which a key's deletion is looked for at first, and the factor for each further search. */
+const SPAN = { first: 10_000, factor: 10 };
+
+/** Shows the last version of a deleted key, so that it can be restored. */
 function useKey({ key, at }: Route, reveal: boolean) {
   const head = useResponse("head", { key }, true);
   const last = useRef<{ revision: number; seenAt: number; value?: Value }>({
@@ -18,7 +21,14 @@ function useKey({ key, at }: Route, reveal: boolean) {
   }).current;
   const version = head.response?.version;
   if (version) Object.assign(last, { revision: version.revision, seenAt: head.response!.seenAt });
-  const revision = Number(at) || last.revision;
+  const [span, setSpan] = useState(SPAN.first);
+  const deletion = useResponse(
+    "deletion",
+    version === null && !at ? { key, span, after: last.seenAt } : undefined,
+  );
+  const deletedAt = deletion.response?.revision;
+  const known = deletedAt ? deletedAt - 1 : last.revision;
+  const revision = Number(at) || known;
   const fetched = useResponse("value", revision > 0 ? { key, revision, reveal } : undefined);
   if (fetched.response) last.value = fetched.response;
   return {
@@ -27,23 +37,22 @@ function useKey({ key, at }: Route, reveal: boolean) {
     version,
     revision,
     value: last.value,
-    historyFrom: Number(at) || (version ? 0 : last.seenAt),
+    historyFrom: Number(at) || (version ? 0 : Math.max(known, last.seenAt)),
+    deletion,
+    searchFurther: () => setSpan(span * SPAN.factor),
   };
 }
 
-export function Detail({ route, changed }: { route: Route; changed(): void }) {
+type Props = { route: Route; changes: number; begin(change: Change): void };
+
+export function Detail({ route, changes, begin: open }: Props) {
   const [tab, setTab] = useState("Value");
   const [reveal, setReveal] = useState(false);
-  const [change, setChange] = useState<Change>();
   const state = useKey(route, reveal);
   const { head, fetched, version, revision, value, historyFrom } = state;
   const key = route.key!;
-  const begin = (fetched: Omit<Change, "key" | "expected">): void =>
-    setChange({ ...fetched, key, reveal, expected: version?.revision ?? 0 });
-  const done = (): void => {
-    head.refresh();
-    changed();
-  };
+  const begin = (change: Omit<Change, "key">): void => open({ ...change, key, reveal });
+  useEffect(() => head.response && head.refresh(), [changes]);
   return (
     <section class="card detail">
       <Summary route={route} {...state} />
@@ -80,12 +89,31 @@ export function Detail({ route, changed }: { route: Route; changed(): void }) {
         />
       )}
       {tab === "Value" && value && <Code value={value} />}
-      {change && <ChangeDialog change={change} done={done} close={() => setChange(undefined)} />}
     </section>
   );
 }
 
-function Summary({ route, version, revision, value }: { route: Route } & ReturnType<typeof useKey>) {
+function Absence({ deletion, searchFurther }: ReturnType<typeof useKey>) {
+  const { response, problem } = deletion;
+  if (response === undefined)
+    return <>This key does not currently exist. {problem?.error ?? "Searching the history…"} </>;
+  const { revision, since, end } = response;
+  const none = {
+    start: "It has never existed.",
+    compacted: `It was not deleted since revision ${count(since)}, and older history has been compacted.`,
+    more: `It was not deleted since revision ${count(since)}.`,
+  };
+  return (
+    <>
+      This key does not currently exist.{" "}
+      {revision ? `It was deleted at revision ${count(revision)}.` : none[end]}{" "}
+      {revision === null && end === "more" && <Button press={searchFurther}>Search further back</Button>}
+    </>
+  );
+}
+
+function Summary(props: { route: Route } & ReturnType<typeof useKey>) {
+  const { route, version, revision, value } = props;
   const facts = {
     ...(value && { Size: size(value.bytes), Format: value.format }),
     ...(version &&
@@ -108,10 +136,8 @@ function Summary({ route, version, revision, value }: { route: Route } & ReturnT
       </header>
       {(version === null || route.at) && (
         <p class="notice warning">
-          {version === null && "This key does not currently exist. "}
-          {revision > 0
-            ? `You are viewing it as of revision ${count(revision)}.`
-            : "To find a deleted key, look at an earlier revision."}
+          {version === null && (route.at ? "This key does not currently exist. " : <Absence {...props} />)}
+          {revision > 0 && `You are viewing it as of revision ${count(revision)}.`}
         </p>
       )}
       {value?.object && <ObjectHead {...value.object} />}

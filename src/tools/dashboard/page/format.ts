@@ -27,6 +27,11 @@ export const size = known((bytes) => {
 export const counted = (number: number, noun: string): string =>
   `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 
+/** In etcd, a range that ends with a zero byte has no end. */
+export function rangeText(start: string, end: string): string {
+  return end === "\\x00" ? `${start} and all after it` : `${start} up to ${end}`;
+}
+
 export function duration(seconds: number): string {
   if (seconds < 120) return `${seconds} s`;
   return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${count(Math.floor(seconds / 3600))} h`;

@@ -2,9 +2,9 @@
 import { useContext, useState } from "preact/hooks";
 import { type Access, PAGE_ROWS } from "./api.ts";
 import { Scope, useResponse } from "./calls.ts";
-import { count, counted, duration } from "./format.ts";
+import { count, counted, duration, rangeText } from "./format.ts";
 import { Bar, Button, Card, Icon, Pager, Pending } from "./parts.tsx";
-import { keyLink, link } from "./route.ts";
+import { keyLink, link, parentOf } from "./route.ts";
 
 function usePaged<N extends "leases" | "access">(name: N) {
   const [offset, setOffset] = useState(0);
@@ -54,14 +54,19 @@ export function LeasesView() {
 }
 
 function LeaseKeys({ id }: { id: string }) {
-  const fetched = useResponse("lease", { id });
-  const { keys = [], total = 0 } = fetched.response ?? {};
+  const fetched = useResponse("lease", { id }, true);
+  const { keys = [], total = 0, ttl = 0 } = fetched.response ?? {};
   return (
     <Card
       title={`Lease ${id}`}
-      note={fetched.response && `${keys.length < total ? `${keys.length} of ` : ""}${counted(total, "key")}`}
+      note={
+        fetched.response &&
+        ttl >= 0 &&
+        `${keys.length < total ? `${keys.length} of ` : ""}${counted(total, "key")}`
+      }
     >
       <Pending of={fetched} />
+      {ttl < 0 && <p class="empty">This lease has expired or was revoked, and its keys were deleted.</p>}
       {keys.map((key) => (
         <a class="row" key={key} href={keyLink(key)}>
           <Icon name="file" />
@@ -129,12 +134,17 @@ function Role({ name, permissions, view }: Access["roles"][number] & { view: str
   return (
     <>
       {permissions.map(({ type, key, end, isPrefix }, at) => (
-        <a class="row" key={`${key} ${end}`} href={end === "" ? keyLink(key) : link({ view, prefix: key })}>
+        <a
+          class="row"
+          key={`${key} ${end}`}
+          href={
+            end === ""
+              ? keyLink(key)
+              : link(isPrefix ? { view, prefix: key } : { view, ...rangeRoute(key, end) })
+          }
+        >
           <b class="role">{at === 0 && name}</b>
-          <code class="name">
-            {key}
-            {isPrefix ? "*" : end && ` up to ${end}`}
-          </code>
+          <code class="name">{isPrefix ? `${key}*` : end ? rangeText(key, end) : key}</code>
           <span class={type === "read" ? "pill" : "pill warning"}>{type}</span>
         </a>
       ))}
@@ -142,13 +152,20 @@ function Role({ name, permissions, view }: Access["roles"][number] & { view: str
   );
 }
 
-/** etcd rejects a whole range if any part is forbidden, so a restricted user needs links to the permitted prefixes. */
+/** Opens the deepest folder that contains the whole range. */
+function rangeRoute(start: string, end: string) {
+  let prefix = parentOf(`${start}.`);
+  while (!end.startsWith(prefix)) prefix = parentOf(prefix);
+  return { prefix, start, end };
+}
+
+/** etcd rejects a whole range if any part is forbidden, so a restricted user needs links to the permitted ranges. */
 export function Permitted({ view }: { view: string }) {
   const { response } = useResponse("access", {});
   return (
     <>
       <p class="notice warning">
-        You do not have permission to read all keys here. Go to a prefix that your roles allow.
+        You do not have permission to read all keys here. Go to the keys that your roles allow.
       </p>
       {response?.roles.map((role) => (
         <Role key={role.name} {...role} view={view} />

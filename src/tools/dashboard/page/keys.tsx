@@ -4,6 +4,7 @@ import type { Row } from "./api.ts";
 import { Scope, useResponse, useScan } from "./calls.ts";
 import { ChangeDialog } from "./change.tsx";
 import { Detail } from "./detail.tsx";
+import { type Change, draftsOf } from "./drafts.ts";
 import { count, counted } from "./format.ts";
 import { Permitted } from "./inventory.tsx";
 import { Button, Crumbs, Form, Icon, Pager, Pending, ScanStatus } from "./parts.tsx";
@@ -14,10 +15,34 @@ const MATCHES_PER_PAGE = 100;
 export function KeysView({ route }: { route: Route }) {
   const { key, ...listed } = route;
   const [changes, setChanges] = useState(0);
-  const changed = (): void => setChanges(changes + 1);
+  const { cluster } = useContext(Scope);
+  const drafts = draftsOf(cluster);
+  // The dialog that was open when the session ended opens again, if it had a draft.
+  const [change, setChange] = useState(drafts.changes.has(drafts.open!) ? drafts.open : undefined);
+  drafts.open = change;
+  const begin = (wanted: Change): void => {
+    const isSame = ({ action, key }: Change): boolean =>
+      action === "edit" && action === wanted.action && key === wanted.key;
+    setChange([...drafts.changes].find(isSame) ?? wanted);
+  };
+  const done = (written: string): void => {
+    setChanges(changes + 1);
+    if (change!.action === "create") go({ ...listed, key: written, at: "" });
+  };
   return (
     <div class={key ? "stack browser with-key" : "stack browser"}>
-      <Toolbar key={link(listed)} route={listed} changed={changed} />
+      <Toolbar key={link(listed)} route={listed} begin={begin} />
+      {[...drafts.changes]
+        .filter((draft) => draft !== change)
+        .map((draft, at) => (
+          <p key={`${at} ${draft.key}`} class="notice warning line">
+            <span class="grow">
+              Your draft for <code>{draft.key}</code> has not been written.
+            </span>
+            <Button press={() => setChange(draft)}>Open the draft</Button>
+          </p>
+        ))}
+      {change && <ChangeDialog change={change} done={done} close={() => setChange(undefined)} />}
       <div class="split">
         <section class="card listing" key={link(listed)}>
           <header>
@@ -31,7 +56,7 @@ export function KeysView({ route }: { route: Route }) {
           {route.text ? <Matches route={route} /> : <Folder route={route} changes={changes} />}
         </section>
         {key ? (
-          <Detail key={`${key} ${route.at}`} route={route} changed={changed} />
+          <Detail key={`${key} ${route.at}`} route={route} changes={changes} begin={begin} />
         ) : (
           <p class="card empty wide-only">
             Choose a key to see its value and history.
@@ -46,74 +71,60 @@ export function KeysView({ route }: { route: Route }) {
   );
 }
 
-function Toolbar({ route, changed }: { route: Route; changed(): void }) {
+function Toolbar({ route, begin }: { route: Route; begin(change: Change): void }) {
   const { writable, forbidsSecrets } = useContext(Scope);
-  const [isCreating, setCreating] = useState(false);
-  const created = (key: string): void => {
-    changed();
-    go({ ...route, key, at: "" });
-  };
   return (
-    <>
-      <Form
-        kind="line toolbar"
-        submit={(fields) =>
-          go({ ...route, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
-        }
-      >
-        <input
-          name="text"
-          type="search"
-          aria-label="Search"
-          placeholder="Search keys"
-          aria-keyshortcuts="/"
-          defaultValue={route.text}
-        />
-        <label class="line">
-          <input name="values" type="checkbox" defaultChecked={!!route.values} />
-          and values{forbidsSecrets && ", except Secrets"}
-        </label>
-        <input
-          name="prefix"
-          aria-label="Prefix"
-          placeholder="Prefix"
-          aria-keyshortcuts="p"
-          defaultValue={route.prefix}
-        />
-        <input
-          name="at"
-          aria-label="Revision"
-          placeholder="At revision"
-          inputMode="numeric"
-          pattern="[0-9][0-9,]{0,18}"
-          defaultValue={route.at}
-        />
-        <button type="submit" class="primary">
-          Find
-        </button>
-        {writable && (
-          <Button shortcut="n" press={() => setCreating(true)}>
-            New key
-          </Button>
-        )}
-      </Form>
-      {isCreating && (
-        <ChangeDialog
-          change={{ action: "create", key: route.prefix ?? "", expected: 0 }}
-          done={created}
-          close={() => setCreating(false)}
-        />
+    <Form
+      kind="line toolbar"
+      submit={(fields) =>
+        go({ ...route, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
+      }
+    >
+      <input
+        name="text"
+        type="search"
+        aria-label="Search"
+        placeholder="Search keys"
+        aria-keyshortcuts="/"
+        defaultValue={route.text}
+      />
+      <label class="line">
+        <input name="values" type="checkbox" defaultChecked={!!route.values} />
+        and values{forbidsSecrets && ", except Secrets"}
+      </label>
+      <input
+        name="prefix"
+        aria-label="Prefix"
+        placeholder="Prefix"
+        aria-keyshortcuts="p"
+        defaultValue={route.prefix}
+      />
+      <input
+        name="at"
+        aria-label="Revision"
+        placeholder="At revision"
+        inputMode="numeric"
+        pattern="[0-9][0-9,]{0,18}"
+        defaultValue={route.at}
+      />
+      <button type="submit" class="primary">
+        Find
+      </button>
+      {writable && (
+        <Button shortcut="n" press={() => begin({ action: "create", key: route.prefix ?? "" })}>
+          New key
+        </Button>
       )}
-    </>
+    </Form>
   );
 }
 
 function Folder({ route, changes }: { route: Route; changes: number }) {
   const [starts, setStarts] = useState<string[]>([]);
-  const { prefix, flat, at } = route;
+  const { prefix, start, end, flat, at } = route;
   const fetched = useResponse(
     "list",
-    { prefix, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes },
+    { prefix, start, end, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes },
     !at,
   );
   const { rows, next, remaining = 0 } = fetched.response ?? {};
@@ -139,7 +150,7 @@ function Matches({ route }: { route: Route }) {
   const end = start + MATCHES_PER_PAGE;
   const scan = useScan(
     "search",
-    { prefix, text, values: !!values, revision: Number(at ?? 0) },
+    { prefix, start: route.start, end: route.end, text, values: !!values, revision: Number(at ?? 0) },
     {
       empty: [] as Row[],
       add: (found, { rows }) => [...found, ...rows],

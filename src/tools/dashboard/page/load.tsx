@@ -23,17 +23,22 @@ function entryOf({ name, share, written, reads, lists }: LoadRow): Entry {
   return { name: name || "Top-level keys", share, detail };
 }
 
-export function LoadView({ load, methods, spanSeconds, totals }: Overview) {
+export function LargestPrefixes({ load, totals }: Overview) {
+  const entries = load.sizes.map(({ name, bytes, keys }) => ({
+    name: name || "Top-level keys",
+    share: bytes / Math.max(1, bytes, totals.bytes ?? 0),
+    detail: `${size(bytes)} with history · ${counted(keys, "key")}`,
+  }));
+  return <Busiest title="Largest prefixes" note="% of the database" entries={entries} empty="No data." />;
+}
+
+export function LoadView(overview: Overview) {
+  const { load, methods, spanSeconds } = overview;
   const notes = Object.entries(REASONS).flatMap(([reason, text]) => {
     const names = load.missing.filter((each) => each.reason === reason).map(({ name }) => name);
     return names.length === 0 ? [] : `Excludes ${names.join(", ")}: ${text}`;
   });
   const empty = notes.length > 0 ? "No data." : "No requests.";
-  const sizes = load.sizes.map(({ name, bytes, keys }) => ({
-    name: name || "Top-level keys",
-    share: bytes / Math.max(1, bytes, totals.bytes ?? 0),
-    detail: `${size(bytes)} · ${counted(keys, "key")}`,
-  }));
   const minute = "% of requests, last minute";
   return (
     <>
@@ -46,7 +51,7 @@ export function LoadView({ load, methods, spanSeconds, totals }: Overview) {
           entries={methods}
           empty={spanSeconds > 0 ? "No requests." : "Measuring…"}
         />
-        <Busiest title="Largest prefixes" note="% of the database" entries={sizes} empty="No data." />
+        <LargestPrefixes {...overview} />
       </div>
       {notes.map((note) => (
         <p key={note} class="quiet">

@@ -12,7 +12,7 @@ import {
 import { useResponse } from "./calls.ts";
 import { clockTime, count, counted, duration, millis, rate, size } from "./format.ts";
 import { LoadView } from "./load.tsx";
-import { Bar, Card, Icon, Pending } from "./parts.tsx";
+import { Bar, Card, Icon, Pending, QuotaBar } from "./parts.tsx";
 import { Plot } from "./plot.tsx";
 
 const HEADLINES = {
@@ -198,7 +198,8 @@ function Finding({ severity, title, summary, cause, effects, fix }: Verdict["pro
   );
 }
 
-function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms, words }: Sample & Worded) {
+function Totals({ totals, alarms, words }: Sample & Worded) {
+  const { keys, revision, bytes, quota, watchers } = totals;
   return (
     <dl class="card totals">
       <div>
@@ -208,7 +209,7 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms, wo
           {quota !== null && quota > 0 && (
             <>
               <small>of {size(quota)}</small>
-              <Bar share={(bytes ?? 0) / quota} />
+              <QuotaBar totals={totals} alarms={alarms} />
             </>
           )}
         </dd>
@@ -229,7 +230,7 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms, wo
         <dt>Alarms</dt>
         <dd>
           {alarms === null
-            ? "–"
+            ? "Unknown"
             : alarms.length === 0
               ? "None"
               : alarms.map((alarm) => (

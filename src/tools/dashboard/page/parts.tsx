@@ -1,8 +1,9 @@
 // Small parts that several views share. Data only ever becomes text nodes, never markup.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
+import type { Sample } from "./api.ts";
 import type { Problem, Scan } from "./calls.ts";
-import { count, counted } from "./format.ts";
+import { count, counted, rangeText } from "./format.ts";
 import { link, type Route } from "./route.ts";
 
 type Children = { children?: ComponentChildren };
@@ -97,12 +98,20 @@ export function Pending({ of }: { of: { response?: unknown; problem?: Problem | 
   return of.response || of.problem ? <Notice problem={of.problem} /> : <p class="empty">Loading…</p>;
 }
 
-export function Bar({ share }: { share: number }) {
+export function Bar({ share, tone = "" }: { share: number; tone?: string }) {
   return (
-    <span class="bar">
+    <span class={`bar ${tone}`}>
       <span style={{ width: `${Math.max(0, Math.min(1, share || 0)) * 100}%` }} />
     </span>
   );
+}
+
+/** The colours change at the limits of the doctor's finding db.quota. */
+export function QuotaBar({ totals: { bytes, quota }, alarms }: Pick<Sample, "totals" | "alarms">) {
+  if (bytes === null || !quota) return null;
+  const share = bytes / quota;
+  const isFull = share >= 0.85 || alarms?.some((alarm) => alarm.startsWith("NOSPACE"));
+  return <Bar share={share} tone={isFull ? "critical" : share >= 0.75 ? "warning" : ""} />;
 }
 
 export function Dialog({ title, close, children }: Children & { title: string; close(): void }) {
@@ -136,6 +145,11 @@ export function Crumbs({ route }: { route: Route }) {
           </a>
         );
       })}
+      {route.end && (
+        <a class="pill" title="Show all keys" href={link({ ...route, start: "", end: "" })}>
+          only {rangeText(route.start ?? "", route.end)} ×
+        </a>
+      )}
     </nav>
   );
 }

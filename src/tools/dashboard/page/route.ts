@@ -1,8 +1,8 @@
 // The current route. It is stored entirely in the URL, so every view has a link and browser history works.
 
-export type Route = Readonly<
-  Partial<Record<"cluster" | "view" | "prefix" | "key" | "text" | "values" | "flat" | "at" | "token", string>>
->;
+type Part = "cluster" | "view" | "prefix" | "key" | "text" | "values" | "flat" | "at" | "token";
+/** `start` and `end` limit a view to the range of keys that a role permits. */
+export type Route = Readonly<Partial<Record<Part | "start" | "end", string>>>;
 
 export function here(): Route {
   return Object.fromEntries(new URLSearchParams(location.hash.slice(1)));

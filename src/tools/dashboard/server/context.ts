@@ -1,6 +1,7 @@
 // The context of a request handler, and its rate-limited key reads.
 import type { Client } from "../../../client/client.ts";
 import type { GetOptions } from "../../../client/services/kv.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { RangeResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { ignoring } from "./failure.ts";
 import type { Pacer } from "./pacer.ts";
@@ -9,6 +10,8 @@ import type { Query } from "./query.ts";
 export type Context = {
   /** A client with exactly the permissions of the browser's user. */
   readonly client: Client;
+  /** Opens a connection of its own with the same permissions, which the caller must close. */
+  readonly openServices: () => ServiceClient;
   readonly user: string;
   readonly query: Query;
   readonly pacer: Pacer;

@@ -193,7 +193,16 @@ test("each user has its own permissions, regardless of what another user has rea
   const ada = await call("login", { user: "ada", password: "ada" });
   assert.equal((await call("overview", root)).members[0]!.role, "leader");
   await assert.rejects(call("overview"), { kind: "login" });
-  for (const name of ["list", "search", "usage", "head", "value", "history"] as const) {
+  for (const name of [
+    "list",
+    "search",
+    "usage",
+    "head",
+    "value",
+    "current",
+    "deletion",
+    "history",
+  ] as const) {
     await call(name, { ...root, key: "private" });
     await assert.rejects(call(name, { ...ada, key: "private" }), { kind: "denied" });
     await assert.rejects(call(name, { key: "private" }), { kind: "login" });
@@ -337,7 +346,8 @@ test("where Secrets are forbidden, no response depends on their content", async 
       answers.push(await call(name, { reveal: true, ...query }).catch(({ kind }) => kind));
     for (const [key, value] of Object.entries(values)) {
       const { revision } = await client.put(key, value);
-      for (const name of ["head", "value", "history", "list", "usage"] as const) await ask(name, { key });
+      for (const name of ["head", "value", "current", "deletion", "history", "list", "usage"] as const)
+        await ask(name, { key });
       for (const text of ["hunter", "hunter2", "aHVudGVyMg"]) await ask("search", { text, values: true });
       if (forbidsSecrets)
         for (const action of ["put", "restore", "delete"])

@@ -7,10 +7,11 @@ import { PendingConnections } from "../../../node/listener/pending-connections.t
 import { exceptionHandlerOf } from "../../../node/net/containment.ts";
 import { sendText, serveAsset } from "./assets.ts";
 import type { Context } from "./context.ts";
+import { deletion } from "./deletion.ts";
 import { Failure, failureOf } from "./failure.ts";
 import { hasToken, refusalOf } from "./guard.ts";
 import { access, lease, leases } from "./inventory.ts";
-import { head, history, value, write } from "./key.ts";
+import { current, head, history, value, write } from "./key.ts";
 import { Pacer } from "./pacer.ts";
 import { type Query, queryBytes, readQuery } from "./query.ts";
 import { Sampler } from "./sampler.ts";
@@ -45,7 +46,20 @@ const STALL_MILLIS = 30_000;
 /** JSON encoding can double the size of a 1.5 MiB value. */
 const BODY_BYTES_MAX = { write: 4 << 20, read: 256 << 10 } as const;
 const HANDLERS = new Map<string, (context: Context) => Promise<object>>(
-  Object.entries({ list, search, usage, head, value, history, write, leases, lease, access }),
+  Object.entries({
+    list,
+    search,
+    usage,
+    head,
+    value,
+    current,
+    history,
+    deletion,
+    write,
+    leases,
+    lease,
+    access,
+  }),
 );
 
 export class Dashboard {
@@ -143,12 +157,12 @@ export class Dashboard {
     if (name === "login") return { session: await viewers.login(query.text("user"), query.text("password")) };
     if (name === "logout") return viewers.logout(query.text("session")).then(() => ({}));
     const viewer = viewers.get(query.text("session"));
-    const { client, user } = viewer;
+    const { client, user, openServices } = viewer;
     await viewer.checkEndpoints();
     if (name === "overview") return viewer.overviewOf(await sampler.get(await viewer.admit()));
     const handler = HANDLERS.get(name);
     if (handler === undefined) throw new Failure("invalid", "There is no such call. Reload the page.");
     const { forbidsSecrets } = this.#options;
-    return await handler({ client, user, query, pacer, signal, forbidsSecrets });
+    return await handler({ client, openServices, user, query, pacer, signal, forbidsSecrets });
   }
 }

@@ -53,6 +53,7 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
         ...views.map(({ status }) => status?.revision),
         ...all("etcd_debugging_mvcc_current_revision"),
       ]),
+      compacted: highest(all("etcd_debugging_mvcc_compact_revision")),
       bytes: highest(members.map(({ bytes }) => bytes)),
       quota: highest(all("etcd_server_quota_backend_bytes")),
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),

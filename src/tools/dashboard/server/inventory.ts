@@ -4,7 +4,7 @@ import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";
 import { keyText } from "../key-text.ts";
 import { type Access, PAGE_ROWS, type Responses } from "../page/api.ts";
 import type { Context } from "./context.ts";
-import { Failure, ignoring } from "./failure.ts";
+import { ignoring } from "./failure.ts";
 
 const PERMISSION_TYPES = ["read", "write", "read and write"];
 
@@ -28,11 +28,9 @@ export async function leases(context: Context): Promise<Responses["leases"]> {
 }
 
 export async function lease({ client, query, pacer, signal }: Context): Promise<Responses["lease"]> {
-  const [, sign, digits] = /^(-?)([0-9a-f]{1,16})$/.exec(query.text("id")) ?? [];
-  if (digits === undefined) throw new Failure("invalid", "A lease ID must be at most 16 hexadecimal digits.");
-  const id = BigInt(`0x${digits}`) * (sign === "" ? 1n : -1n);
-  const { keys } = await pacer.run(signal, () => client.lease.timeToLive(id, { keys: true, signal }));
-  return { total: keys.length, keys: keys.slice(0, PAGE_ROWS).map(keyText).sort() };
+  const options = { keys: !query.flag("withoutKeys"), signal };
+  const { keys, ttl } = await pacer.run(signal, () => client.lease.timeToLive(query.leaseId("id"), options));
+  return { ttl: Number(ttl), total: keys.length, keys: keys.slice(0, PAGE_ROWS).map(keyText).sort() };
 }
 
 /** Only root may list users. Other users may read only their own account and roles. */

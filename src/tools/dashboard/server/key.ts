@@ -40,11 +40,20 @@ async function stored(context: Context): Promise<KeyValue> {
   return kv;
 }
 
-export async function value(context: Context): Promise<Value> {
-  const { query, pacer, signal, forbidsSecrets } = context;
-  const kv = await stored(context);
+function describe({ query, pacer, signal, forbidsSecrets }: Context, kv: KeyValue): Promise<Value> {
   const reveal = forbidsSecrets ? "never" : query.flag("reveal") ? "now" : "on request";
   return pacer.run(signal, async () => describeValue(kv.key, kv.value, reveal));
+}
+
+export async function value(context: Context): Promise<Value> {
+  return await describe(context, await stored(context));
+}
+
+export async function current(context: Context): Promise<Responses["current"]> {
+  const [kv] = (await read(context, context.query.bytes("key"), {})).kvs;
+  return kv === undefined
+    ? { version: null }
+    : { version: versionOf(kv), value: await describe(context, kv) };
 }
 
 /** Walks back from `revision`, one read per version. A watch would make the member read all keys' history. */
@@ -66,7 +75,7 @@ export async function history(context: Context): Promise<Responses["history"]> {
   return { versions, end: "more" };
 }
 
-/** `expected` is the revision of the key's last change, or 0 if it must not exist. */
+/** `expected` is the revision of the key's last change, or 0 if it must not exist. The key keeps its lease, unless `lease` names one. */
 export async function write(context: Context): Promise<Responses["write"]> {
   const { client, query } = context;
   const { succeeded, revision } = await client.txn({
@@ -101,5 +110,11 @@ async function change(context: Context): Promise<RequestOp> {
   // A non-text value is shown as YAML or as a dump. Writing that text back would destroy the value.
   if (action === "put" && !isText(before))
     throw new Failure("invalid", "The value is not text and cannot be edited here. Use kubectl or etcdctl.");
-  return action === "delete" ? op.delete(key) : op.put(key, after, { ignoreLease: current !== undefined });
+  if (action === "delete") return op.delete(key);
+  const hasLease = query.text("lease") !== "";
+  return op.put(
+    key,
+    after,
+    hasLease ? { lease: query.leaseId("lease") } : { ignoreLease: current !== undefined },
+  );
 }

@@ -34,9 +34,15 @@ export async function loadOf(
   const missing = results.flatMap((reason, at) =>
     typeof reason === "string" ? [{ name: members[at]!.name, reason }] : [],
   );
+  const growth = growthIn(reports, keyText);
+  const grown = (growth?.prefixes ?? []).map(({ prefix, key, share }) => ({
+    name: key || prefix,
+    isKey: !!key,
+    share,
+  }));
   return {
-    load: { prefixes: sharesOf(prefixes), callers: sharesOf(callers), sizes, missing },
-    busiest: { ...loadViewOf(prefixes, callers), growth: growthIn(reports, keyText) },
+    load: { prefixes: sharesOf(prefixes), callers: sharesOf(callers), sizes, grown, missing },
+    busiest: { ...loadViewOf(prefixes, callers), growth },
   };
 }
 

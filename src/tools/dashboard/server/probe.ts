@@ -1,6 +1,7 @@
 // Reads the status and the metrics of one endpoint. Never rejects: an unresponsive member is reported in the result.
 import { errorText } from "../../../base/error-text.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
+import type { StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { alarmsIn, statusView } from "../../doctor/collect/member-calls.ts";
 import { keptSeries } from "../../doctor/facts/metrics-view.ts";
 import type { MemberView } from "../../doctor/observation.ts";
@@ -10,6 +11,15 @@ import type { Source } from "./source.ts";
 const SILENT = /ECONNREFUSED|UNREACH|ETIMEDOUT|ENOTFOUND|ENOENT|EAI_AGAIN|no response within/;
 /** These counters make up half of the metrics page: there is one for each status that a method has never returned. */
 const UNUSED_COUNTERS = /^(?:grpc_server_handled_total.* 0|#.*)\n/gm;
+
+/** `started` is the time at which the request was sent. */
+export function statusPart(response: StatusResponse, started: number) {
+  return {
+    id: hexId(response.header?.memberId ?? 0n),
+    status: statusView(response, Math.round(performance.now() - started)),
+    alarms: alarmsIn(response.errors),
+  };
+}
 
 /** With `isPeek`, reads only the metrics, and does not reset the per-scrape values (see source.ts). */
 export async function probe(source: Source, endpoint: string, isPeek: boolean): Promise<MemberView> {
@@ -23,14 +33,7 @@ export async function probe(source: Source, endpoint: string, isPeek: boolean): 
   const [status, text] = await Promise.all([
     isPeek
       ? undefined
-      : source.status(endpoint).then(
-          (response) => ({
-            id: hexId(response.header?.memberId ?? 0n),
-            status: statusView(response, Math.round(performance.now() - started)),
-            alarms: alarmsIn(response.errors),
-          }),
-          note("status"),
-        ),
+      : source.status(endpoint).then((response) => statusPart(response, started), note("status")),
     source.metrics(endpoint, isPeek).catch(note("metrics")),
   ]);
   const view = { endpoint, id: "", name: "", reachable: true, ...status };

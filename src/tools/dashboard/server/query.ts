@@ -34,6 +34,13 @@ export class Query {
     throw new Failure("invalid", `"${name}" must be an integer.`);
   }
 
+  leaseId(name: string): bigint {
+    const [, sign, digits] = /^(-?)([0-9a-f]{1,16})$/.exec(this.text(name)) ?? [];
+    if (digits === undefined)
+      throw new Failure("invalid", "A lease ID must be at most 16 hexadecimal digits.");
+    return BigInt(`0x${digits}`) * (sign === "" ? 1n : -1n);
+  }
+
   flag(name: string): boolean {
     return this.#fields[name] === true;
   }

@@ -89,13 +89,16 @@ test("a difference contains both texts", () => {
 });
 
 test("a folder that starts small at the end of a step is still counted exactly", () => {
-  const many = Array.from({ length: 500 }, (_, at) => ({ key: `a${at}/`, keys: 1, bytes: 10 }));
+  const many = Array.from({ length: 500 }, (_, at) => ({ key: `a${at}/`, keys: 1, bytes: 10, history: 0 }));
   let tally: Tally = { groups: [], largest: [], bytes: 0 };
-  for (const groups of [[...many, { key: "z/", keys: 1, bytes: 1 }], [{ key: "z/", keys: 1, bytes: 99 }]])
+  for (const groups of [
+    [...many, { key: "z/", keys: 1, bytes: 1, history: 0 }],
+    [{ key: "z/", keys: 1, bytes: 9, history: 90 }],
+  ])
     tally = addUsage("", tally, { groups, largest: [] });
   assert.deepEqual(
     [tally.groups[0], tally.groups.length, tally.bytes],
-    [{ key: "z/", keys: 2, bytes: 100 }, 50, 5100],
+    [{ key: "z/", keys: 2, bytes: 10, history: 90 }, 50, 5100],
   );
 });
 

@@ -4,7 +4,11 @@
 import { Code } from "../../../base/errors.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";
 import { RpcError } from "../../../client/errors.ts";
-import type { RangeResponse } from "../../../wire/generated/etcdserverpb.ts";
+import {
+  createRangeResponse,
+  createResponseHeader,
+  type RangeResponse,
+} from "../../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
 import { decompressed } from "../../host/compressed-object.ts";
 import { bufferOf, keyText } from "../key-text.ts";
@@ -17,8 +21,9 @@ import {
   type ScanStep,
   type Share,
 } from "../page/api.ts";
+import { bySize, totalOf } from "../page/shares.ts";
 import { type Context, PAGE_MILLIS, read, STEP_MILLIS } from "./context.ts";
-import { Failure } from "./failure.ts";
+import { Failure, ignoring } from "./failure.ts";
 
 const SLASH = 0x2f;
 const ROWS_MAX = 100;
@@ -38,6 +43,8 @@ const SEARCH_BYTES_MAX = 250;
 
 const after = (key: Uint8Array): Buffer => Buffer.concat([key, ZERO_BYTE]);
 
+const isOpenEnd = (end: Uint8Array): boolean => end.length === 0 || Buffer.compare(end, ZERO_BYTE) === 0;
+
 const isTooLarge = (error: unknown): boolean =>
   error instanceof RpcError && error.code === Code.ResourceExhausted;
 
@@ -48,6 +55,9 @@ async function keyPage(
   range: { rangeEnd: Uint8Array; revision: number },
   size: { keys: number },
 ): Promise<RangeResponse> {
+  // etcd denies a range that ends before it begins.
+  if (!isOpenEnd(range.rangeEnd) && Buffer.compare(from, range.rangeEnd) >= 0)
+    return { ...createRangeResponse(), header: { ...createResponseHeader(), revision: range.revision } };
   for (; ; size.keys = Math.ceil(size.keys / 16)) {
     try {
       return await read(context, from, { ...range, keysOnly: true, limit: size.keys });
@@ -70,8 +80,14 @@ function rangeOf({ query }: Context): {
   revision: number;
 } {
   const prefix = query.bytes("prefix");
-  const from = [ZERO_BYTE, prefix, query.bytes("from")].sort(Buffer.compare).at(-1)!;
-  return { prefix, from, rangeEnd: prefixEnd(prefix), revision: query.count("revision") };
+  const from = [ZERO_BYTE, prefix, query.bytes("start"), query.bytes("from")].sort(Buffer.compare).at(-1)!;
+  const ends = [prefixEnd(prefix), query.bytes("end")].filter((end) => !isOpenEnd(end));
+  return {
+    prefix,
+    from,
+    rangeEnd: ends.sort(Buffer.compare)[0] ?? ZERO_BYTE,
+    revision: query.count("revision"),
+  };
 }
 
 /** The length of the key's folder below the prefix; 0 if it is in none. A leading slash does not count as a folder. */
@@ -155,28 +171,54 @@ export async function usage(context: Context): Promise<Responses["usage"]> {
     named += key.length;
     return keyText(key);
   };
-  const step = await scanStep(context, true, ({ key, value }) => {
+  const compacted = context.query.count("compacted");
+  let versions = new Map<string, number>();
+  const prepare = async (kvs: readonly KeyValue[]): Promise<void> => {
+    versions = await versionsAt(context, compacted, kvs);
+  };
+  const visit = ({ key, value, version, modRevision, createRevision }: KeyValue): boolean => {
     const bytes = key.length + value.length;
+    const oldest = createRevision > compacted ? 1 : (versions.get(bufferOf(key).toString("latin1")) ?? version);
+    const history = bytes * Math.max(0, Math.min(version - oldest, modRevision - compacted));
     const length = folderLength(key, prefix) || prefix.length;
     const name = bufferOf(key).toString("latin1", 0, length);
-    const group = groups.get(name) ?? { key: textOf(key.subarray(0, length)), keys: 0, bytes: 0 };
+    const group = groups.get(name) ?? { key: textOf(key.subarray(0, length)), keys: 0, bytes: 0, history: 0 };
     groups.set(name, group);
     group.keys++;
     group.bytes += bytes;
-    if (bytes > (largest[LARGEST_MAX - 1]?.bytes ?? 0))
-      largest = [...largest, { key: textOf(key), keys: 1, bytes }]
-        .sort((a, b) => b.bytes - a.bytes)
+    group.history += history;
+    if (largest.length < LARGEST_MAX || bytes + history > totalOf(largest.at(-1)!))
+      largest = [...largest, { key: textOf(key), keys: 1, bytes, history }]
+        .sort(bySize)
         .slice(0, LARGEST_MAX);
     return groups.size < GROUPS_MAX && named <= NAMED_BYTES_MAX;
-  });
+  };
+  const step = await scanStep(context, true, visit, prepare);
   return { ...step, groups: [...groups.values()], largest };
 }
 
-/** `visit` returns false to end the step after this key. */
+/**
+ * A key's version counts its writes since it was created, including those that a compaction has removed. This returns
+ * the versions at the compaction, for the keys that are older and have changed since. Some may be missing.
+ */
+async function versionsAt(
+  context: Context,
+  revision: number,
+  kvs: readonly KeyValue[],
+): Promise<Map<string, number>> {
+  const older = kvs.filter((kv) => kv.createRevision <= revision && kv.modRevision > revision);
+  if (older.length === 0) return new Map();
+  const range = { rangeEnd: after(older.at(-1)!.key), revision };
+  const page = await keyPage(context, older[0]!.key, range, { keys: PAGE_KEYS }).catch(ignoring("compacted"));
+  return new Map(page?.kvs.map(({ key, version }) => [bufferOf(key).toString("latin1"), version]));
+}
+
+/** `visit` returns false to end the step after this key. `prepare` gets each page of keys before they are visited. */
 async function scanStep(
   context: Context,
   withValues: boolean,
   visit: (kv: KeyValue) => boolean,
+  prepare?: (kvs: readonly KeyValue[]) => Promise<void>,
 ): Promise<ScanStep> {
   let { from, rangeEnd, revision } = rangeOf(context);
   const started = performance.now();
@@ -188,6 +230,7 @@ async function scanStep(
     let remaining = page.count;
     if (remaining === 0) return { revision, scanned, remaining, next: null };
     for await (const kvs of withValues ? valuePages(context, page.kvs, revision, size) : [page.kvs]) {
+      await prepare?.(kvs);
       const stop = await context.pacer.run(context.signal, async () => kvs.findIndex((kv) => !visit(kv)));
       const visited = stop < 0 ? kvs.length : stop + 1;
       scanned += visited;

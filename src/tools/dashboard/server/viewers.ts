@@ -1,11 +1,16 @@
 // The users who view one cluster. Each login has its own client, and visitors without a login share one.
 import { randomBytes } from "node:crypto";
 import { Client } from "../../../client/client.ts";
+import { type ClientOptions, transportOptions } from "../../../client/options.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
 import { currentTls } from "../../../client/transport/secure-context.ts";
 import { leafInPem } from "../../../node/x509/certificate.ts";
+import type { MemberView } from "../../doctor/observation.ts";
 import type { Overview } from "../page/api.ts";
 import { Failure, failureOf } from "./failure.ts";
+import { sampleOf } from "./figures.ts";
 import { loadOf } from "./load.ts";
+import { statusPart } from "./probe.ts";
 import type { Shared } from "./sampler.ts";
 import { SharedResult } from "./shared-result.ts";
 import { PROBE_MILLIS, type Roster, rosterOf, type Source } from "./source.ts";
@@ -22,13 +27,15 @@ const MESSAGE_BYTES_MAX = 16 << 20;
 export class Viewer {
   readonly client: Client;
   readonly user: string;
+  readonly openServices: () => ServiceClient;
   readonly #admission: SharedResult<Roster>;
   readonly #sameCluster = new SharedResult<void>(ENDPOINT_CHECK_MILLIS);
   readonly #overviews = new WeakMap<Shared, Promise<Overview>>();
   #members: Roster | undefined;
 
-  constructor(client: Client, user: string, keepMillis: number) {
+  constructor(client: Client, user: string, keepMillis: number, options: ClientOptions = {}) {
     this.client = client;
+    this.openServices = () => new ServiceClient(transportOptions(options));
     this.user = user;
     this.#admission = new SharedResult(keepMillis);
   }
@@ -38,17 +45,30 @@ export class Viewer {
    * the same moment, and the verdict names the same client as the load.
    */
   overviewOf(shared: Shared): Promise<Overview> {
-    const { overview, target, views } = shared;
-    const result =
-      this.#overviews.get(shared) ??
-      loadOf(this.client, overview.members).then(({ load, busiest }) => ({
-        ...overview,
-        load,
-        verdict: verdictOf(target, views, busiest),
-        user: this.user,
-      }));
-    this.#overviews.set(shared, result);
-    return result;
+    if (!this.#overviews.has(shared)) this.#overviews.set(shared, this.#overviewOf(shared));
+    return this.#overviews.get(shared)!;
+  }
+
+  async #overviewOf({ overview, target, views: sampled }: Shared): Promise<Overview> {
+    const [{ load, busiest }, views] = await Promise.all([
+      loadOf(this.client, overview.members),
+      Promise.all(sampled.map((view) => this.#withStatus(view, overview.clusterId))),
+    ]);
+    const sample = views.some((view, at) => view !== sampled[at]) && sampleOf(overview.clusterId, views);
+    return { ...overview, ...sample, load, verdict: verdictOf(target, views, busiest), user: this.user };
+  }
+
+  /** With authentication, only a user gets a member's status, which has the alarms. The command may have no user. */
+  async #withStatus(view: MemberView, clusterId: string): Promise<MemberView> {
+    if (view.status !== undefined || !view.reachable || this.user === "") return view;
+    const started = performance.now();
+    const part = await this.client.maintenance
+      .status({ endpoint: view.endpoint, timeoutMillis: PROBE_MILLIS })
+      .then(
+        (response) => statusPart(response, started),
+        () => undefined,
+      );
+    return part?.id === view.id && part.status.clusterId === clusterId ? { ...view, ...part } : view;
   }
 
   /** Rejects if the given endpoints belong to several clusters, because calls may go to any of them. */
@@ -147,7 +167,7 @@ export class Viewers {
     });
     const cert = options.tls && currentTls(options.tls).cert;
     const certified = cert === undefined ? undefined : leafInPem(cert).commonName;
-    return new Viewer(client, options.username ?? certified ?? "", this.#keepMillis);
+    return new Viewer(client, options.username ?? certified ?? "", this.#keepMillis, options);
   }
 
   #keep(id: string, viewer: Viewer): Viewer {

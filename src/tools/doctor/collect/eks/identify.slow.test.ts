@@ -5,7 +5,13 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { posixOnly, testWith } from "../../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../../node/testing/temporary-directory.ts";
-import { type AwsIdentity, type EksAccess, eksInKubeconfig, isEks, isSameCluster } from "../kubernetes/eks-cluster.ts";
+import {
+  type AwsIdentity,
+  type EksAccess,
+  eksInKubeconfig,
+  isEks,
+  isSameCluster,
+} from "../kubernetes/eks-cluster.ts";
 import { awsLogins } from "./aws-login.ts";
 import { collectEks } from "./eks.ts";
 import { identifyCluster } from "./identify.ts";
