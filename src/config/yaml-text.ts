@@ -43,7 +43,7 @@ function contentOf(given: string, integer: (value: bigint) => bigint | number): 
   const { yaml, document, text } = firstDocument(given);
   const [first] = document.errors;
   if (first !== undefined) return { problem: `yaml: ${syntaxProblem(first, text)}` };
-  const problem = resolveScalars(yaml, document, integer) ?? nodeProblem(yaml, document);
+  const problem = resolveScalars(yaml, document, integer) ?? nodeProblem(yaml, document, text);
   if (problem !== undefined) return { problem };
   try {
     return { content: document.toJS({ mapAsMap: false, maxAliasCount: ALIASES_MAX }) };
@@ -117,7 +117,7 @@ function kindOf(value: ScalarValue): string {
 }
 
 /** Finds keys and numbers that are valid in YAML but not in JSON. */
-function nodeProblem(yaml: typeof Yaml, document: Yaml.Document): string | undefined {
+function nodeProblem(yaml: typeof Yaml, document: Yaml.Document, text: string): string | undefined {
   let problem: string | undefined;
   const found = (words: string): symbol => {
     problem = words;
@@ -132,7 +132,15 @@ function nodeProblem(yaml: typeof Yaml, document: Yaml.Document): string | undef
       const type = yaml.isSeq(key) ? "[]interface {}" : "map[interface {}]interface {}";
       return found(`yaml: invalid map key: ${type}{${items}}`);
     },
-    Scalar(_, { value }) {
+    Scalar(_, { value, type, source, range }, parents) {
+      const flow = parents.findLast((parent) => yaml.isCollection(parent) && parent.flow);
+      // Between brackets, Go ends a string without quotes at a question mark.
+      if (flow && type === "PLAIN" && source?.includes("?")) {
+        const line = text.slice(0, range![0]).split("\n").length;
+        return found(
+          `yaml: line ${Math.max(1, line - 1)}: did not find expected ',' or '${yaml.isSeq(flow) ? "]" : "}"}'`,
+        );
+      }
       if (typeof value !== "number" || Number.isFinite(value)) return undefined;
       const shown = Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
       return found(`json: unsupported value: ${shown}`);

@@ -80,7 +80,7 @@ export class KubeconfigForms {
   #cluster(folder: string): Fields {
     const { secure, plain, tls } = this.#servers;
     const server = this.#chance(0.85)
-      ? `${this.#random.pick(["https", "https", "HTTPS"])}://127.0.0.1:${secure}${this.#random.pick(["", "", "/", "/k8s/clusters/c-1", "/proxy/?a=b"])}`
+      ? `${this.#random.pick(["https", "https", "HTTPS"])}://127.0.0.1:${secure}${this.#random.pick(["", "", "/", "/k8s/clusters/c-1", "/k8s/clusters/c-1/", "/proxy/?a=b"])}`
       : `${this.#random.pick(["http://", ""])}127.0.0.1:${plain}`;
     const extensions = [{ name: `${PLUGIN_API}exec`, extension: { audience: "a" } }];
     return {

@@ -55,6 +55,9 @@ async function byKubectl(env: Record<string, string>): Promise<Outcome> {
 
 async function byDoctor(env: Record<string, string>): Promise<Outcome> {
   const read = await readKubeconfig(findKubeconfig({ kubeconfig: "", context: "" }, env)!, env);
+  const anonymous = "notes" in read && read.notes.find(({ why }) => why.includes("has no credentials"));
+  // The doctor goes on without a login, where kubectl would prompt.
+  if (anonymous) return { error: anonymous.why };
   const login = "problem" in read ? read : await logIn(read.access, new Deadline(LIMIT_MILLIS), env);
   if ("problem" in login) return { error: login.problem.why };
   const connection = new ApiConnection(login, new Deadline(LIMIT_MILLIS));

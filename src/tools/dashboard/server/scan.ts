@@ -178,7 +178,8 @@ export async function usage(context: Context): Promise<Responses["usage"]> {
   };
   const visit = ({ key, value, version, modRevision, createRevision }: KeyValue): boolean => {
     const bytes = key.length + value.length;
-    const oldest = createRevision > compacted ? 1 : (versions.get(bufferOf(key).toString("latin1")) ?? version);
+    const oldest =
+      createRevision > compacted ? 1 : (versions.get(bufferOf(key).toString("latin1")) ?? version);
     const history = bytes * Math.max(0, Math.min(version - oldest, modRevision - compacted));
     const length = folderLength(key, prefix) || prefix.length;
     const name = bufferOf(key).toString("latin1", 0, length);

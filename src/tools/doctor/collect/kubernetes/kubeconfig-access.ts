@@ -114,7 +114,9 @@ function checkConsistency(cluster: Entry, user: Entry, isSecure: boolean): void 
     refuseIf(!hasMaterial(user, "client-key"), "user", "the client certificate has no client-key");
   }
   refuseIf(
-    has(user, "token") && has(user, "username", "password"),
+    has(user, "token")
+      ? has(user, "username", "password")
+      : isSecure && has(user, "tokenFile") && has(user, "username"),
     "user.token",
     "a token and a password exclude each other",
   );

@@ -162,6 +162,13 @@ function accessOf(merged: Merged, source: KubeSource): Usable {
   const user = merged.users.get(textOf(chosen.fields, "user")) ?? { ...cluster, fields: {}, unknown: [] };
   const access = { ...clusterAccess(cluster, user, source.server), source, context, cluster: name };
   const notes = [chosen, cluster, user].flatMap(ignoredFields);
+  const { server, tls, token, headers, exec, provider } = access;
+  if (server.startsWith("https:") && !(tls.cert || token || headers?.["authorization"] || exec || provider))
+    notes.push({
+      what: "what only a user may read",
+      why: `${chosen.where("context", "user")}: the context has no credentials, so kubectl asks for a user name`,
+      advice: "correct its user, or choose another context with --context",
+    });
   if (source.context === "" && contexts.length > 1)
     notes.push({
       what: `other contexts of the kubeconfig (${contexts.length - 1})`,
