@@ -4,9 +4,9 @@
 
 import { existsSync } from "node:fs";
 import { sh } from "../../base/shell.ts";
+import type { Environment } from "../../node/host/installed-program.ts";
 import { userEnvironment } from "../../node/process/node-variables.ts";
 import { dial } from "../host/cluster/dial.ts";
-import type { Environment } from "./collect/installed-program.ts";
 import { providerToken } from "./collect/kubernetes/auth-provider.ts";
 import {
   type EksAsked,

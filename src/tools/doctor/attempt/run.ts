@@ -3,9 +3,9 @@
 import { existsSync, statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
+import { type Environment, trustedProgram } from "../../../node/host/installed-program.ts";
 import type { Attempt } from "../attempt.ts";
 import { type ChildOptions, runChild } from "../collect/child.ts";
-import { type Environment, trustedProgram } from "../collect/installed-program.ts";
 import { known } from "../collect/known.ts";
 import { providerToken } from "../collect/kubernetes/auth-provider.ts";
 import { foreignWriter, leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";

@@ -2,10 +2,10 @@
 // terminal and with a timeout that also covers its child processes. The credentials are only kept in memory.
 
 import { errorText } from "../../../../base/error-text.ts";
+import { lastLine } from "../../../../node/host/installed-program.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
 import type { Gap } from "../../observation.ts";
 import { runChild } from "../child.ts";
-import { lastLine } from "../installed-program.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
 import { asFields, fieldsIn } from "./fields.ts";
 import { problem } from "./kubeconfig.ts";

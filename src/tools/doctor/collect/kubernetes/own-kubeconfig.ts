@@ -1,10 +1,10 @@
 // Finds the kubeconfig that the user's own kubectl would read on a control-plane node.
 import { existsSync, realpathSync } from "node:fs";
 import { basename, delimiter, join } from "node:path";
+import { type Environment, findProgram } from "../../../../node/host/installed-program.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readText } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
-import { type Environment, findProgram } from "../installed-program.ts";
 import type { KubeSource } from "./kubeconfig.ts";
 
 export type OwnKubeconfig = {

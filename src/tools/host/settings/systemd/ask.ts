@@ -1,8 +1,7 @@
 // Asks the running systemd how it has read some units. It changes nothing, and so never makes systemd reload its files.
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { delimiter, isAbsolute, join } from "node:path";
-import { operators, otherWriters } from "../../../../node/host/file-trust.ts";
+import { trustedProgram } from "../../../../node/host/installed-program.ts";
 import { MANAGED_DIRECTORIES } from "./specifiers.ts";
 
 /** The values of each property, as `systemctl show` prints them. A list of files or commands has one value for each. */
@@ -28,7 +27,8 @@ const PROPERTIES = [
 
 /** Never rejects. Without systemd, or if it does not respond, there are no answers. */
 export async function askSystemd(names: readonly string[]): Promise<Answers> {
-  const program = names.length > 0 && existsSync(SOCKET) ? trustedSystemctl() : undefined;
+  const program =
+    names.length > 0 && existsSync(SOCKET) ? trustedProgram("systemctl", process.env) : undefined;
   if (program === undefined) return NO_ANSWERS;
   const [[manager], units] = await Promise.all([
     show(program, ["Version", "Environment"], []),
@@ -41,13 +41,6 @@ export async function askSystemd(names: readonly string[]): Promise<Answers> {
     manager: manager ?? new Map(),
     units: new Map(current.map((one) => [one.get("Id")?.[0] ?? "", one])),
   };
-}
-
-/** Even a command that only looks must not run a program that another user has put on the PATH. */
-function trustedSystemctl(): string | undefined {
-  return [...(process.env["PATH"] ?? "").split(delimiter).filter(isAbsolute), "/usr/bin", "/bin"]
-    .map((folder) => join(folder, "systemctl"))
-    .find((path) => existsSync(path) && otherWriters(path, operators()).length === 0);
 }
 
 function show(

@@ -1,9 +1,9 @@
-// Finds another program that the doctor wants to ask, such as kubectl or aws. The doctor often runs as root, so it must
+// Finds another program that a tool wants to ask, such as systemctl or kubectl. The tools often run as root, so they must
 // never start one that a less privileged user can replace.
 import { statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
-import { operators, otherWriters } from "../../../node/host/file-trust.ts";
-import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { operators, otherWriters } from "./file-trust.ts";
+import { unlessRefused } from "./unless-refused.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
