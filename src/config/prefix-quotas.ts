@@ -1,6 +1,7 @@
 // Parses --prefix-quota-bytes.
 import { latin1FromBytes, utf8ToBytes } from "../base/bytes.ts";
 import { type Parsed, parsed, unparsed } from "../base/go/values.ts";
+import { unescapeKey } from "../base/key-escape.ts";
 import { PREFIX_BYTES_MAX } from "../base/key-prefix.ts";
 import type { PrefixQuota } from "../member/options.ts";
 
@@ -29,9 +30,7 @@ export function parsePrefixQuotas(text: string): Parsed<PrefixQuota[]> {
     const mistake = MISTAKES.find(([pattern]) => pattern.test(name));
     if (mistake !== undefined)
       return invalid(`${mistake[1]}. If the keys really have that character, write it as \\xNN`);
-    const prefix = latin1FromBytes(utf8ToBytes(name)).replace(/\\x([\da-f]{2})/gi, (_, hex: string) =>
-      String.fromCharCode(Number.parseInt(hex, 16)),
-    );
+    const prefix = unescapeKey(latin1FromBytes(utf8ToBytes(name)));
     if (prefix.length > PREFIX_BYTES_MAX)
       return invalid(`a prefix may have at most ${PREFIX_BYTES_MAX} bytes`);
     if (quotas.some((quota) => quota.prefix === prefix)) return invalid("this prefix has a quota already");
