@@ -1,6 +1,6 @@
 // The flags that name a store and open it.
 import type { FlagSpec } from "../../../cli/flag.ts";
-import { string } from "../../../cli/specs.ts";
+import { choice, string } from "../../../cli/specs.ts";
 
 export const STORE_FLAGS: readonly FlagSpec[] = [
   string("store", "the backup location: a directory, or s3://BUCKET/PREFIX"),
@@ -10,5 +10,10 @@ export const STORE_FLAGS: readonly FlagSpec[] = [
   ),
   string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
   string("s3-region", "the bucket's region (default: from AWS's settings)"),
-  string("s3-cacert", "the CA bundle for verifying the S3 server"),
+  string("s3-cacert", "the CA bundle for verifying the S3 server and AWS's login"),
+  choice(
+    "s3-addressing",
+    "where a request names the bucket: path, or virtual for the host name (default: path with --s3-endpoint)",
+    ["path", "virtual"],
+  ),
 ];

@@ -6,7 +6,7 @@ import type { Agent } from "node:http";
 import type { Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { SocketProgress, watchStall } from "../../../node/net/stall.ts";
-import { isTransient, storeErrorOf } from "./s3-errors.ts";
+import { isRejection, isTransient, storeErrorOf } from "./s3-errors.ts";
 import { StoreError } from "./store.ts";
 
 export type Request = {
@@ -24,6 +24,9 @@ const RESPONSE_MILLIS_MAX = 15_000;
 const PAUSE_MILLIS = 100;
 
 export class Attempts {
+  /** Reads the credentials again, and returns whether they have changed. */
+  renewCredentials: () => Promise<boolean> = async () => false;
+  #renewals = 0;
   readonly #running = new Set<AbortController>();
   /** The sockets of the current attempt, which the SDK does not reveal. */
   readonly #sockets = new AsyncLocalStorage<SocketProgress[]>();
@@ -36,6 +39,7 @@ export class Attempts {
     const { action, extraMillis = 0, signal } = request;
     const firstMillis = this.#responseMillis + extraMillis;
     for (let failed = 0; !this.#isClosed && signal?.aborted !== true; failed++) {
+      const renewals = this.#renewals;
       try {
         const started = performance.now();
         const result = await this.#once(attempt, firstMillis * 2 ** failed, signal);
@@ -43,7 +47,14 @@ export class Attempts {
         this.#responseMillis = Math.min(Math.max(2 * took, RESPONSE_MILLIS_MIN), RESPONSE_MILLIS_MAX);
         return result;
       } catch (error) {
-        if (failed + 1 === ATTEMPTS_MAX || !isTransient(error)) throw storeErrorOf(error, action);
+        if (
+          isRejection(error) &&
+          (await this.#once(this.renewCredentials, firstMillis, signal).catch(() => false))
+        )
+          this.#renewals++;
+        const isRenewed = isRejection(error) && renewals !== this.#renewals;
+        if (failed + 1 === ATTEMPTS_MAX || !(isRenewed || isTransient(error)))
+          throw storeErrorOf(error, action);
       }
       await delay(PAUSE_MILLIS * 2 ** failed * (0.5 + Math.random() / 2));
     }

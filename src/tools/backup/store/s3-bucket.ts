@@ -4,13 +4,19 @@ import type { S3, S3ClientConfig } from "@aws-sdk/client-s3";
 import { errorText } from "../../../base/error-text.ts";
 import { httpsAgent } from "../../../client/transport/https-agent.ts";
 import { installCommand, loadAwsPackage } from "../../../node/aws-package.ts";
+import { decodeText } from "../../../node/decode-text.ts";
 import { httpAgent } from "../../../node/dns/http-agent.ts";
 import { readFileOrOwnPipe } from "../../../node/read-text.ts";
 import { Attempts } from "./s3-attempts.ts";
 import { StoreError } from "./store.ts";
 
 /** An option is "" if it is not set. AWS's environment variables and profile then apply. */
-export type S3Options = { readonly endpoint: string; readonly region: string; readonly caFile: string };
+export type S3Options = {
+  readonly endpoint: string;
+  readonly region: string;
+  readonly caFile: string;
+  readonly addressing?: string;
+};
 
 export type Bucket = {
   readonly client: S3;
@@ -22,6 +28,12 @@ export type Bucket = {
 
 /** An object's location, with the field names of the AWS SDK. */
 export type ObjectLocation = { readonly Bucket: string; readonly Key: string };
+
+/** What the SDK passes on to its providers of credentials. `clientConfig` is for the clients of SSO and STS. */
+type LoginConfig = {
+  readonly ignoreCache: boolean;
+  readonly clientConfig: Pick<S3ClientConfig, "requestHandler">;
+};
 
 const PACKAGE = "@aws-sdk/client-s3";
 /**
@@ -44,7 +56,21 @@ export async function openBucket(url: string, options: S3Options): Promise<Bucke
     throw new StoreError("failed", `${url} needs the package ${PACKAGE}. Install it: ${command}`);
   }
   const region = options.region || (await new sdk.S3(config).config.region().catch(() => DEFAULT_REGION));
-  return { ...address, client: new sdk.S3({ ...config, region }), attempts };
+  const newClient = (): S3 => new sdk.S3({ ...config, region });
+  const client = newClient();
+  // The SDK keeps keys from a file for good, because they have no expiry time. Only a new client reads it again.
+  attempts.renewCredentials = async () => {
+    const { credentials } = newClient().config;
+    const [old, renewed] = await Promise.all([
+      client.config.credentials().catch(() => undefined),
+      credentials(),
+    ]);
+    Object.assign(client.config, { credentials });
+    return (["accessKeyId", "secretAccessKey", "sessionToken"] as const).some(
+      (name) => old?.[name] !== renewed[name],
+    );
+  };
+  return { ...address, client, attempts };
 }
 
 function parseAddress(url: string): Pick<Bucket, "name" | "prefix"> {
@@ -61,7 +87,7 @@ function parseAddress(url: string): Pick<Bucket, "name" | "prefix"> {
   return { name: found[1]!, prefix: folders.map((folder) => `${folder}/`).join("") };
 }
 
-function configOf(options: S3Options, attempts: Attempts): S3ClientConfig {
+function configOf(options: S3Options, attempts: Attempts): S3ClientConfig & LoginConfig {
   const { env } = process;
   const endpoint = options.endpoint || env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"] || "";
   if (endpoint !== "" && !(/^https?:\/\/[^@]+$/.test(endpoint) && URL.canParse(endpoint)))
@@ -69,26 +95,33 @@ function configOf(options: S3Options, attempts: Attempts): S3ClientConfig {
       "failed",
       "--s3-endpoint must have the form https://HOST[:PORT] or http://HOST[:PORT]",
     );
+  const addressing = options.addressing || (endpoint === "" ? "virtual" : "path");
+  if (addressing !== "path" && addressing !== "virtual")
+    throw new StoreError("failed", "--s3-addressing must be path or virtual");
+  const requestHandler = {
+    httpsAgent: attempts.observe(
+      httpsAgent(trustOf(options.caFile || env["AWS_CA_BUNDLE"] || ""), { keepAlive: true }),
+    ),
+    httpAgent: attempts.observe(httpAgent({ keepAlive: true })),
+  };
   return {
-    ...(endpoint === "" ? { followRegionRedirects: true } : { endpoint, forcePathStyle: true }),
+    ...(endpoint === "" ? { followRegionRedirects: true } : { endpoint }),
+    forcePathStyle: addressing === "path",
     maxAttempts: 1,
     // Many servers reject the CRC headers. Every body carries Content-MD5 instead.
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     expectContinueHeader: false,
-    requestHandler: {
-      httpsAgent: attempts.observe(
-        httpsAgent(trustOf(options.caFile || env["AWS_CA_BUNDLE"] || ""), { keepAlive: true }),
-      ),
-      httpAgent: attempts.observe(httpAgent({ keepAlive: true })),
-    },
+    requestHandler,
+    clientConfig: { requestHandler },
+    ignoreCache: true,
   };
 }
 
 function trustOf(caFile: string): { readonly ca?: string; readonly caFile?: string } {
   if (caFile === "") return {};
   try {
-    const text = readFileOrOwnPipe(caFile).toString("utf8");
+    const text = decodeText(readFileOrOwnPipe(caFile));
     if (!text.includes("CERTIFICATE-----")) throw new Error("the file contains no PEM certificate");
     return { ca: text, caFile };
   } catch (error) {

@@ -18,7 +18,7 @@ const LASTING: readonly (readonly [RegExp, string])[] = [
   [/^InvalidAccessKeyId|^SignatureDoesNotMatch|^InvalidToken/, `Check ${CREDENTIALS}`],
   [
     /^ExpiredToken/,
-    "Renew the credentials. Credentials from a role or a profile are refreshed without a restart",
+    "Renew the credentials. Those of a role or a profile are read again, and variables need a restart",
   ],
   [/^RequestTimeTooSkewed/, "Correct the clock of this host or of the server"],
   [
@@ -32,6 +32,14 @@ const LASTING: readonly (readonly [RegExp, string])[] = [
   [
     /^\w*(StorageFull|QuotaExceeded|InsufficientCapacity)|HTTP 507/,
     "The store is full: give it more space, or run `cairn backup prune` with a shorter --window",
+  ],
+  [
+    /^KMS|\bkms:/,
+    "Grant these credentials kms:Decrypt on the bucket's key, and for a backup also kms:GenerateDataKey",
+  ],
+  [
+    /^(SecondLevelDomainForbidden|PathStyleDomainForbidden|VirtualHostDomainRequired|InvalidPathAccess)/,
+    "This server wants the bucket in the host name: add --s3-addressing virtual",
   ],
   [
     /HTTP 40[13]/,
@@ -60,6 +68,13 @@ export function codeOf(error: unknown): string {
 
 export function isNotImplemented(error: unknown): boolean {
   return statusOf(error) === 501 || codeOf(error) === "NotImplemented";
+}
+
+/** Whether other credentials may help. */
+export function isRejection(error: unknown): boolean {
+  return /^(ExpiredToken|InvalidToken|TokenRefreshRequired|CredentialsProviderError)|HTTP 40[13]/.test(
+    describe(error),
+  );
 }
 
 export function ignoreGone(error: unknown): undefined {

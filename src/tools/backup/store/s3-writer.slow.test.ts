@@ -6,6 +6,7 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { listenOnLoopback } from "../../../node/testing/listen.ts";
 import { openS3Store } from "./s3.ts";
+import { PART_BYTES } from "./s3-writer.ts";
 import type { Store, StoreError } from "./store.ts";
 
 Object.assign(process.env, { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret", AWS_PROFILE: "" });
@@ -24,6 +25,9 @@ class MemoryS3 {
   readonly #uploads = new Map<string, Stored>();
   readonly #condition: string;
   #lastId = 0;
+  /** Is appended to the id of an upload in a listing, as Cloudflare R2 does. */
+  alias = "";
+  aborts = 0;
 
   constructor(condition: string) {
     this.#condition = condition;
@@ -42,7 +46,7 @@ class MemoryS3 {
       if (this.#condition === "enforces" && found !== undefined) return refusal(412, "PreconditionFailed");
     }
     const id = searchParams.get("uploadId");
-    if (id !== null) return this.#continueUpload(method!, id, content);
+    if (id !== null) return this.#continueUpload(method!, `${Number.parseInt(id, 10)}`, content);
     if (searchParams.has("uploads")) return method === "POST" ? this.#beginUpload(sent) : this.#listUploads();
     if (method === "PUT") return this.#write(sent);
     return found === undefined ? refusal(404, "NoSuchKey") : [200, found.content, found.writer];
@@ -61,7 +65,7 @@ class MemoryS3 {
 
   #listUploads(): Reply {
     const all = [...this.#uploads].map(
-      ([id, { key }]) => `<Upload><Key>${key}</Key><UploadId>${id}</UploadId></Upload>`,
+      ([id, { key }]) => `<Upload><Key>${key}</Key><UploadId>${id}${this.alias}</UploadId></Upload>`,
     );
     return [200, `<R>${all.join("")}</R>`];
   }
@@ -69,6 +73,7 @@ class MemoryS3 {
   #continueUpload(method: string, id: string, content: string): Reply {
     const upload = this.#uploads.get(id);
     if (upload === undefined) return refusal(404, "NoSuchUpload");
+    if (method === "DELETE") this.aborts++;
     if (method === "PUT") upload.content = content;
     else this.#uploads.delete(id);
     return method === "POST" ? this.#write(upload) : [200, ""];
@@ -101,9 +106,13 @@ async function serve(t: TestContext, s3: MemoryS3, losesResponse: boolean): Prom
 }
 
 for (const condition of ["enforces", "ignores", "rejects"])
-  for (const losesResponse of [false, true])
-    test(`a race has one winner on a server that ${condition} the condition${losesResponse ? ", and loses its response" : ""}`, async (t) => {
-      const s3 = new MemoryS3(condition);
+  for (const [losesResponse, alias] of [
+    [false, ""],
+    [true, ""],
+    [false, "-alias"],
+  ] as const)
+    test(`a race has one winner on a server that ${condition} the condition${losesResponse ? ", and loses its response" : alias && ", and lists aliases"}`, async (t) => {
+      const s3 = Object.assign(new MemoryS3(condition), { alias });
       const store = await serve(t, s3, losesResponse);
       const outcomes = await Promise.all(
         WRITERS.map((n) =>
@@ -116,3 +125,11 @@ for (const condition of ["enforces", "ignores", "rejects"])
       assert.equal(s3.written.length, 1, `written: ${s3.written}; outcomes: ${outcomes}`);
       assert.deepEqual(outcomes.toSorted(), [s3.written[0], "exists", "exists"]);
     });
+
+for (const condition of ["enforces", "ignores"])
+  test(`the only writer aborts no upload on a server that ${condition} the condition, and lists aliases`, async (t) => {
+    const s3 = Object.assign(new MemoryS3(condition), { alias: "-alias" });
+    const store = await serve(t, s3, false);
+    await store.create("large", { size: PART_BYTES + 1, read: (_, length) => Buffer.alloc(length) });
+    assert.deepEqual([s3.objects.has("large"), s3.aborts], [true, 0]);
+  });

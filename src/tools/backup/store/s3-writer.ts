@@ -140,8 +140,12 @@ export class S3Writer {
       try {
         const input = { Bucket: location.Bucket, Prefix: location.Key };
         const { Uploads = [] } = await client.listMultipartUploads(input, { abortSignal }).catch(noUploads);
-        for (const { Key, UploadId } of Uploads)
-          if (Key === location.Key && UploadId !== own)
+        const listed = Uploads.filter(({ Key }) => Key === location.Key).map(({ UploadId }) => UploadId);
+        // Cloudflare R2 lists an upload under an alias, so one of these is this writer's own. If nothing else excludes the
+        // others, all are aborted, and this writer begins again.
+        if (!listed.includes(own) && (listed.length === 1 || this.#enforcesCondition)) return;
+        for (const UploadId of listed)
+          if (UploadId !== own)
             await client.abortMultipartUpload({ ...location, UploadId }, { abortSignal }).catch(ignoreGone);
       } catch (error) {
         // With the condition, this step only guards against a server that ignores it for uploads in parts.
