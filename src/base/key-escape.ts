@@ -1,11 +1,22 @@
 // Keys as printable ASCII that can be turned back into the same bytes. A backslash is doubled, and every byte that is
 // not printable becomes \xNN. The loops avoid a callback for each byte, because a key can have more than a megabyte.
-import { latin1FromBytes } from "./bytes.ts";
+import { latin1FromBytes, utf8ToBytes } from "./bytes.ts";
+import { goQuoteBytes } from "./go/quote.ts";
 
 const BACKSLASH = 0x5c;
 const LETTER_X = 0x78;
 const DIGITS = "0123456789abcdef";
 const DIGIT_VALUES = Array.from({ length: 256 }, (_, byte) => Number.parseInt(String.fromCharCode(byte), 16));
+const GO_ESCAPES: Readonly<Record<string, number>> = {
+  a: 7,
+  b: 8,
+  t: 9,
+  n: 10,
+  v: 11,
+  f: 12,
+  r: 13,
+  '"': 34,
+};
 
 /** Escapes a key in latin1. */
 export function escapeKey(key: string): string {
@@ -22,6 +33,23 @@ export function escapeKey(key: string): string {
     text[length++] = DIGITS.charCodeAt(byte & 15);
   }
   return latin1FromBytes(text.subarray(0, length));
+}
+
+/** A key in double quotes, with its printable characters as they are. `typedKey` takes the text between the quotes. */
+export function quotedKey(key: Uint8Array): string {
+  return goQuoteBytes(key).replace(/\\(u.{4}|U.{8}|[^uU])/g, (text, code: string) => {
+    if (code === "x" || code === "\\") return text;
+    const point = code.length > 1 ? Number.parseInt(code.slice(1), 16) : GO_ESCAPES[code]!;
+    return Array.from(
+      utf8ToBytes(String.fromCodePoint(point)),
+      (byte) => `\\x${DIGITS[byte >> 4]}${DIGITS[byte & 15]}`,
+    ).join("");
+  });
+}
+
+/** Converts a key as it is typed to latin1. */
+export function typedKey(text: string): string {
+  return unescapeKey(latin1FromBytes(utf8ToBytes(text)));
 }
 
 /** The inverse of `escapeKey`, from latin1 to latin1. A backslash that starts no escape sequence is kept. */

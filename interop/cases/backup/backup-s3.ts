@@ -111,7 +111,8 @@ async function refusals(s3: S3Server, server: Server): Promise<void> {
   for (const [flags, env, advice] of [
     [[], {}, /--encryption-key-file/],
     [["--store", "s3://absent/x"], {}, /Create the bucket/],
-    [["--store", "s3://plain"], {}, /contains other files/],
+    [["--store", "s3://plain/new"], {}, /add --unencrypted/],
+    [["--store", "s3://plain", "--unencrypted"], {}, /contains other files/],
     [["--s3-cacert", ""], {}, /--s3-cacert/],
     [[], { AWS_SECRET_ACCESS_KEY: "wrong" }, /SignatureDoesNotMatch.*AWS_SECRET_ACCESS_KEY/],
   ] as const) {

@@ -249,7 +249,7 @@ async function opensWithoutCairn(cluster: Cluster, backup: BackupProcess): Promi
   ]);
   const [printed] = match(
     readFileSync(join(projectRoot, "docs/backup.md"), "utf8"),
-    /^age --decrypt[^`]+/m,
+    /^\(umask 077; age --decrypt[^`]+/m,
     "the commands",
   );
   const etcdutl = await peer("etcdutl");

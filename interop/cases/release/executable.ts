@@ -63,7 +63,9 @@ async function backup(): Promise<void> {
       const etcdctl = program("etcdctl", ...server.clientFlags);
       const store = ["--store=s3://plain/executable", ...flags];
       await mustRun([...etcdctl, "put", "a", "saved"]);
-      await mustRun(program("cairn", "backup", "run", "--once", ...store, ...server.clientFlags));
+      await mustRun(
+        program("cairn", "backup", "run", "--once", "--unencrypted", ...store, ...server.clientFlags),
+      );
       await mustRun([...etcdctl, "put", "a", "later"]);
       await server.stop();
       const restore = program("cairn", "restore", ...store, "--data-dir", server.options.dataDir);

@@ -1,11 +1,11 @@
 // The conditions of `cairn audit`, from its flags. A request matches a key if any of its ranges includes the key.
 import { parseDuration } from "../../base/go/duration.ts";
+import { typedKey } from "../../base/key-escape.ts";
 import { endOfPrefix, type KeyRange, overlaps } from "../../base/key-range.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { parseTime } from "../../cli/time.ts";
 import { KINDS, type Kind, type RequestLine } from "../../service/audit/line.ts";
-import { typedKey } from "../restore-keys/selection.ts";
 
 export type Filter = {
   /** In milliseconds since 1970. */

@@ -130,7 +130,7 @@ test("an encrypted backup shows no value, and a wrong or missing key fails at th
   assert.ok(readFileSync(file).includes("a secret"));
 });
 
-test("a time selects the last revision before it, unless a clock change makes it ambiguous", async (context) => {
+test("a time selects the last revision before it, unless an outage or a clock change makes it ambiguous", async (context) => {
   const rig = new Rig(context);
   const cairn = await rig.cluster();
   const writeAt = async (hours: number): Promise<void> => {
@@ -138,8 +138,12 @@ test("a time selects the last revision before it, unless a clock change makes it
     await rig.once(cairn, { wallTime: () => hours * HOUR });
   };
   for (const hours of [10, 12, 14]) await writeAt(hours);
-  assert.equal((await rig.point({ time: 13 * HOUR })).revision, 3);
-  assert.equal((await rig.point({ time: 13 * HOUR, full: 1 })).revision, 3, "found in the log");
+  assert.equal((await rig.point({ time: 12 * HOUR })).revision, 3);
+  assert.equal((await rig.point({ time: 12 * HOUR, full: 1 })).revision, 3, "found in the log");
+  await assert.rejects(
+    rig.point({ time: 13 * HOUR }),
+    /stopped or behind from \S+T12:00:00Z.* --revision 3 /,
+  );
   await assert.rejects(rig.point({ time: 9 * HOUR }), /the backup begins at/);
   assert.match((await rig.command("restore", "--time", "2999-01-01T00:00:00Z")).text, /in the future/);
   await writeAt(11);
@@ -160,7 +164,7 @@ for (const [name, wrong] of [
       await rig.once(cairn, { wallTime: () => hours * HOUR });
     }
     await assert.rejects(rig.point({ time: 11 * HOUR }), /clock went back/);
-    assert.equal((await rig.point({ time: 17 * HOUR })).revision, 5);
+    assert.equal((await rig.point({ time: 16 * HOUR })).revision, 5);
   });
 }
 

@@ -1,21 +1,26 @@
 // A listing of a backup store: its records, and the deltas of each timeline. A damaged record is reported and skipped,
 // so that everything else can still be restored.
-import { BackupError, DamageError, isStoreError, KeyError } from "./errors.ts";
+import { BackupError, DamageError, isStoreError, KeyError, unlessDamaged } from "./errors.ts";
 import {
   DELTA_NAME,
   deltaName,
   type FullSnapshot,
+  type Heartbeat,
   type Kind,
   type Pin,
   RECORD_NAME,
   type Records,
   recordName,
   type Stored,
+  type Users,
 } from "./format/records.ts";
 import type { HashedDelta, Repository } from "./repository.ts";
 
 /** Maximum number of concurrent requests to the store. */
 export const PARALLEL_MAX = 8;
+
+/** Only the newest heartbeat matters. A few more are kept for a reader whose listing is a minute old. */
+export const HEARTBEATS_KEPT = 6;
 
 export class Catalog {
   readonly repository: Repository;
@@ -23,6 +28,8 @@ export class Catalog {
   readonly records: { [K in Kind]: Stored<Records[K]>[] } = {
     timelines: [],
     bases: [],
+    users: [],
+    heartbeats: [],
     windows: [],
     proofs: [],
     restores: [],
@@ -35,6 +42,7 @@ export class Catalog {
   /** The first revision of each delta, ascending, by timeline. */
   readonly deltas = new Map<number, number[]>();
   readonly #highest = new Map<Kind, number>();
+  readonly #heartbeats: number[] = [];
   #hasKeyError = false;
 
   private constructor(repository: Repository) {
@@ -49,6 +57,8 @@ export class Catalog {
       await Promise.all(
         objects.slice(at, at + PARALLEL_MAX).map(({ name, size }) => catalog.#add(name, size)),
       );
+    const heartbeats = catalog.#heartbeats.sort((a, b) => a - b).slice(-HEARTBEATS_KEPT);
+    await Promise.all(heartbeats.map((number) => catalog.#addRecord("heartbeats", number)));
     if (catalog.#hasKeyError && Object.values(catalog.records).flat().length === 0)
       throw new BackupError(
         `the encryption key cannot decrypt ${repository.store.url}: use the --encryption-key-file with which this backup was made`,
@@ -123,6 +133,22 @@ export class Catalog {
     return this.records.bases.filter((full) => full.timeline === timeline);
   }
 
+  usersOf(timeline: number): Stored<Users>[] {
+    return this.records.users.filter((each) => each.timeline === timeline);
+  }
+
+  heartbeatOf(timeline: number): Stored<Heartbeat> | undefined {
+    return this.records.heartbeats.findLast((each) => each.timeline === timeline);
+  }
+
+  /** The time up to which the timeline is known to have every write. Damage is ignored. */
+  async completeUntil(timeline: number): Promise<number> {
+    const delta = await this.lastDelta(timeline).catch(unlessDamaged);
+    const [, arrived = 0, since = arrived] = delta?.times.at(-1) ?? [];
+    const full = this.fullSnapshotsOf(timeline).at(-1);
+    return Math.max(since, full?.time ?? 0, this.heartbeatOf(timeline)?.time ?? 0);
+  }
+
   /** The first full snapshot of each timeline from which every later revision can be restored. */
   get windowStarts(): Stored<FullSnapshot>[] {
     const fullSnapshots = this.records.bases.filter((full) => this.hasLog(full));
@@ -184,6 +210,14 @@ export class Catalog {
     return [
       ...numbers.map((number) => recordName("bases", number)),
       ...this.windowStarts.map(({ timeline }) => recordName("timelines", timeline)),
+      ...this.windowStarts.flatMap(({ timeline, users = 0 }) => {
+        const last = Math.max(
+          this.usersOf(timeline).at(-1)?.number ?? 0,
+          this.heartbeatOf(timeline)?.users?.users ?? 0,
+        );
+        const first = users === 0 ? (this.usersOf(timeline)[0]?.number ?? last) : users;
+        return Array.from({ length: last - first }, (_, at) => recordName("users", first + 1 + at));
+      }),
       ...this.records.bases.map(({ snapshot }) => snapshot),
     ].filter((name) => !this.sizes.has(name));
   }
@@ -197,7 +231,8 @@ export class Catalog {
       this.deltas.get(timeline)!.push(Number(delta[2]));
     }
     const record = RECORD_NAME.exec(name);
-    if (record !== null) await this.#addRecord(record[1] as Kind, Number(record[2]));
+    if (record?.[1] === "heartbeats") this.#heartbeats.push(Number(record[2]));
+    else if (record !== null) await this.#addRecord(record[1] as Kind, Number(record[2]));
   }
 
   async #addRecord<K extends Kind>(kind: K, number: number): Promise<void> {

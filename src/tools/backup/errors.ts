@@ -40,10 +40,18 @@ export function isStoreError(error: unknown, kind: StoreError["kind"]): boolean 
   return error instanceof StoreError && error.kind === kind;
 }
 
+/** For `catch`, where damage only means that something is not known. */
+export function unlessDamaged(error: unknown): undefined {
+  if (!(error instanceof DamageError)) throw error;
+}
+
+/** Whether the cluster refuses the backup's credentials, or their absence. */
+export function isDenial(error: unknown): boolean {
+  return error instanceof RpcError && (error.is(errors.permissionDenied) || error.is(errors.userEmpty));
+}
+
 export function withAdvice(error: Error): string {
-  const isDenied =
-    error instanceof RpcError && (error.is(errors.permissionDenied) || error.is(errors.userEmpty));
-  return isDenied
+  return isDenial(error)
     ? `${error.message}: a backup requires a --user or a client certificate with the root role`
     : error.message;
 }

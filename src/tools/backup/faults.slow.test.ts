@@ -89,7 +89,7 @@ test("verify names each object that is modified, truncated, missing or from anot
     const changes = [flipped(bytes, bytes.length >> 1), bytes.subarray(0, -1), Buffer.of()].map(
       (each) => () => writeFileSync(path, each),
     );
-    if (!name.startsWith("proofs")) changes.push(() => rmSync(path));
+    if (!/^(proofs|heartbeats|users)/.test(name)) changes.push(() => rmSync(path));
     if (name.startsWith("log"))
       changes.push(() => writeFileSync(path, readFileSync(join(other.store.url, name))));
     for (const change of changes) {
@@ -264,14 +264,15 @@ test("the backup of another cluster, and a directory with other files, are left 
   await assert.rejects(used.start(other).done, /contains other files, such as notes/);
 });
 
-test("a change of users triggers a full snapshot", async (context) => {
+test("a change of users is stored while the keys stay as they are", async (context) => {
   const rig = new Rig(context);
   const cairn = await rig.cluster();
-  await rig.once(cairn);
-  await cairn.client().auth.roleAdd("new");
   const backup = rig.start(cairn);
-  await rig.line(/full snapshot 2 stored/);
+  await rig.line(/test restore passed/);
+  await cairn.client().auth.roleAdd("new");
+  await rig.line(/users and roles stored/);
   await backup.stop();
+  assert.deepEqual(await rig.rolesAt(1), ["new"]);
 });
 
 test("a denied sweep fails the clean-up, but old full snapshots are still deleted", async (context) => {
@@ -309,18 +310,6 @@ test("the backup switches from an unresponsive member when others respond, witho
   await rig.line(/ALARM cluster: .* is not responding/);
   await rig.line(/alarm cleared: cluster/);
   await backup.stop();
-});
-
-test("a fork that differs only in its roles triggers a full snapshot", async (context) => {
-  const rig = new Rig(context);
-  const [old, fork] = [await rig.cluster(), await rig.cluster()];
-  for (const [at, cairn] of [old, fork].entries()) await cairn.client().auth.roleAdd(`role${at}`);
-  await rig.once(old);
-  await fork.client().put("later", "");
-  const backup = rig.start(fork, { proveMillis: 1 });
-  await rig.line(/test restore passed: revision 2/);
-  await backup.stop();
-  assert.equal((await Catalog.load(rig.repository)).records.bases.at(-1)!.revision, 2);
 });
 
 test("a lease that a fork has granted with another TTL is looked up again", async (context) => {

@@ -7,7 +7,9 @@ import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { Run } from "../../cli/specs.ts";
 import { duration, uint } from "../../cli/specs.ts";
+import { decodeText } from "../../node/decode-text.ts";
 import { readFileOrOwnPipe } from "../../node/read-text.ts";
+import type { Recorder, Recording } from "../host/procedure/result.ts";
 import { isExpected, withAdvice } from "./errors.ts";
 import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
@@ -15,7 +17,7 @@ import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
 import { openStore } from "./store/open.ts";
 
-export type PlainTask = Invocation & {
+export type PlainTask = Recording & {
   readonly work: Work;
   print(line: string): void;
 };
@@ -42,7 +44,7 @@ export function retentionOf(flags: FlagSet): Retention {
 function keyIn(path: string): Promise<Key> {
   return parseKey(
     path,
-    fileCall("open", path, () => readFileOrOwnPipe(path).toString("latin1")),
+    fileCall("open", path, () => decodeText(readFileOrOwnPipe(path))),
   );
 }
 
@@ -55,6 +57,7 @@ export async function openRepository(url: string, flags: FlagSet): Promise<Repos
     endpoint: flags.string("s3-endpoint"),
     region: flags.string("s3-region"),
     caFile: flags.string("s3-cacert"),
+    addressing: flags.string("s3-addressing"),
   };
   return new Repository(await openStore(url, s3), key);
 }
@@ -71,15 +74,15 @@ export function withRepository(run: (task: Task) => Promise<void>): Run {
 
 /** Wraps a command that needs no repository, and gives it its flags, output and progress reporting. */
 export function withTask(run: (task: PlainTask) => Promise<void>): Run {
-  return async (invocation) => {
-    const { output } = invocation;
+  return async (invocation: Invocation & { readonly record?: Recorder }) => {
+    const { output, record = () => {} } = invocation;
     const work = {
       signal: new AbortController().signal,
       progress: progressLines((line) => output.err(printableLine(line))),
     };
     const print = (line: string): void => output.out(printableLine(line));
     try {
-      await run({ ...invocation, work, print });
+      await run({ ...invocation, record, work, print });
     } catch (error) {
       throw isExpected(error) ? new ExitError(Exit.Error, withAdvice(error)) : error;
     }

@@ -34,7 +34,7 @@ for (const [name, oldRoles, forkRoles] of [
   ["more roles", ["old"], ["fork", "second"]],
   ["no roles", ["old"], []],
 ] as const)
-  test(`the revisions of a fork with ${name} restore with the roles of that fork`, async (context) => {
+  test(`the revisions of a fork with ${name} never get the old roles unasked`, async (context) => {
     const rig = new Rig(context);
     const [old, fork] = [await rig.cluster(), await rig.cluster()];
     for (const role of oldRoles) await old.client().auth.roleAdd(role);
@@ -46,7 +46,9 @@ for (const [name, oldRoles, forkRoles] of [
     rig.store.fault = (object) => (object.startsWith("snapshots") ? "before" : undefined);
     await assert.rejects(rig.once(fork), /injected/);
     assert.deepEqual(await rig.rolesAt(2), oldRoles);
-    for (const revision of [3, 4]) assert.deepEqual(await rig.rolesAt(revision), forkRoles);
+    // A fork cannot be told from a change of roles during the outage.
+    await assert.rejects(rig.rolesAt(3), /--revision 2 or 4/);
+    assert.deepEqual([await rig.rolesAt(3, "later"), await rig.rolesAt(4)], [forkRoles, forkRoles]);
   });
 
 test("the roles from the start of a watch do not replace those of a later full snapshot", async (context) => {

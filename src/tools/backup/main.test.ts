@@ -11,6 +11,8 @@ import { runLine, storeDirectory } from "./testing/command-line.ts";
 test("the commands describe, verify and prune a store, and fail if it has a problem", async () => {
   const { path, generated } = await storeDirectory();
   const run = (line: string) => runLine(ROOT, `backup ${line} --store=${path}`);
+  const json = async (line: string) =>
+    JSON.parse(/^\{$.*^\}$/ms.exec((await run(`${line} -o json`)).slice(2))![0]);
   const at = (revision: number, second: number) => ({ revision, time: `2020-01-01T00:00:0${second}.000Z` });
   assert.match(await run("status"), /^1 .*no test restore has run yet/s);
   const point = { number: 1, time: generated.time, timeline: 1, revision: 4, base: 2 };
@@ -23,17 +25,22 @@ test("the commands describe, verify and prune a store, and fail if it has a prob
   assert.deepEqual(status, {
     ranges: [{ timeline: 1, reason: "generated", from: at(3, 4), to: at(5, 6) }],
     ...{ newest: { ...at(5, 6), timeline: 1 }, lastVerified: at(4, 6) },
+    completeUntil: at(5, 6).time,
     pins: [{ ...at(4, 6), number: 1, timeline: 1, reason: "r" }],
     fullSnapshots: [
       { ...at(3, 4), number: 2, timeline: 1, bytes: generated.fullSnapshots[1]!.size, hasDeltas: true },
     ],
   });
   assert.equal(alarms.length, 1);
-  for (const line of ["unpin 1", "status", "verify"]) assert.match(await run(line), /^0 /);
+  for (const line of ["unpin 1", "status --max-age=1000000h", "verify"]) assert.match(await run(line), /^0 /);
   const events = generated.history.between(4, 5);
   const key = `${events[0]!.kv!.key}`;
   const count = events.filter(({ kv }) => `${kv!.key}` === key).length;
   assert.match(await run(`changes --prefix=${key}`), new RegExp(`^0 (.* "${key}"\n){${count}}$`));
+  const { changes, changed } = await json(`changes --prefix=\\x6b${key.slice(1)}`);
+  assert.deepEqual([changes.length, changes[0].key, changes[0].revision, changed], [count, key, 4, false]);
+  assert.match((await json("status")).alarms.join(), /^the backup is \S+ old, and --max-age is 25h/);
+  assert.deepEqual((await json("verify")).problems, []);
   writeFileSync(`${path}/log/000001/0000000000000004`, "damaged");
   assert.match(await run("verify"), /^1 log\/000001\/0+4 does not match/);
   assert.deepEqual((await statusOf(await generated.catalog())).newest, { ...at(3, 4), timeline: 1 });
@@ -49,6 +56,8 @@ test("a flag that would select another store or weaken the backup is refused", a
     ["status --store=s3://bucket --s3-endpoint=https://user:secret@host", /--s3-endpoint must have/],
     [`status --store=${path} --s3-region=r`, /the --s3 flags need/],
     [`status --store=${path} --encryption-key-file=`, /no such file/],
+    [`status --store=${path} --max-age=0s`, /greater than 0/],
+    ["status --store=s3://bucket --s3-addressing=dns", /path or virtual/],
     [`run --store=${path} --window=-1s`, /must not be negative/],
     [`run --store=${path} --flush-interval=0s`, /greater than 0/],
   ] as const)

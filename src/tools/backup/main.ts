@@ -1,30 +1,47 @@
 // `cairn backup`: the command tree, and the commands that only need the store. A command that has
 // found a problem must never exit with 0.
 
+import { latin1ToBytes } from "../../base/bytes.ts";
+import { typedKey } from "../../base/key-escape.ts";
 import { args, type CommandSpec } from "../../cli/command.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
-import { bool, string } from "../../cli/specs.ts";
+import { bool, duration, string } from "../../cli/specs.ts";
+import { withResult } from "../host/procedure/result.ts";
 import { Catalog } from "./catalog.ts";
-import { changeLines } from "./changes.ts";
+import { changeJson, changeLine, storedChanges } from "./changes.ts";
 import { BackupError } from "./errors.ts";
-import { RETENTION_FLAGS, retentionOf, withRepository } from "./flags.ts";
+import { RETENTION_FLAGS, retentionOf, type Task, withRepository } from "./flags.ts";
 import { releasePin } from "./pins.ts";
 import { prune } from "./retention.ts";
-import { statusOf, statusText } from "./status.ts";
+import { ageAlarm, statusOf, statusText } from "./status.ts";
 import { STORE_FLAGS } from "./store/flags.ts";
 import { RUN } from "./take/command.ts";
 import { verify } from "./verify.ts";
+
+const withStore = (run: (task: Task) => Promise<void>): CommandSpec["run"] & {} =>
+  withResult(withRepository(run));
 
 const STATUS: CommandSpec = {
   use: "status --store STORE",
   short: "Shows what can be restored, and when that was last verified",
   args: args.none,
-  flags: [outputFlag()],
-  run: withRepository(async ({ repository, flags, print }) => {
-    const status = await statusOf(await Catalog.existing(repository));
-    for (const line of wantsJson(flags) ? [JSON.stringify(status)] : statusText(status).split("\n"))
-      print(line);
+  flags: [
+    duration(
+      "max-age",
+      "fail if the backup is older than this (default: 5m, or 25h after a run with --once)",
+      0,
+    ),
+  ],
+  run: withStore(async ({ repository, flags, print, record }) => {
+    const maxAge = flags.changed("max-age") ? flags.durationMillis("max-age") : undefined;
+    if (maxAge !== undefined && maxAge <= 0) fail(Exit.BadArgs, "--max-age must be greater than 0");
+    const catalog = await Catalog.existing(repository);
+    const found = await statusOf(catalog);
+    const status = { ...found, alarms: found.alarms.concat(ageAlarm(catalog, found, maxAge) ?? []) };
+    record(status);
+    if (!wantsJson(flags)) for (const line of statusText(status).split("\n")) print(line);
     if (status.alarms.length > 0)
       throw new BackupError(
         `${status.alarms.join("; ")}. See the output of cairn backup run, then run cairn backup verify`,
@@ -36,10 +53,19 @@ const CHANGES: CommandSpec = {
   use: "changes --store STORE",
   short: "Lists when keys were written and deleted, to find the revision before an accident",
   args: args.none,
-  flags: [string("prefix", "only keys with this prefix"), bool("deletions", "only deletions")],
-  run: withRepository(async ({ repository, flags, work, print }) => {
-    const filter = { prefix: Buffer.from(flags.string("prefix")), deletionsOnly: flags.bool("deletions") };
-    for await (const line of changeLines(await Catalog.existing(repository), filter, work)) print(line);
+  flags: [
+    string("prefix", "only keys with this prefix, in which \\xNN is a byte and a backslash is written twice"),
+    bool("deletions", "only deletions"),
+  ],
+  run: withStore(async ({ repository, flags, work, print, record }) => {
+    const prefix = latin1ToBytes(typedKey(flags.string("prefix")));
+    const filter = { prefix, deletionsOnly: flags.bool("deletions") };
+    const [changes, isJson] = [[] as object[], wantsJson(flags)];
+    record({ changes });
+    for await (const change of storedChanges(await Catalog.existing(repository), filter, work)) {
+      if (isJson) changes.push(changeJson(change));
+      else print(changeLine(change));
+    }
   }),
 };
 
@@ -47,8 +73,9 @@ const VERIFY: CommandSpec = {
   use: "verify --store STORE",
   short: "Reads the entire backup and checks that nothing is modified or missing",
   args: args.none,
-  run: withRepository(async ({ repository, work, print }) => {
+  run: withStore(async ({ repository, work, print, record }) => {
     const { catalog, problems } = await verify(repository, work);
+    record({ problems });
     for (const problem of problems) print(problem);
     if (problems.length > 0)
       throw new BackupError(
@@ -67,8 +94,10 @@ const PRUNE: CommandSpec = {
   args: args.none,
   flags: RETENTION_FLAGS,
   commonFlags: ["store", "window"],
-  run: withRepository(async ({ repository, flags, work, print }) => {
-    print(`${await prune(await Catalog.existing(repository), retentionOf(flags), work)} objects deleted`);
+  run: withStore(async ({ repository, flags, work, print, record }) => {
+    const deleted = await prune(await Catalog.existing(repository), retentionOf(flags), work);
+    record({ changed: deleted > 0, deleted });
+    print(`${deleted} objects deleted`);
   }),
 };
 
@@ -76,8 +105,10 @@ const UNPIN: CommandSpec = {
   use: "unpin NUMBER --store STORE",
   short: "Releases the pinned restore point, and clears its alarm",
   args: args.exactly(1),
-  run: withRepository(async ({ repository, args: [number], print }) => {
-    await releasePin(await Catalog.existing(repository), Number(number));
+  run: withStore(async ({ repository, args: [number], print, record }) => {
+    const catalog = await Catalog.existing(repository);
+    await releasePin(catalog, Number(number));
+    record({ changed: !catalog.isReleased(Number(number)) });
     print(`Pin ${number} is removed. Its restore point will be deleted once it is outside the window.`);
   }),
 };
@@ -89,7 +120,7 @@ export const ROOT: CommandSpec = {
       use: "backup <subcommand>",
       short: "Backs up Cairn or etcd continuously, to a directory or to S3. To restore, use cairn restore",
       args: args.none,
-      persistentFlags: STORE_FLAGS,
+      persistentFlags: [...STORE_FLAGS, outputFlag()],
       hints: { restore: "Did you mean cairn restore or cairn restore-keys?" },
       commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, UNPIN],
       // Fail without a subcommand, because a script would mistake exit code 0 for a successful backup.

@@ -2,7 +2,7 @@
 import { Catalog } from "./catalog.ts";
 import { DamageError } from "./errors.ts";
 import type { Restore } from "./format/records.ts";
-import { findPoint } from "./point.ts";
+import { findPoint, NEWEST } from "./point.ts";
 import type { Point } from "./rebuild.ts";
 import type { Repository } from "./repository.ts";
 
@@ -10,7 +10,7 @@ import type { Repository } from "./repository.ts";
 export async function newestPoint(catalog: Catalog): Promise<Point | undefined> {
   if (catalog.records.bases.length === 0) return undefined;
   try {
-    return await findPoint(catalog, { timeline: 0, full: 0, revision: 0, time: 0 });
+    return await findPoint(catalog, NEWEST);
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
     return undefined;

@@ -45,17 +45,21 @@ export async function releasePin(catalog: Catalog, number: number): Promise<void
     await catalog.repository.writeRecord("releases", { number, time: Date.now() });
 }
 
-export function pinText({ number, time, reason, timeline, revision }: Stored<Pin>): string {
-  return `${reason} (${timeText(time)}). The last good point is pinned: cairn restore --timeline ${timeline} --revision ${revision}. When it is no longer needed: cairn backup unpin ${number}`;
+export function pinText(pin: Stored<Pin>): string {
+  return textFor("cairn restore", pin);
+}
+
+function textFor(command: string, { number, time, reason, timeline, revision }: Stored<Pin>): string {
+  return `${reason} (${timeText(time)}). The last good point is pinned: ${command} --timeline ${timeline} --revision ${revision}. When it is no longer needed: cairn backup unpin ${number}`;
 }
 
 /**
  * Rejects a restore without an explicit restore point while a pin exists, because the newest point includes the
  * accident.
  */
-export function refuseIfPinned({ pins, records }: Catalog): void {
+export function refuseIfPinned({ pins, records }: Catalog, command = "cairn restore"): void {
   if (pins.length === 0) return;
   throw new BackupError(
-    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${pins.map(pinText).map(printable).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
+    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${pins.map((pin) => printable(textFor(command, pin))).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
   );
 }

@@ -6,7 +6,7 @@ import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { createUser } from "../../wire/generated/authpb.ts";
 import { EventType } from "../../wire/generated/mvccpb.ts";
-import { changeLines } from "./changes.ts";
+import { changeLine, storedChanges } from "./changes.ts";
 import { encodeAuth } from "./format/auth-copy.ts";
 import { timeText } from "./format/records.ts";
 import { findPoint, highestRevision, type Wish } from "./point.ts";
@@ -57,7 +57,7 @@ test("a revision selects its nearest snapshot, and is rejected unless exactly on
   }
 });
 
-test("a time selects the last revision that had arrived by then", async () => {
+test("a time selects the last revision that had arrived by then, unless its timeline had ended", async () => {
   for await (const [generated] of generatedStores(3)) {
     const { arrivals, fullSnapshots } = generated;
     const catalog = await generated.catalog();
@@ -66,7 +66,12 @@ test("a time selects the last revision that had arrived by then", async () => {
       const full = fullSnapshots.findLast((each) => each.time <= time)!;
       const last = arrivals.findLast((each) => each.timeline === full.timeline && each.time <= time);
       const revision = last?.revision ?? full.revision;
-      assert.deepEqual(await findPoint(catalog, { ...NEWEST, time }), { full, revision });
+      const found = findPoint(catalog, { ...NEWEST, time });
+      const isCovered = [...arrivals, ...fullSnapshots].some(
+        (each) => each.timeline === full.timeline && each.time >= time,
+      );
+      if (isCovered) assert.deepEqual(await found, { full, revision });
+      else await assert.rejects(found, new RegExp(`records end at .* --revision ${revision} `));
     }
   }
 });
@@ -112,13 +117,12 @@ test("a restore has the rows, leases, hash and time of its revision, from any ea
   }
 });
 
-test("a restore takes the newest users and TTLs that were known at its revision", async () => {
+test("a restore takes the newest TTLs, and users of format 2, that were known at its revision", async () => {
   const generated = new GeneratedStore(new SeededRandom(1));
   const auth = (name: string, watchId: string) => {
     const users = [{ ...createUser(), name: Buffer.from(name) }];
     return {
       ...encodeAuth({ authEnabled: true, authRevision: 7, users, roles: [] }),
-      authState: name,
       watchId,
     };
   };
@@ -133,8 +137,11 @@ test("a restore takes the newest users and TTLs that were known at its revision"
     [5, "later"],
   ] as const) {
     const point = await findPoint(catalog, { ...NEWEST, revision });
-    const { tables, authState } = await assertRestores(catalog, point, generated.history);
-    assert.deepEqual([authState, ...tables.users.map((user) => `${Buffer.from(user.name)}`)], [name, name]);
+    const { tables } = await assertRestores(catalog, point, generated.history);
+    assert.deepEqual(
+      tables.users.map((user) => `${Buffer.from(user.name)}`),
+      [name],
+    );
     assert.deepEqual([tables.authEnabled, tables.authRevision], [true, revision === 4 ? 2 : 7]);
   }
 
@@ -164,8 +171,12 @@ test("the status and the list of changes describe what can be restored", async (
     const wish: Wish = { ...NEWEST, timeline: newest!.timeline, revision: newest!.revision };
     assert.deepEqual(await findPoint(catalog, wish), await findPoint(catalog, NEWEST));
     const lines: string[] = [];
-    for await (const line of changeLines(catalog, { prefix: Buffer.from("key"), deletionsOnly: true }, WORK))
-      lines.push(line);
+    for await (const change of storedChanges(
+      catalog,
+      { prefix: Buffer.from("key"), deletionsOnly: true },
+      WORK,
+    ))
+      lines.push(changeLine(change));
     const deletions = arrivals.flatMap(({ timeline, revision, time }) =>
       histories[timeline - 1]!.between(revision, revision)
         .filter(({ type }) => type === EventType.DELETE)

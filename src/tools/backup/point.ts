@@ -1,6 +1,7 @@
 // Finds the requested restore point. An ambiguous revision or time is rejected.
 import type { Catalog } from "./catalog.ts";
 import { BackupError, DamageError } from "./errors.ts";
+import { lateSince, timeOf } from "./format/delta.ts";
 import { type FullSnapshot, type Stored, timeText } from "./format/records.ts";
 import type { Point } from "./rebuild.ts";
 
@@ -11,6 +12,8 @@ export type Wish = {
   readonly revision: number;
   readonly time: number;
 };
+
+export const NEWEST: Wish = { timeline: 0, full: 0, revision: 0, time: 0 };
 
 const SEE_STATUS = "cairn backup status lists what can be restored";
 /** Corrections of a clock up to this size are normal. */
@@ -26,7 +29,11 @@ export async function findPoint(catalog: Catalog, wish: Wish): Promise<Point> {
   if (newest === undefined)
     throw new BackupError(`there is no such full snapshot or timeline; ${SEE_STATUS}`);
   if (wish.revision !== 0) return atRevision(catalog, fullSnapshots, wish.revision);
-  if (wish.time !== 0) return atTime(catalog, fullSnapshots, wish.time);
+  if (wish.time !== 0) {
+    const point = await atTime(catalog, fullSnapshots, wish.time);
+    await requireNoGap(catalog, point, wish.time);
+    return point;
+  }
   return { full: newest, revision: await lastRevision(catalog, newest) };
 }
 
@@ -115,6 +122,33 @@ async function atTime(
     );
   const revision = Math.min(after === undefined ? last : after.revision - 1, kept ?? last);
   return { full, revision: Math.max(full.revision, revision) };
+}
+
+/** The point is the cluster's state at that time only if no write can have been made between the two. */
+async function requireNoGap(catalog: Catalog, { full, revision }: Point, time: number): Promise<void> {
+  const { timeline } = full;
+  const isAmbiguous = catalog.records.bases.some((each) => each.timeline !== timeline);
+  const flags = `${isAmbiguous ? `--timeline ${timeline} ` : ""}--revision ${revision}`;
+  const refusal = (why: string): BackupError =>
+    new BackupError(
+      `the state at ${timeText(time)} is not known, because ${why}. Use ${flags} for the last point before it, or find another with cairn backup changes`,
+    );
+  if (!catalog.hasLog(full) && revision >= catalog.keptUntil(full)) {
+    if (time === full.time) return;
+    throw refusal("it is older than the window, where only some full snapshots are kept");
+  }
+  if (revision < (await lastRevision(catalog, full).catch(() => Number.POSITIVE_INFINITY)))
+    for await (const delta of catalog.log(timeline, revision, revision + 1)) {
+      const since = lateSince(delta, revision + 1);
+      if (since === undefined || time <= since) return;
+      const from = since > 0 ? ` from ${timeText(since)}` : "";
+      throw refusal(`the backup was stopped or behind${from} until ${timeText(timeOf(delta, revision + 1))}`);
+    }
+  const end = await catalog.completeUntil(timeline);
+  if (time > end)
+    throw refusal(
+      `the backup's records end at ${timeText(end)}, and a running backup extends them every ten seconds`,
+    );
 }
 
 /** Starts at the previous full snapshot, because the clock may have gone back shortly before this one was taken. */

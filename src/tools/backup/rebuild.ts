@@ -11,15 +11,16 @@ import type { Lease } from "../../wire/generated/leasepb.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
 import { NewestRows } from "../host/newest-rows.ts";
 import type { Catalog } from "./catalog.ts";
-import { type AuthCopy, decodeAuth } from "./format/auth-copy.ts";
-import { decodeRows, timeOf } from "./format/delta.ts";
+import { type AuthCopy, decodeAuth, encodeAuth } from "./format/auth-copy.ts";
+import { type Delta, decodeRows, timeOf } from "./format/delta.ts";
 import type { FullSnapshot, Stored } from "./format/records.ts";
 import { paced, type Work } from "./progress.ts";
 import { ScratchFile } from "./scratch-file.ts";
+import { type UsersWish, usersAt } from "./users.ts";
 
 export type Point = { readonly full: Stored<FullSnapshot>; readonly revision: number };
 
-export type Shape = {
+export type Shape = Pick<UsersWish, "time" | "users"> & {
   /** The history before this revision is omitted. 0 keeps all history in the full snapshot and its deltas. */
   readonly compactRevision: number;
 };
@@ -31,11 +32,13 @@ export type Rebuilt = {
   readonly hashKv: number;
   /** When the backup received the point's revision. */
   readonly time: number;
-  /** Identifies the users and roles in the file, as in the record of a full snapshot. */
-  readonly authState: string;
+  /** True if the store has other users or roles at a later point. */
+  readonly haveUsersChanged: boolean;
+  /** The leases that have UNKNOWN_TTL_SECONDS. */
+  readonly guessedLeases: ReadonlySet<bigint>;
 };
 
-/** Used for a lease that expired before the backup could query its TTL. */
+/** Used for a lease whose TTL the backup could not query, because the lease or the cluster was gone. */
 export const UNKNOWN_TTL_SECONDS = 60;
 
 /** The result is valid while `use` runs. */
@@ -72,7 +75,8 @@ async function merge(
   const file = new BoltFile(files.full.content());
   const tables = readTables(file);
   const leases = new Map(tables.leases.map((lease) => [lease.id, lease]));
-  const { time, auth } = await copyLog(catalog, target, { file: files.log, leases }, work);
+  const { last, copy, guessedLeases } = await copyLog(catalog, target, { file: files.log, leases }, work);
+  const { auth, haveChanged } = await usersAt(catalog, target, copy ?? encodeAuth(tables), last);
   function* all(): Generator<Row> {
     yield* keyRows(file);
     yield* decodeRows(files.log.content(), full.revision + 1, revision);
@@ -92,41 +96,45 @@ async function merge(
   const changes = {
     leases: [...leases.values()],
     alarms: [],
-    ...(auth && decodeAuth(auth)),
+    ...decodeAuth(auth),
     scheduledCompactRevision: mark,
     finishedCompactRevision: mark,
   };
   const buckets = backendBuckets({ ...tables, ...changes }, () => cursorOfRows(kept()));
   await paced(work, (pace) => writeSnapshot(buckets, files.out, work, pace));
-  return { time, authState: (auth ?? full).authState };
+  const time = last === undefined ? full.time : timeOf(last, revision);
+  return { time, haveUsersChanged: haveChanged, guessedLeases };
 }
 
 /**
  * Copies the deltas and adds their leases. A lease that had expired has no keys, and simply expires again. Returns the
- * time of the restore point, and the users and roles that replace those of the full snapshot.
+ * last delta, and the users and roles with which deltas of format 2 replace those of the full snapshot.
  */
 async function copyLog(
   catalog: Catalog,
   { full, revision }: Point,
   { file, leases }: { file: ScratchFile; leases: Map<bigint, Lease> },
   work: Work,
-): Promise<{ time: number; auth: AuthCopy | undefined }> {
-  let { time } = full;
-  let auth: AuthCopy | undefined;
+): Promise<{ last: Delta | undefined; copy: AuthCopy | undefined; guessedLeases: Set<bigint> }> {
+  let last: Delta | undefined;
+  let copy: AuthCopy | undefined;
+  const guessedLeases = new Set<bigint>();
   for await (const delta of catalog.log(full.timeline, full.revision, revision)) {
     work.signal.throwIfAborted();
     work.progress("reading the deltas", delta.last - full.revision, revision - full.revision);
     file.append(delta.rows);
-    time = timeOf(delta, revision);
+    last = delta;
     if (delta.auth !== undefined && delta.first > full.revision && delta.auth.watchId !== full.watchId)
-      auth = delta.auth;
+      copy = delta.auth;
     for (const [text, ttl] of Object.entries(delta.leases)) {
       const id = BigInt(text);
-      if (ttl > 0 || !leases.has(id))
-        leases.set(id, { id, ttl: ttl || UNKNOWN_TTL_SECONDS, remainingTtl: 0 });
+      if (ttl === 0 && leases.has(id)) continue;
+      leases.set(id, { id, ttl: ttl || UNKNOWN_TTL_SECONDS, remainingTtl: 0 });
+      if (ttl === 0) guessedLeases.add(id);
+      else guessedLeases.delete(id);
     }
   }
-  return { time, auth };
+  return { last, copy, guessedLeases };
 }
 
 /** The positions of the rows that hold the keys at `revision`. */

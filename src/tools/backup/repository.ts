@@ -36,6 +36,10 @@ export class Repository {
     this.#packing = packing;
   }
 
+  get isEncrypted(): boolean {
+    return this.#key !== undefined;
+  }
+
   async readRecord<K extends Kind>(kind: K, number: number): Promise<Stored<Records[K]>> {
     const name = recordName(kind, number);
     const record = decodeRecord(kind, number, (await this.#read(name)).toString());

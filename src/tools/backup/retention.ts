@@ -1,7 +1,7 @@
 // The clean-up of a backup store. Even if interrupted, it must never delete an object that a restore point in the
 // retention window needs. Ages are measured from the newest full snapshot instead of the clock, so neither a clock jump
 // nor a stopped backup empties the store.
-import { Catalog, PARALLEL_MAX } from "./catalog.ts";
+import { Catalog, HEARTBEATS_KEPT, PARALLEL_MAX } from "./catalog.ts";
 import { DamageError, isStoreError } from "./errors.ts";
 import {
   deltaName,
@@ -167,6 +167,17 @@ function oldRecords(catalog: Catalog, start: Stored<FullSnapshot>): string[] {
       catalog,
       "timelines",
       (number) => number < start.timeline && catalog.fullSnapshotsOf(number).length === 0,
+    ),
+    ...catalog.records.users
+      .filter(({ timeline, number }) => timeline < start.timeline || number < (start.users ?? 0))
+      .filter(({ timeline }) => !catalog.pins.some((pin) => pin.timeline === timeline))
+      // The last one is kept, so that no number is reused.
+      .filter(({ number }) => number < catalog.nextNumber("users") - 1)
+      .map(({ number }) => recordName("users", number)),
+    ...recordNames(
+      catalog,
+      "heartbeats",
+      (number) => number < catalog.nextNumber("heartbeats") - HEARTBEATS_KEPT,
     ),
     ...recordNames(catalog, "proofs", (number) => number < proven),
     ...recordNames(catalog, "windows", (number) => number < (windows.at(-1)?.number ?? 0)),

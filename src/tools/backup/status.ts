@@ -26,6 +26,8 @@ export type Status = {
    * none.
    */
   readonly newest: (Moment & { readonly timeline: number }) | null;
+  /** The store has every write from before this time. While the cluster is idle, it is later than the newest point. */
+  readonly completeUntil: string | null;
   /** `time` is that of the alarm. */
   readonly pins: readonly (Moment & { number: number; timeline: number; reason: string })[];
   readonly fullSnapshots: readonly (Moment & {
@@ -38,6 +40,10 @@ export type Status = {
   /** Empty if the backup is healthy. Each pin counts as an alarm. */
   readonly alarms: readonly string[];
 };
+
+/** The default age limits: for a continuous backup, and for one that runs once a day with --once. */
+const CONTINUOUS_MILLIS = 5 * 60_000;
+const SCHEDULED_MILLIS = 25 * 3_600_000;
 
 const momentOf = ({ revision, time }: { revision: number; time: number }): Moment => ({
   revision,
@@ -57,10 +63,12 @@ export async function statusOf(catalog: Catalog): Promise<Status> {
   if (catalog.fullSnapshotsOf(newest).length === 0)
     problems.push(`timeline ${newest} has no full snapshot yet`);
   const proven = proofs.findLast((proof) => proof.failure === "");
+  const end = await newestOf(catalog, problems);
   return {
     bytes: [...catalog.sizes.values()].reduce((sum, size) => sum + size, 0),
     ranges,
-    newest: await newestOf(catalog, problems),
+    newest: end,
+    completeUntil: end && new Date(await catalog.completeUntil(end.timeline)).toISOString(),
     pins: catalog.pins.map((pin) => ({
       ...momentOf(pin),
       number: pin.number,
@@ -77,6 +85,24 @@ export async function statusOf(catalog: Catalog): Promise<Status> {
     lastVerified: proven === undefined ? null : momentOf(proven),
     alarms: [...catalog.pins.map(pinText), ...new Set(problems)],
   };
+}
+
+/** Returns an alarm if the backup has stopped. Without `maxAgeMillis`, the limit follows from how it was run. */
+export function ageAlarm(
+  catalog: Catalog,
+  { newest, completeUntil }: Status,
+  maxAgeMillis?: number,
+): string | undefined {
+  if (newest === null || completeUntil === null) return undefined;
+  const interval = catalog.heartbeatOf(newest.timeline)?.intervalMillis ?? 0;
+  const limit =
+    maxAgeMillis ?? (interval === 0 ? SCHEDULED_MILLIS : Math.max(CONTINUOUS_MILLIS, 2 * interval));
+  if (Date.now() - Date.parse(completeUntil) <= limit) return undefined;
+  return `the backup is ${ageText(completeUntil)} old, and --max-age is ${goDuration(limit)}`;
+}
+
+function ageText(time: string): string {
+  return goDuration(Math.round((Date.now() - Date.parse(time)) / 1000) * 1000);
 }
 
 async function newestOf(catalog: Catalog, problems: string[]): Promise<Status["newest"]> {
@@ -107,12 +133,18 @@ async function rangeOf(catalog: Catalog, start: Stored<FullSnapshot>, problems: 
   return { timeline, reason, from: momentOf(start), to: momentOf(end) };
 }
 
-export function statusText({ bytes, ranges, fullSnapshots, newest, pins, lastVerified }: Status): string {
+export function statusText({
+  bytes,
+  ranges,
+  fullSnapshots,
+  newest,
+  completeUntil,
+  pins,
+  lastVerified,
+}: Status): string {
   const at = ({ revision, time }: Moment): string => `${revision} at ${timeText(Date.parse(time))}`;
   const ago = (moment: Moment | null | undefined): string =>
-    moment
-      ? `revision ${at(moment)}, ${goDuration(Math.round((Date.now() - Date.parse(moment.time)) / 1000) * 1000)} ago`
-      : "none";
+    moment ? `revision ${at(moment)}, ${ageText(moment.time)} ago` : "none";
   const rows = fullSnapshots.map((full) => [
     `${full.number}`,
     `${full.timeline}`,
@@ -122,6 +154,9 @@ export function statusText({ bytes, ranges, fullSnapshots, newest, pins, lastVer
   ]);
   return [
     `Newest point   ${ago(newest)}`,
+    ...(completeUntil === null
+      ? []
+      : [`Complete until ${timeText(Date.parse(completeUntil))}, ${ageText(completeUntil)} ago`]),
     `Last verified  ${ago(lastVerified)}`,
     ...pins.map(
       (pin) => `${`Pin ${pin.number}`.padEnd(15)}revision ${pin.revision} of timeline ${pin.timeline}`,

@@ -108,7 +108,8 @@ test("a record is invalid under another number, without one of its fields, or if
   assert.deepEqual(decode(1, {}), record);
   assert.equal(decode(2, {}), undefined);
   assert.equal(decode(1, { snapshot: `../${record!.snapshot}` }), undefined);
-  for (const field of Object.keys(record!)) assert.equal(decode(1, { [field]: undefined }), undefined, field);
+  for (const field of Object.keys(record!).filter((name) => !["authState", "watchId"].includes(name)))
+    assert.equal(decode(1, { [field]: undefined }), undefined, field);
 });
 
 test("a packed object is rejected after any change of a byte, its length or its name", async () => {

@@ -2,22 +2,29 @@
 import { basename, dirname, resolve } from "node:path";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import type { Invocation } from "../../cli/command.ts";
+import { BackupError } from "../backup/errors.ts";
 import { rebuild } from "../backup/rebuild.ts";
 import { createFile } from "../backup/store/directory.ts";
 import { pointOf, withCatalog } from "../restore/backup-source.ts";
-import { describePoint } from "../restore/describe-point.ts";
-import { refuse, wishOf } from "../restore/point-flags.ts";
+import { describePoint, guessedTtlText, pointJson } from "../restore/describe-point.ts";
+import { refuse, usersOf, wishOf } from "../restore/point-flags.ts";
 
 export function exportBackup(invocation: Invocation, file: string): Promise<void> {
   const wish = wishOf(invocation.flags);
-  return withCatalog(invocation, async ({ flags, work, print }, catalog) => {
-    const point = await pointOf(catalog, wish);
+  const users = usersOf(invocation.flags);
+  return withCatalog(invocation, async ({ flags, work, print, record }, catalog) => {
+    const point = await pointOf(catalog, wish, "cairn export");
     const path = resolve(file);
     const compactRevision = flags.number("compact-revision");
     if (compactRevision > point.revision) refuse(`--compact-revision must not be above ${point.revision}`);
-    await rebuild(catalog, { ...point, compactRevision }, work, async (rebuilt) => {
+    const target = { ...point, compactRevision, time: wish.time || undefined, users };
+    await rebuild(catalog, target, work, async (rebuilt) => {
+      const guessed = await guessedTtlText(rebuilt, work);
+      record({ points: [pointJson(point, rebuilt)], loss: guessed ?? null });
+      if (guessed !== undefined && !flags.bool("accept-loss"))
+        throw new BackupError(`nothing was written. ${guessed} Add --accept-loss to save the file anyway`);
       await createFile(path, `${dirname(path)}/.${basename(path)}.${process.pid}`, rebuilt.snapshot);
-      for (const line of await describePoint(catalog, point, rebuilt, wish)) print(line);
+      for (const line of describePoint(catalog, point, rebuilt)) print(line);
       print(`Wrote     ${path}, ${humanBytes(rebuilt.snapshot.size)}, HashKV ${rebuilt.hashKv}`);
     });
   });

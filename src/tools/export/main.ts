@@ -1,15 +1,18 @@
 // `cairn export`: saves data as a snapshot file of etcd, from one of four sources. It never replaces a file.
 import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
+import { outputFlag } from "../../cli/output-flag.ts";
 import { bool, duration, string, uint } from "../../cli/specs.ts";
 import { etcdFileBytes } from "../../storage/etcdfile/file-size.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
 import { needsMoreThanDefault, quotaAdvice } from "../host/procedure/etcd-quota.ts";
+import { withResult } from "../host/procedure/result.ts";
 import { JOURNAL_FLAGS, runWithDatabaseUrl, withJournal, withTask } from "../journal/flags.ts";
 import { exportFile } from "../journal/snapshot-files.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags } from "../restore/point-flags.ts";
@@ -28,7 +31,7 @@ type Source = {
 
 const ACCEPT_LOSS = bool(
   "accept-loss",
-  "save what is left of a damaged directory, or of a journal that is damaged or has an alarm",
+  "save a damaged directory, a journal that is damaged or has an alarm, or a backup that lacks TTLs",
 );
 
 const SOURCES: readonly Source[] = [
@@ -42,7 +45,11 @@ const SOURCES: readonly Source[] = [
     save: exportDirectory,
   },
   {
-    flags: [...BACKUP_FLAGS, uint("compact-revision", "omit the backup's history before this revision")],
+    flags: [
+      ...BACKUP_FLAGS,
+      uint("compact-revision", "omit the backup's history before this revision"),
+      ACCEPT_LOSS,
+    ],
     save: exportBackup,
   },
   {
@@ -103,19 +110,21 @@ resourceVersion. Older revisions count as compacted, versions start at 1, and TT
   cairn export --journal-url postgres://cairn@db/cairn journal.db
   cairn export --kine-endpoint /var/lib/rancher/k3s/server/db/state.db kine.db`,
   args: args.exactly(1),
-  flags: FLAGS,
+  flags: [...FLAGS, outputFlag()],
   commonFlags: ["data-dir", "store", "time", "revision", "journal-url", "kine-endpoint"],
   hints: { endpoints: `${FOR_RUNNING}.` },
-  run: async (invocation) => {
+  run: withResult(async (invocation) => {
     const source = sourceOf(invocation.flags);
     const path = invocation.args[0]!;
     if (path === "" || path === "-") refuse("name a FILE; the snapshot cannot be written to standard output");
     if (existsSync(path)) fail(Exit.Error, `${path} exists: choose another name, or move it away`);
     await source.save(invocation, path);
+    invocation.record({ changed: true, file: resolve(path) });
     const database = await openDatabase(path, "shared", 0);
     const fileBytes = await withDatabase(database, ({ file }) => etcdFileBytes(copyBuckets(file)));
+    invocation.record({ etcdBytes: fileBytes });
     if (needsMoreThanDefault(fileBytes)) invocation.output.out(`${quotaAdvice(fileBytes)}\n`);
-  },
+  }),
 };
 
 /** A flag wins over the variables. An empty flag, as from an unset shell variable, must not select another source. */

@@ -1,56 +1,39 @@
 // `cairn restore-keys --deleted-at`: finds the keys that certain revisions have deleted, in the log of a backup. Each key
 // comes back with the value that it had when it was deleted, which may be newer than the first of those revisions.
-import { copyBytes, latin1FromBytes } from "../../base/bytes.ts";
-import { bytesSource } from "../../storage/bbolt/reader.ts";
-import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
-import { decodeKeyValue, type KeyValue } from "../../wire/generated/mvccpb.ts";
-import type { Catalog } from "../backup/catalog.ts";
+import { copyBytes } from "../../base/bytes.ts";
+import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { BackupError } from "../backup/errors.ts";
-import { decodeRows } from "../backup/format/delta.ts";
-import type { Point } from "../backup/rebuild.ts";
+import type { Change } from "./changes.ts";
 
 /** Both maps are by key, in latin1. */
 export type Deleted = {
-  /** The row is undefined if the key has not changed between `before` and its deletion. */
+  /** The row is undefined if the key has not changed between the first revision and its deletion. */
   readonly rows: ReadonlyMap<string, KeyValue | undefined>;
   /** The revision of a key's last deletion, if that is not among those to undo. Somebody may want that key gone. */
   readonly again: ReadonlyMap<string, number>;
 };
 
 /**
- * `revisions` are sorted, `before` is the point just before the first, and `newest` is the last revision of its
- * timeline. The last deletion of a key counts.
+ * `revisions` are sorted. `changes` yields those from the first of them up to a revision, or without one up to now. The
+ * last deletion of a key counts.
  */
 export async function findDeleted(
-  catalog: Catalog,
-  before: Point,
   revisions: readonly number[],
-  newest: number,
+  changes: (until?: number) => AsyncIterable<Change>,
 ): Promise<Deleted> {
-  const { full } = before;
-  async function* rows(
-    last: number,
-  ): AsyncGenerator<{ key: string; kv: KeyValue; main: number; tombstone: boolean }> {
-    for await (const delta of catalog.log(full.timeline, full.revision, last))
-      for (const row of decodeRows(bytesSource(delta.rows), before.revision + 1, last)) {
-        const kv = decodeKeyValue(row.value);
-        const { main, tombstone } = decodeRevision(row.key);
-        yield { key: latin1FromBytes(kv.key), kv, main, tombstone };
-      }
-  }
   const wanted = new Set(revisions);
   const unseen = new Set(revisions);
   const again = new Map<string, number>();
   const deletedAt = new Map<string, number>();
-  for await (const { key, main, tombstone } of rows(newest)) {
-    if (!tombstone) continue;
-    if (!wanted.has(main)) {
-      if (deletedAt.has(key)) again.set(key, main);
+  for await (const { key, revision, isDeletion } of changes()) {
+    if (!isDeletion) continue;
+    if (!wanted.has(revision)) {
+      if (deletedAt.has(key)) again.set(key, revision);
       continue;
     }
     again.delete(key);
-    deletedAt.set(key, main);
-    unseen.delete(main);
+    deletedAt.set(key, revision);
+    unseen.delete(revision);
   }
   const [wrong] = unseen;
   if (wrong !== undefined)
@@ -58,8 +41,8 @@ export async function findDeleted(
       `revision ${wrong} has deleted no key; cairn backup changes --deletions lists those that have`,
     );
   const deleted = new Map<string, KeyValue | undefined>([...deletedAt.keys()].map((key) => [key, undefined]));
-  for await (const { key, kv, main, tombstone } of rows(revisions.at(-1)!))
-    if (!tombstone && main < (deletedAt.get(key) ?? 0))
+  for await (const { key, kv, revision, isDeletion } of changes(revisions.at(-1)))
+    if (!isDeletion && revision < (deletedAt.get(key) ?? 0))
       deleted.set(key, { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) });
   return { rows: deleted, again };
 }

@@ -6,7 +6,7 @@ import { errors } from "../../base/errors.ts";
 import { createKeyValue } from "../../wire/generated/mvccpb.ts";
 import { WORK } from "../backup/testing/memory-store.ts";
 import { rpcError } from "../host/testing/history.ts";
-import { inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
+import { addressesOf, inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
 import { findLostKeys, isSaved } from "./lost-keys.ts";
 import { batches, type ComparedKey, writeBatch } from "./part-keys.ts";
 
@@ -28,6 +28,18 @@ test("an object's key shows its namespace and its definition", () => {
       definition && `/r/apiextensions.k8s.io/customresourcedefinitions/${definition}`,
     );
   }
+});
+
+test("the addresses of a Service are read from protobuf", () => {
+  const field = (tag: string, body: string) => tag + String.fromCharCode(body.length) + body;
+  const port = field("\x0a", "\x18\x50\x28\x80\xeb\x01");
+  const spec = `${port}${field("\x1a", "10.96.0.21")}\x60\x81\xeb\x01${field("\x92\x01", "fd00::21")}`;
+  assert.deepEqual(addressesOf(Buffer.from(`k8s\0${field("\x12", field("\x12", spec))}`, "latin1")), [
+    "cluster IP 10.96.0.21",
+    "cluster IP fd00::21",
+    "node port 30081",
+    "node port 30080",
+  ]);
 });
 
 test("owners are read from protobuf and JSON, and are written before their dependents and namespaces", () => {

@@ -1,5 +1,5 @@
-// Kubernetes knowledge for a partial restore: which keys belong to a namespace, who owns an object, and whether the
-// object is being deleted. Values are only read, never changed.
+// Kubernetes knowledge for a partial restore: which keys belong to a namespace, who owns an object, whether the
+// object is being deleted, and which addresses a Service has. Values are only read, never changed.
 
 import { EMPTY, latin1FromBytes } from "../../base/bytes.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
@@ -45,22 +45,57 @@ export class Registry {
   }
 }
 
-/** Returns undefined unless the value is an object in protobuf or JSON, which may be compressed. */
 export function metadataOf(stored: Uint8Array): Metadata | undefined {
+  return decoded(stored, fromProtobuf, fromJson);
+}
+
+/** The cluster IPs and node ports of a Service, as phrases that are equal for equal addresses. */
+export function addressesOf(stored: Uint8Array): string[] | undefined {
+  const phrases = (ips: readonly unknown[], ports: readonly unknown[]): string[] => [
+    ...ips.filter((ip) => ip && ip !== "None").map((ip) => `cluster IP ${ip}`),
+    ...ports.filter(Boolean).map((port) => `node port ${port}`),
+  ];
+  return decoded(
+    stored,
+    (object) => {
+      const spec = first(object, SERVICE.spec);
+      return phrases(
+        [...fields(spec, SERVICE.clusterIP), ...fields(spec, SERVICE.clusterIPs)].map((ip) =>
+          latin1FromBytes(ip),
+        ),
+        [
+          numberField(spec, SERVICE.healthCheckNodePort),
+          ...fields(spec, SERVICE.ports).map((port) => numberField(port, SERVICE.nodePort)),
+        ],
+      );
+    },
+    ({ spec }) => {
+      const { clusterIP, clusterIPs, healthCheckNodePort, ports } = Object(spec);
+      const nodePorts = [ports].flat().map((port) => Object(port).nodePort);
+      return phrases([clusterIP, clusterIPs].flat(), [healthCheckNodePort, ...nodePorts]);
+    },
+  );
+}
+
+/** Returns undefined unless the value is an object in protobuf or JSON, which may be compressed. */
+function decoded<T>(
+  stored: Uint8Array,
+  ofProtobuf: (object: Uint8Array) => T,
+  ofJson: (object: Record<string, unknown>) => T | undefined,
+): T | undefined {
   const value = decompressed(stored);
   if (value === undefined) return undefined;
   try {
     return latin1FromBytes(value.subarray(0, 4)) === "k8s\0"
-      ? fromProtobuf(value.subarray(4))
-      : fromJson(value);
+      ? ofProtobuf(first(value.subarray(4), FIELD.raw))
+      : ofJson(Object(JSON.parse(latin1FromBytes(value))));
   } catch (error) {
     if (error instanceof DecodeError || error instanceof SyntaxError) return undefined;
     throw error;
   }
 }
 
-function fromJson(value: Uint8Array): Metadata | undefined {
-  const { metadata } = Object(JSON.parse(latin1FromBytes(value)));
+function fromJson({ metadata }: Record<string, unknown>): Metadata | undefined {
   const { uid, ownerReferences, deletionTimestamp } = Object(metadata);
   if (typeof uid !== "string") return undefined;
   const owners = Array.isArray(ownerReferences) ? ownerReferences.map((owner) => Object(owner).uid) : [];
@@ -70,9 +105,11 @@ function fromJson(value: Uint8Array): Metadata | undefined {
 /** Field numbers of runtime.Unknown, any object, ObjectMeta and OwnerReference in k8s.io/apimachinery. */
 const FIELD = { raw: 2, metadata: 1, uid: 5, deletionTimestamp: 9, ownerReferences: 13, ownerUid: 4 };
 
-function fromProtobuf(envelope: Uint8Array): Metadata {
-  const first = (message: Uint8Array, number: number): Uint8Array => fields(message, number)[0] ?? EMPTY;
-  const metadata = first(first(envelope, FIELD.raw), FIELD.metadata);
+/** Those of Service, ServiceSpec and ServicePort in k8s.io/api/core/v1. */
+const SERVICE = { spec: 2, ports: 1, clusterIP: 3, healthCheckNodePort: 12, clusterIPs: 18, nodePort: 5 };
+
+function fromProtobuf(object: Uint8Array): Metadata {
+  const metadata = first(object, FIELD.metadata);
   return {
     uid: latin1FromBytes(first(metadata, FIELD.uid)),
     owners: fields(metadata, FIELD.ownerReferences).map((owner) =>
@@ -91,6 +128,19 @@ function fields(message: Uint8Array, number: number): Uint8Array[] {
     else reader.skip(tag);
   }
   return found;
+}
+
+function first(message: Uint8Array, number: number): Uint8Array {
+  return fields(message, number)[0] ?? EMPTY;
+}
+
+function numberField(message: Uint8Array, number: number): number {
+  for (const reader = new Reader(message, 0, message.length); reader.at < reader.end; ) {
+    const tag = reader.tag();
+    if (tag === number << 3) return reader.uint32();
+    reader.skip(tag);
+  }
+  return 0;
 }
 
 /** Longer than any real chain of owners; it bounds the recursion. */

@@ -2,26 +2,26 @@
 // changes a key that can be read. A value that the backup lacks is given up only with --accept-loss, and only if every
 // member confirms that it has no sound copy.
 
+import { latin1FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
-import { goQuoteBytes } from "../../base/go/quote.ts";
+import { escapeKey, quotedKey } from "../../base/key-escape.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
-import { sh, shellWords } from "../../base/shell.ts";
+import { type Shell, sh, shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { RpcError } from "../../client/errors.ts";
 import { compare, op } from "../../client/services/kv.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
-import { readTables } from "../../storage/etcdfile/backend.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import type { Catalog } from "../backup/catalog.ts";
 import { BackupError } from "../backup/errors.ts";
-import { type PlainTask, type Task, withTask } from "../backup/flags.ts";
+import type { PlainTask, Task } from "../backup/flags.ts";
 import { findPoint, type Wish } from "../backup/point.ts";
 import { rebuild } from "../backup/rebuild.ts";
-import { Refusal } from "../host/procedure/plan.ts";
+import { nextJson } from "../host/procedure/result.ts";
 import { describePoint } from "../restore/describe-point.ts";
-import { withSnapshotFile } from "../restore/source.ts";
+import { withSnapshotOf } from "./from-file.ts";
 import { findLostKeys, hasLostValue, isSaved, type LostKey, withSavedValues } from "./lost-keys.ts";
 import { type Connect, checkBackupIsOf, type WithCluster, withRunningCluster } from "./running-cluster.ts";
 
@@ -36,37 +36,19 @@ export function restoreLostFromStore(
     if (!task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, catalog);
     const point = await findPoint(catalog, wish);
     await rebuild(catalog, { ...point, compactRevision: point.revision }, task.work, async (rebuilt) => {
-      for (const line of await describePoint(catalog, point, rebuilt, wish)) task.print(line);
+      for (const line of describePoint(catalog, point, rebuilt)) task.print(line);
       await restoreLost(task, client, connect, new BoltFile(rebuilt.snapshot));
     });
   });
 }
 
-export async function restoreLostFromFile(
-  invocation: Invocation,
+export function restoreLostFromFile(
+  task: PlainTask,
   path: string,
   withCluster: WithCluster = withRunningCluster,
 ): Promise<void> {
-  const { flags } = invocation;
-  await withTask((task) =>
-    withCluster(task, (client, connect) =>
-      withSnapshotFile(path, flags.bool("skip-hash-check"), async ({ bytes }) => {
-        const file = new BoltFile(bytes);
-        if (!flags.bool("adopt")) await checkSnapshotIsOf(client, file);
-        await restoreLost(task, client, connect, file);
-      }),
-    ).catch((error: unknown) => {
-      throw error instanceof Refusal ? new BackupError(error.message) : error;
-    }),
-  )(invocation);
-}
-
-/** A snapshot file records its members, but not its cluster. */
-async function checkSnapshotIsOf({ cluster }: ServiceClient, file: BoltFile): Promise<void> {
-  const { members } = await cluster.memberList();
-  if (readTables(file).members.some((saved) => members.some(({ id }) => id === saved.id))) return;
-  throw new BackupError(
-    "this snapshot lists no member of the cluster: check --endpoints and the file, or add --adopt to use it anyway",
+  return withCluster(task, (client, connect) =>
+    withSnapshotOf(task, path, client, (file) => restoreLost(task, client, connect, file)),
   );
 }
 
@@ -76,7 +58,7 @@ async function restoreLost(
   connect: Connect,
   backup: BoltFile,
 ): Promise<void> {
-  const { flags, print, work } = task;
+  const { flags, print, record, work } = task;
   // The alarm causes the same error as a lost value.
   if ((await client.maintenance.alarmList()).alarms.some(({ alarm }) => alarm === AlarmType.CORRUPT))
     throw new BackupError(
@@ -91,6 +73,11 @@ async function restoreLost(
   const unsaved = lost.filter((each) => !isSaved(each));
   const lack = `the backup lacks the newest value of ${countOf(unsaved.length, "key")}`;
   const choice = "Use a newer backup, or add --accept-loss to continue as listed";
+  record({
+    plan: lost.map((each) => planLine(each).trim()),
+    loss: unsaved.length === 0 ? null : lack,
+    lostKeys: unsaved.map(({ now }) => escapeKey(latin1FromBytes(now.key))),
+  });
   if (!flags.bool("apply")) {
     print(unsaved.length === 0 ? "Nothing will be lost." : `Lost: ${lack}. ${choice}.`);
     return print("This was a dry run. To write the keys, run this command again with --apply.");
@@ -104,7 +91,7 @@ async function restoreLost(
 
 function planLine(lost: LostKey): string {
   const { now, saved } = lost;
-  const key = `${goQuoteBytes(now.key)}: revision ${now.modRevision} is damaged`;
+  const key = `${quotedKey(now.key)}: revision ${now.modRevision} is damaged`;
   if (saved === undefined) return `  delete   ${key}, and the backup does not have the key`;
   if (isSaved(lost)) return `  restore  ${key}, and the backup has that value`;
   const which = saved.modRevision < now.modRevision ? "an older value" : "a value from a different history";
@@ -130,7 +117,7 @@ async function checkLostEverywhere(
       const { memberId } = (await member.maintenance.status()).header!;
       if (memberId !== id) throw refusal(`member ${hexId(memberId)} responds at its client URL`);
       for (const { now } of keys)
-        if (!(await hasLostValue(member, [now]))) throw refusal(`it can read ${goQuoteBytes(now.key)}`);
+        if (!(await hasLostValue(member, [now]))) throw refusal(`it can read ${quotedKey(now.key)}`);
     } catch (error) {
       throw error instanceof RpcError ? refusal(error.message) : error;
     }
@@ -138,20 +125,21 @@ async function checkLostEverywhere(
 }
 
 async function write(
-  { print, work }: PlainTask,
+  { print, record, work }: PlainTask,
   { kv }: ServiceClient,
   keys: readonly LostKey[],
 ): Promise<void> {
   let [restored, deleted] = [0, 0];
   for (const [at, { now, saved }] of keys.entries()) {
     work.progress("writing keys", at, keys.length);
+    record({ changed: true });
     const { succeeded } = await kv.txn({
       compare: [compare.modRevision(now.key, "=", now.modRevision)],
       success: [
         saved === undefined ? op.delete(now.key) : op.put(now.key, saved.value, { ignoreLease: true }),
       ],
     });
-    if (!succeeded) print(`  skipped  ${goQuoteBytes(now.key)}: a client has changed it meanwhile`);
+    if (!succeeded) print(`  skipped  ${quotedKey(now.key)}: a client has changed it meanwhile`);
     else if (saved === undefined) deleted++;
     else restored++;
   }
@@ -159,12 +147,14 @@ async function write(
 }
 
 /** The compaction is left to the operator, because it discards the history of all keys. */
-async function printCompaction({ flags, print }: PlainTask, { kv }: ServiceClient): Promise<void> {
+async function printCompaction({ flags, print, record }: PlainTask, { kv }: ServiceClient): Promise<void> {
   const { header } = await kv.get(ZERO_BYTE, { countOnly: true });
   print(
     "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history; take a new backup after it.",
   );
-  print(`Next: ${[...etcdctlWords(flags), "compact", "--physical", header!.revision].join(" ")}`);
+  const command = [...etcdctlWords(flags), "compact", "--physical", header!.revision].join(" ") as Shell;
+  record({ next: [nextJson({ on: "default", command })] });
+  print(`Next: ${command}`);
 }
 
 /**

@@ -19,9 +19,10 @@ import { WORK } from "../backup/testing/memory-store.ts";
 import { snapshotOf } from "../backup/testing/model.ts";
 import { type Change, type History, rpcError } from "../host/testing/history.ts";
 import { wishOf } from "../restore/point-flags.ts";
+import { restorePart } from "./from-backup.ts";
+import { restoreFromFile } from "./from-file.ts";
 import { restoreLostFromFile, restoreLostFromStore } from "./lost.ts";
 import { ROOT } from "./main.ts";
-import { restorePart } from "./part.ts";
 import type { WithCluster } from "./running-cluster.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -55,7 +56,8 @@ class Cluster {
         const header = { clusterId: this.clusterId, memberId: respondsAs, revision: this.history.revision };
         return { header, ...respond(...args) };
       };
-    const get = (start: Uint8Array, { fromKey, rangeEnd, keysOnly }: GetOptions = {}) => {
+    const get = (start: Uint8Array, { fromKey, rangeEnd, keysOnly, revision }: GetOptions = {}) => {
+      this.history.readable(revision);
       const [first, end] = [text(start), rangeEnd ? text(rangeEnd as Uint8Array) : `${text(start)}\0`];
       const all = this.history.keysAt(Infinity);
       const keys = [...all.keys()].filter((key) => key >= first && (fromKey || key < end)).sort();
@@ -65,6 +67,10 @@ class Cluster {
     const members = this.members.map(({ id }, n) => ({ id, name: `m${id}`, clientUrls: [`${n}`] }));
     return {
       kv: { get: call(get), txn: call((request: TxnRequest) => ({ succeeded: this.#txn(request) })) },
+      watch: (_: unknown, { revision }: { revision: number }) =>
+        Object.assign([{ compactRevision: 0, events: this.history.between(revision, Infinity) }], {
+          cancel() {},
+        }),
       lease: {
         timeToLive: call((id: bigint) => ({ ttl: id === 1n ? 0 : -1 })),
         grant: call((ttl: number) => ({ id: BigInt(this.writes.push(`grant ${ttl}`) + 100) })),
@@ -98,7 +104,8 @@ type Row = readonly [flags: string, arrange: (cluster: Cluster) => unknown, writ
 
 async function restoreKeys(invocation: Invocation, { reach }: Cluster, catalog: Catalog): Promise<void> {
   const { flags, args } = invocation;
-  if (args[0] !== undefined) return restoreLostFromFile(invocation, args[0], reach);
+  const fromFile = flags.bool("lost-values") ? restoreLostFromFile : restoreFromFile;
+  if (args[0] !== undefined) return withTask((task) => fromFile(task, args[0]!, reach))(invocation);
   const restore = flags.bool("lost-values") ? restoreLostFromStore : restorePart;
   return withTask((task) =>
     restore({ ...task, work: WORK, repository: catalog.repository }, catalog, wishOf(flags), reach),
@@ -201,6 +208,88 @@ test("a namespace is restored only from before its deletion began, and only afte
   ]);
 });
 
+test("where the backup is behind, the cluster's history decides what may return", (t) => {
+  const [shop, secret] = ["/registry/namespaces/shop", "/registry/secrets/shop/db"];
+  const value = '{"metadata":{"uid":"1"}}';
+  const later =
+    (compacted: number, ...changes: Change[]) =>
+    ({ history }: Cluster) => {
+      for (const change of changes) history.write(change);
+      history.compacted = compacted;
+    };
+  const deletion = [
+    { key: shop, value: '{"metadata":{"uid":"1","deletionTimestamp":"x"}}' },
+    { key: secret },
+    { key: shop },
+  ];
+  const whole = `put ${secret},put ${shop}`;
+  return judge(
+    t,
+    [{ key: shop, value }, { key: secret, value }, { key: "a", value }, { key: "a" }],
+    [
+      ["--deleted-at=5 --apply", later(5, { key: "b", value }), "put a"],
+      ["--deleted-at=5 --apply", later(0, { key: "a", value }, { key: "a" }), ""],
+      [
+        "--deleted-at=5 --apply",
+        later(6, { key: "b", value }),
+        "",
+        /deleted again after revision 5.*compacted/,
+      ],
+      ["-n shop --apply", later(5, { key: "b", value }, ...deletion), whole],
+      ["-n shop --apply", later(0, { key: secret }, ...deletion), "", /has changed after revision 5/],
+      ["-n shop --apply", later(7, ...deletion), "", /compacted.*add --revision 5/],
+      ["-n shop --revision=5 --apply", later(7, ...deletion), whole],
+      ["-n shop --apply FILE", later(7, ...deletion), whole],
+    ],
+  );
+});
+
+test("each namespace returns from before its own deletion, and a Service only to a free address", (t) => {
+  const object = (spec = {}, more = {}): string => JSON.stringify({ metadata: { uid: "1", ...more }, spec });
+  const [blog, shop, role, web, pay] = [
+    "namespaces/blog",
+    "namespaces/shop",
+    "rolebindings/shop/r",
+    "services/specs/blog/web",
+    "services/specs/shop/pay",
+  ].map((path) => `/registry/${path}`) as [string, string, string, string, string];
+  const deletion = (key: string, service: string): Change[] => [
+    { key, value: object({}, { deletionTimestamp: "x" }) },
+    { key: service },
+    { key },
+  ];
+  const changes = [
+    ...[blog, shop, role].map((key) => ({ key, value: object() })),
+    { key: web, value: object({ clusterIP: "None", ports: [{ nodePort: 30080 }] }) },
+    ...deletion(blog, web),
+    { key: role },
+    { key: pay, value: object({ clusterIPs: ["10.96.0.21"], ports: [{ port: 80 }] }) },
+    ...deletion(shop, pay),
+  ];
+  const other = (value: string) => after({ key: "/registry/services/specs/bank/other", value });
+  const both = `put ${web},put ${pay},put ${blog},put ${shop}`;
+  return judge(t, changes, [
+    ["-n blog -n shop --apply", other(object({ clusterIP: "None", ports: [{ nodePort: 30081 }] })), both],
+    ["-n blog -n shop --apply FILE", unchanged, both],
+    ["-n shop --apply", other(object({ clusterIP: "10.96.0.21" })), `put ${shop}`, /skipped 1 Service/],
+    ["-n blog --apply", other(object({ healthCheckNodePort: 30080 })), `put ${blog}`, /skipped 1 Service/],
+    ["-n blog --apply", other("k8s:enc:aescbc:v1:key:"), `put ${blog}`, /skipped 1 Service/],
+    [`--exact-key=${web} --revision=5 --apply`, other("k8s:enc:aescbc:v1:key:"), `put ${web}`],
+  ]);
+});
+
+test("after a suspected accident, keys come only from a point that the operator names", (t) => {
+  const keys = Array.from({ length: 19 }, (_, at) => `k${at + 10}`);
+  return judge(
+    t,
+    [...keys.map((key) => ({ key, value: "" })), ...keys.slice(1).map((key) => ({ key }))],
+    [
+      ["--prefix=k1 --apply", unchanged, "", /pinned: cairn restore-keys --timeline 1 --revision 20/],
+      ["--exact-key=k11 --timeline=1 --revision=20 --apply", unchanged, "put k11"],
+    ],
+  );
+});
+
 test("a damaged value is replaced by another one only with --accept-loss, and if every member lacks it", (t) => {
   const lost =
     (key: string, more: Partial<Cluster> = {}) =>
@@ -282,7 +371,7 @@ test("a command line needs one source and a selection, and no flag that would be
     ["--lost-values file --overwrite", /mutually exclusive/],
     ["--lost-values file --store=s", /specify one source/],
     ["--lost-values file --revision=2", /needs --store/],
-    ["file --store=s --prefix=a", /specify the store/],
+    ["file --store=s --prefix=a", /specify one source/],
     ["--store=s --overwrite", /select keys with/],
     ["--store=s --prefix=a --accept-loss", /needs --lost-values/],
   ] as const)

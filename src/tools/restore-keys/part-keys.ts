@@ -6,15 +6,17 @@ import { RpcError } from "../../client/errors.ts";
 import { compare, op } from "../../client/services/kv.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
-import { decodeKeyValue, type KeyValue } from "../../wire/generated/mvccpb.ts";
+import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { keyRows } from "../backup/rebuild.ts";
 import type { ScratchFile } from "../backup/scratch-file.ts";
+import { changesOf } from "./changes.ts";
 import { type Metadata, metadataOf, type Registry } from "./kubernetes.ts";
 
 export type PastKey = {
   /** In latin1. */
   readonly key: string;
   readonly lease: bigint;
+  readonly createRevision: number;
   /** The revision that wrote this version. */
   readonly writtenAt: number;
   readonly size: number;
@@ -32,26 +34,31 @@ export type ComparedKey = PastKey & {
 const BATCH_KEYS_MAX = 64;
 const BATCH_BYTES_MAX = 512 << 10;
 
-/**
- * Returns the keys in order of creation. The values are kept in `scratch`, not in memory.
- * A row of `newer` replaces that of the file.
- */
+/** Which version of each key is wanted, if not the last one in the file. */
+export type Versions = {
+  /** A row of this map replaces that of the file. */
+  readonly newer?: ReadonlyMap<string, KeyValue | undefined>;
+  /** The file's later revisions are ignored. */
+  readonly until?: number;
+};
+
+/** Returns the keys in order of creation. The values are appended to `scratch`, and not kept in memory. */
 export function pastKeys(
   file: BoltFile,
   isWanted: (key: string) => boolean,
   registry: Registry,
   scratch: ScratchFile,
-  newer: ReadonlyMap<string, KeyValue | undefined>,
+  { newer = new Map(), until = Number.POSITIVE_INFINITY }: Versions,
 ): PastKey[] {
   function* rows(): Generator<KeyValue> {
-    for (const row of keyRows(file)) {
-      const kv = decodeKeyValue(row.value);
-      if (newer.size === 0 || newer.get(latin1FromBytes(kv.key)) === undefined) yield kv;
+    for (const { key, kv, revision } of changesOf(keyRows(file))) {
+      if (revision > until) break;
+      if (newer.get(key) === undefined) yield kv;
     }
     for (const kv of newer.values()) if (kv !== undefined) yield kv;
   }
-  const found = new Map<string, Omit<PastKey, "value"> & { createRevision: number; at: number }>();
-  let at = 0;
+  const found = new Map<string, Omit<PastKey, "value"> & { at: number }>();
+  let at = scratch.content().size;
   for (const { key: bytes, value, lease, createRevision, modRevision } of rows()) {
     const key = latin1FromBytes(bytes);
     if (key === "" || !isWanted(key)) continue;

@@ -52,7 +52,14 @@ test("a key that is written after the comparison stays, and the rest of its batc
   const { cairn, client } = await start(context);
   const service = new ServiceClient({ endpoints: cairn.endpoints });
   context.after(() => service.close());
-  const past = { lease: 0n, writtenAt: 1, size: 3, metadata: undefined, value: () => Buffer.from("old") };
+  const past = {
+    lease: 0n,
+    createRevision: 1,
+    writtenAt: 1,
+    size: 3,
+    metadata: undefined,
+    value: () => Buffer.from("old"),
+  };
   const batch = await Promise.all(["a", "b", "c"].map((key) => compareKey(service, { ...past, key })));
   await client.put("b", "new");
   assert.deepEqual(await writeBatch(service, batch), [batch[1]]);
@@ -87,5 +94,5 @@ test("a namespace is restored from before its deletion, owners first, without Te
     "services/specs/shop/s",
     "namespaces/shop",
   ]);
-  assert.match(text, /add --prefix \S+customresourcedefinitions\/carts.a.io\nRestored 4 keys/);
+  assert.match(text, /point with --exact-key \S+customresourcedefinitions\/carts.a.io\nRestored 4 keys/);
 });

@@ -1,11 +1,10 @@
 // The connection to the running cluster into which keys are restored, and the check that a backup belongs to it.
 import type { Invocation } from "../../cli/command.ts";
-import { openContext } from "../../cli/connection/context.ts";
-import { GLOBAL_FLAGS } from "../../cli/connection/global-flags.ts";
 import { RpcError } from "../../client/errors.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Catalog } from "../backup/catalog.ts";
+import { clientOptionsOf } from "../backup/connection.ts";
 import { BackupError } from "../backup/errors.ts";
 
 /** Returns a client of other endpoints, with the same credentials. */
@@ -19,15 +18,10 @@ export async function withRunningCluster(
   invocation: Invocation,
   use: (client: ServiceClient, connect: Connect) => Promise<void>,
 ): Promise<void> {
-  const { options, timeoutMillis } = await openContext(
-    invocation,
-    GLOBAL_FLAGS.map(({ name }) => invocation.flags.lookup(name)!),
-  );
+  const options = await clientOptionsOf(invocation);
   const clients: ServiceClient[] = [];
   const connect: Connect = (endpoints) => {
-    clients.push(
-      new ServiceClient({ ...options, endpoints, timeoutMillis, extendOnProgress: true, plainErrors: true }),
-    );
+    clients.push(new ServiceClient({ ...options, endpoints, extendOnProgress: true, plainErrors: true }));
     return clients.at(-1)!;
   };
   try {

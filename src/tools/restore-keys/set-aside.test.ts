@@ -1,12 +1,15 @@
-// Goal: keys are taken only from one copy that is whole and readable. Method: the files of a member, renamed as a join
-// leaves them.
+// Goal: keys are taken only from one copy that is whole and readable, and only those that the cluster has never had.
+// Method: the files of a member, renamed as a join leaves them, and a model of the cluster's history.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { REBUILDING_NAME } from "../../member/damage/rebuild/set-aside.ts";
 import { memberFiles } from "../../member/testing/snapshots.ts";
 import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-directory.ts";
+import { MemoryCluster } from "../backup/testing/memory-cluster.ts";
 import { WORK } from "../backup/testing/memory-store.ts";
-import { withSetAside } from "./set-aside.ts";
+import { restoredIdentity } from "../host/copies/origin.ts";
+import type { ComparedKey } from "./part-keys.ts";
+import { sharedKeys, withSetAside } from "./set-aside.ts";
 
 test("a copy that is incomplete, ambiguous or in the middle of a rebuild gives no keys", async () => {
   const root = temporaryDirectory({ ...(await memberFiles()), "other/snap/db": "" });
@@ -23,4 +26,31 @@ test("a copy that is incomplete, ambiguous or in the middle of a rebuild gives n
   await assert.rejects(read("member", "other"), /are two copies/);
   writeFiles(root, { [`member/cairn/${REBUILDING_NAME}`]: "" });
   await assert.rejects(read("member"), /cannot be read: .* has an unfinished rebuild/);
+});
+
+test("a key that the cluster had too, or may have had, is not brought back", async () => {
+  // The copies part after revision 3. Then the cluster deletes both shared keys, and creates and deletes "both".
+  const cluster = new MemoryCluster();
+  cluster.put("kept", "updated");
+  const copy = cluster.history.copy();
+  for (const key of ["updated", "lost", "both"]) copy.write({ key, value: "later" });
+  cluster.write({ key: "kept" }, { key: "updated" });
+  cluster.put("other", "both");
+  cluster.write({ key: "both" });
+  const past = [...copy.keysAt(6)].map(
+    ([key, { createRevision, modRevision, value }]) =>
+      ({ key, createRevision, writtenAt: modRevision, value: () => value, state: "missing" }) as ComparedKey,
+  );
+  const restored = restoredIdentity({ clusterId: 0xcn, revision: 3 }, 0, Date.UTC(2026, 2)).clusterId;
+  for (const [clusterId, compacted, expected] of [
+    [0xcn, 0, "lost"],
+    [0xcn, 4, "lost"],
+    [0xcn, 5, ""],
+    [restored, 5, "lost"],
+  ] as const) {
+    cluster.clusterId = clusterId;
+    cluster.history.compacted = compacted;
+    const skip = await sharedKeys(cluster.client(), { clusterId: 0xcn, revision: 6 }, past, WORK);
+    assert.equal(past.flatMap((each) => (skip(each) ? [] : each.key)).join(), expected);
+  }
 });

@@ -5,14 +5,14 @@ import { Catalog } from "../backup/catalog.ts";
 import { backupCopy } from "../backup/copy.ts";
 import { BackupError, DamageError, isExpected } from "../backup/errors.ts";
 import { type Task, withRepository } from "../backup/flags.ts";
-import { timeText } from "../backup/format/records.ts";
 import { recordRestore } from "../backup/newest-point.ts";
 import { refuseIfPinned } from "../backup/pins.ts";
 import { findPoint, highestRevision, type Wish } from "../backup/point.ts";
 import { type Point, rebuild } from "../backup/rebuild.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
-import { describePoint, lastStored, laterChanges } from "./describe-point.ts";
+import { describePoint, guessedTtlText, lastStored, laterChanges } from "./describe-point.ts";
+import { usersOf } from "./point-flags.ts";
 import type { Source } from "./source.ts";
 
 /** Opens the store of --store, and turns damage into advice on the points that avoid it. */
@@ -36,29 +36,31 @@ function adviseAround(error: unknown): never {
   );
 }
 
-export function pointOf(catalog: Catalog, wish: Wish): Promise<Point> {
-  if (wish.timeline + wish.full + wish.revision + wish.time === 0) refuseIfPinned(catalog);
+export function pointOf(catalog: Catalog, wish: Wish, command?: string): Promise<Point> {
+  if (wish.timeline + wish.full + wish.revision + wish.time === 0) refuseIfPinned(catalog, command);
   return findPoint(catalog, wish);
 }
 
-export function backupSource(invocation: Invocation, wish: Wish): Source {
+/** Tests pass a `withStore` that leads to a store in memory. */
+export function backupSource(invocation: Invocation, wish: Wish, withStore = withCatalog): Source {
   const store = invocation.flags.string("store");
+  const users = usersOf(invocation.flags);
   return {
     name: `the backup in ${store}`,
     id: `store ${store.includes("://") ? store : resolve(store)} ${JSON.stringify(wish)}`,
     open: (use) =>
-      withCatalog(invocation, async (task, catalog) => {
+      withStore(invocation, async (task, catalog) => {
         const point = await pointOf(catalog, wish);
         const { full } = point;
         const id = catalog.records.timelines.find(({ number }) => number === full.timeline)?.clusterId;
         const clusterId = id === undefined ? undefined : BigInt(`0x${id}`);
-        await rebuild(catalog, { ...point, compactRevision: 0 }, task.work, async (rebuilt) => {
-          for (const line of await describePoint(catalog, point, rebuilt, wish)) task.print(line);
+        const target = { ...point, compactRevision: 0, time: wish.time || undefined, users };
+        await rebuild(catalog, target, task.work, async (rebuilt) => {
+          for (const line of describePoint(catalog, point, rebuilt)) task.print(line);
           for (const line of await laterChanges(catalog, point)) task.print(line);
-          const newest = catalog.records.bases.at(-1)!;
-          if (newest !== full && newest.authState !== rebuilt.authState)
+          if (rebuilt.haveUsersChanged)
             task.print(
-              `Warning: users, passwords or roles changed after ${timeText(full.time)}. Make these changes again.`,
+              "Warning: users, passwords or roles changed after this point. Make these changes again.",
             );
           const bytes = rebuilt.snapshot;
           await use({
@@ -74,6 +76,7 @@ export function backupSource(invocation: Invocation, wish: Wish): Source {
               point,
               databaseCopy(bytes, { name: "the restored point", clusterId }),
             ),
+            guessedTtls: await guessedTtlText(rebuilt, task.work),
             onRestored: (restored) => noteRestore(task, restored),
           });
         });

@@ -1,24 +1,20 @@
 // Describes a point of a backup, and the changes that follow it. Values are never printed. Damage to the backup after
 // the point is ignored.
+import { latin1FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
-import { goQuoteBytes } from "../../base/go/quote.ts";
-import { bytesSource } from "../../storage/bbolt/reader.ts";
+import { quotedKey } from "../../base/key-escape.ts";
+import { BoltFile, bytesSource } from "../../storage/bbolt/reader.ts";
 import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { decodeKeyValue } from "../../wire/generated/mvccpb.ts";
 import type { Catalog } from "../backup/catalog.ts";
-import { DamageError } from "../backup/errors.ts";
+import { unlessDamaged } from "../backup/errors.ts";
 import { decodeRows, timeOf } from "../backup/format/delta.ts";
 import { timeText } from "../backup/format/records.ts";
-import type { Wish } from "../backup/point.ts";
-import type { Point, Rebuilt } from "../backup/rebuild.ts";
+import { paced, type Work } from "../backup/progress.ts";
+import { keyRows, type Point, type Rebuilt, UNKNOWN_TTL_SECONDS } from "../backup/rebuild.ts";
+import { examples } from "../host/copies/lost-keys.ts";
 
 const CHANGES_SHOWN_MAX = 5;
-/** A longer gap between changes may be a backup outage. In the store, an outage looks the same as an idle cluster. */
-const SILENCE_MILLIS = 5000;
-
-function unlessDamaged(error: unknown): undefined {
-  if (!(error instanceof DamageError)) throw error;
-}
 
 /** The last revision of a timeline that the store is known to have. */
 export async function lastStored(catalog: Catalog, timeline: number): Promise<number> {
@@ -36,7 +32,7 @@ async function nextChanges(
     for await (const delta of catalog.log(full.timeline, revision))
       for (const row of decodeRows(bytesSource(delta.rows), revision + 1, delta.last)) {
         const { main, tombstone } = decodeRevision(row.key);
-        const text = `revision ${main} ${tombstone ? "delete" : "put"} ${goQuoteBytes(decodeKeyValue(row.value).key)}`;
+        const text = `revision ${main} ${tombstone ? "delete" : "put"} ${quotedKey(decodeKeyValue(row.value).key)}`;
         if (changes.push({ time: timeOf(delta, main), text }) === CHANGES_SHOWN_MAX) return changes;
       }
   } catch (error) {
@@ -45,31 +41,41 @@ async function nextChanges(
   return changes;
 }
 
-export async function describePoint(
-  catalog: Catalog,
-  point: Point,
-  { time }: Rebuilt,
-  wish: Wish,
-): Promise<string[]> {
-  const { full, revision } = point;
+export function describePoint(catalog: Catalog, { full, revision }: Point, { time }: Rebuilt): string[] {
   const timelines = new Set(catalog.records.bases.map(({ timeline }) => timeline)).size;
   const others = timelines > 1 ? ` (one of ${timelines}: see cairn backup status)` : "";
   const log =
     catalog.hasLog(full) || revision > full.revision
       ? `${countOf(revision - full.revision, "revision")} from deltas`
       : "no deltas: it is older than the window";
-  const lines = [
+  return [
     `Point     revision ${revision}, backed up at ${timeText(time)}, in timeline ${full.timeline}${others}`,
     `From      full snapshot ${full.number} and ${log}`,
   ];
-  if (wish.time === 0) return lines;
-  const [next] = await nextChanges(catalog, point);
-  if (next !== undefined && next.time - time <= SILENCE_MILLIS) return lines;
-  const end = (next ?? catalog.records.bases.find((each) => each.time > wish.time))?.time;
-  return [
-    ...lines,
-    `Warning: the backup has a gap from ${timeText(time)} until ${end === undefined ? "now" : timeText(end)}. Unless the cluster was idle, writes from before ${timeText(wish.time)} are missing.`,
-  ];
+}
+
+/** The point for --output=json. */
+export function pointJson({ full, revision }: Point, { time }: Rebuilt): object {
+  return { timeline: full.timeline, revision, time: new Date(time).toISOString() };
+}
+
+/** Names the keys of the point whose lease has a guessed TTL, in whole sentences. Undefined if there are none. */
+export async function guessedTtlText(
+  { snapshot, guessedLeases }: Rebuilt,
+  work: Work,
+): Promise<string | undefined> {
+  if (guessedLeases.size === 0) return undefined;
+  const keys = new Set<string>();
+  await paced(work, function* (pace) {
+    for (const row of keyRows(new BoltFile(snapshot))) {
+      const { key, lease } = decodeKeyValue(row.value);
+      if (guessedLeases.has(lease)) keys.add(latin1FromBytes(key));
+      else if (keys.size > 0) keys.delete(latin1FromBytes(key));
+      if (--pace.left <= 0) yield;
+    }
+  });
+  if (keys.size === 0) return undefined;
+  return `The backup could not query the TTL of the leases of ${examples([...keys])}. They expire ${UNKNOWN_TTL_SECONDS} s after the restore, unless a client renews them.`;
 }
 
 /** Lists the first changes that a restore of this point undoes. */

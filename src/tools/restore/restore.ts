@@ -179,7 +179,7 @@ class Restore {
         ...others,
         salvage: this.#loss,
         wal: snapshot?.wal,
-        inBackup: snapshot?.loss,
+        inBackup: [snapshot?.loss, snapshot?.guessedTtls].filter(Boolean).join(" ") || undefined,
         inOtherCopies,
         running: comparisons,
       },

@@ -76,8 +76,9 @@ test("a point of a backup comes with what follows it, and damage after it does n
         if (loss === undefined) await onRestored!({ clusterId: "d", revision: 900 });
       }),
     );
+  assert.match(await open("--time=2020-01-01T00:00:02Z"), /^1 .*could not check the users.* --users earlier/);
   assert.match(
-    await open("--time=2020-01-01T00:00:02Z"),
+    await open("--time=2020-01-01T00:00:02Z --users=earlier"),
     /^0 Point +revision 2,.*\n.*snapshot 1 and 1 revision.*\nLater +3 newer revisions.*\n.*:03Z revision 3 .*\n( .*\n){0,4}Warning: users.*\ncluster 12, highest 5, loss true$/,
   );
   assert.match(
@@ -86,8 +87,13 @@ test("a point of a backup comes with what follows it, and damage after it does n
   );
   assert.equal((await generated.catalog()).records.restores[0]?.revision, 900);
   generated.time += 5000;
-  await generated.addDelta(1);
-  assert.match(await open("--time=2020-01-01T00:00:07Z"), /a gap from \S+:06Z until \S+:12Z.*highest 900,/s);
+  const [stopped, resumed] = [generated.time - 4000, generated.time + 1000];
+  await generated.addDelta(1, { times: [[6, resumed, stopped]] });
+  assert.match(await open("--time=2020-01-01T00:00:07Z"), /^0 Point +revision 5,.*highest 900,/s);
+  assert.match(
+    await open("--time=2020-01-01T00:00:08Z"),
+    /^1 .*behind from \S+:07Z until \S+:12Z. Use --revision 5 /,
+  );
   rmSync(`${path}/log/000001/0000000000000004`);
   assert.match(await open("--revision=5"), /^1 .*is missing.* Try --revision 3;/);
   assert.match(await open("--revision=3"), /^0 Point +revision 3,.*loss true$/s);

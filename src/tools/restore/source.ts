@@ -37,6 +37,8 @@ export type Snapshot = {
   readonly highest?: number;
   /** What the backup has beyond this point, in whole sentences. */
   readonly loss?: string | undefined;
+  /** The keys that may expire early, in whole sentences. */
+  readonly guessedTtls?: string | undefined;
   /** Set if the WAL of a damaged directory of etcd was read. */
   readonly wal?: WalFacts & {
     /** True if the directory's salvage cannot change the operator's choice, so that the plan needs none. */

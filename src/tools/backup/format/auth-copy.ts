@@ -1,15 +1,12 @@
-// A copy of a cluster's users and roles in a delta. Neither a watch nor HashKV covers them, so after a rollback they
-// can differ from the full snapshot's although all keys are equal.
+// A copy of a cluster's users and roles. Neither a watch nor HashKV covers them, so the backup reads them from a
+// snapshot whenever they have changed.
+import { isBoolean, isNumber, isText, listOf, optional, shape } from "../../../base/record-shape.ts";
 import type { BackendTables } from "../../../storage/etcdfile/backend.ts";
 import { decodeRole, decodeUser, encodeRole, encodeUser } from "../../../wire/generated/authpb.ts";
 
 export type AuthTables = Pick<BackendTables, "authEnabled" | "authRevision" | "users" | "roles">;
 
 export type AuthCopy = {
-  /** The watch at whose start the copy was read. A full snapshot from the same watch is newer. */
-  readonly watchId: string;
-  /** As in the record of a full snapshot. */
-  readonly authState: string;
   readonly enabled: boolean | undefined;
   readonly revision: number;
   /** etcd's messages, in base64. */
@@ -17,9 +14,16 @@ export type AuthCopy = {
   readonly roles: readonly string[];
 };
 
+export const isAuthCopy = shape({
+  enabled: optional(isBoolean),
+  revision: isNumber,
+  users: listOf(isText),
+  roles: listOf(isText),
+});
+
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
 
-export function encodeAuth(tables: AuthTables): Omit<AuthCopy, "watchId" | "authState"> {
+export function encodeAuth(tables: AuthTables): AuthCopy {
   return {
     enabled: tables.authEnabled,
     revision: tables.authRevision,
@@ -35,4 +39,21 @@ export function decodeAuth(copy: AuthCopy): AuthTables {
     users: copy.users.map((text) => decodeUser(Buffer.from(text, "base64"))),
     roles: copy.roles.map((text) => decodeRole(Buffer.from(text, "base64"))),
   };
+}
+
+/**
+ * A value that changes with every change of users or roles, within one history. A new cluster has auth revision 1, and
+ * its database may have none.
+ */
+export function authStateOf({ enabled = false, revision }: Pick<AuthCopy, "enabled" | "revision">): string {
+  return `${enabled} ${Math.max(1, revision)}`;
+}
+
+/** The state of a cluster that has never had a user or a role. */
+export const UNUSED_AUTH_STATE = "false 1";
+
+/** After a rollback, other users can have the same auth revision. */
+export function isSameAuth(a: AuthCopy, b: AuthCopy): boolean {
+  const textOf = (copy: AuthCopy): string => JSON.stringify([authStateOf(copy), copy.users, copy.roles]);
+  return textOf(a) === textOf(b);
 }

@@ -2,12 +2,21 @@
 // line of JSON followed by the rows. A row is the key length (1 byte), the value length (4 bytes), the key and the
 // value.
 
-import { isNumber, isText, isTime, listOf, parseRecord, shape } from "../../../base/record-shape.ts";
+import {
+  isNumber,
+  isText,
+  isTime,
+  listOf,
+  optional,
+  parseRecord,
+  shape,
+} from "../../../base/record-shape.ts";
 import type { ByteSource } from "../../../storage/bbolt/reader.ts";
 import type { Row } from "../../../storage/bbolt/rows.ts";
 import { decodeRevision, encodeRevision } from "../../../storage/etcdfile/key-row.ts";
 import { createKeyValue, type Event, EventType, encodeKeyValue } from "../../../wire/generated/mvccpb.ts";
-import type { AuthCopy } from "./auth-copy.ts";
+import { type AuthCopy, isAuthCopy } from "./auth-copy.ts";
+import { isSighting, type Sighting } from "./records.ts";
 
 /** The number of keys, and how far it has fallen. Stored so that restarting the backup cannot hide a mass deletion. */
 export type KeyCount = {
@@ -20,19 +29,27 @@ export type KeyCount = {
   readonly isReported: boolean;
 };
 
+/**
+ * When revisions have reached the backup. After an outage, that is later than they were written: `since` is then the last
+ * time at which the cluster is known not to have had them.
+ */
+export type Arrival = readonly [revision: number, time: number, since?: number];
+
 export type Delta = {
   readonly first: number;
   readonly last: number;
   /** The SHA-256 of the previous delta, or the origin of the timeline. */
   readonly previous: string;
-  /** The arrival times of the revisions. Each entry applies from its revision up to the next entry. */
-  readonly times: readonly (readonly [revision: number, time: number])[];
-  /** The TTL in seconds of each lease in the rows, by decimal id; 0 if it is unknown. */
+  /** Each entry applies from its revision up to the next entry. */
+  readonly times: readonly Arrival[];
+  /** The TTL in seconds of each lease in the rows, and of earlier ones that were unknown, by decimal id; 0 if it is unknown. */
   readonly leases: Readonly<Record<string, number>>;
   /** The key count after the last revision. */
   readonly count: KeyCount;
-  /** Only in the first delta of a watch that continues a timeline. */
-  readonly auth?: AuthCopy | undefined;
+  /** The last check of the users, which normally covers the last revision. Missing in format 2, and for etcd 3.4. */
+  readonly users?: Sighting | undefined;
+  /** Only in format 2: the users at the start of a watch. A full snapshot from the same watch is newer. */
+  readonly auth?: (AuthCopy & { readonly watchId: string }) | undefined;
   readonly rows: Uint8Array;
 };
 
@@ -46,7 +63,9 @@ const isHead = shape({
   first: isNumber,
   last: isNumber,
   previous: isText,
-  times: listOf(shape({ 0: isNumber, 1: isTime })),
+  times: listOf(shape({ 0: isNumber, 1: isTime, 2: optional(isTime) })),
+  users: optional(isSighting),
+  auth: optional(isAuthCopy),
   leases: shape({}),
   count: shape({ keys: isNumber, peak: isNumber, peakRevision: isNumber, low: isNumber, lowTime: isTime }),
 });
@@ -61,6 +80,13 @@ export function decodeDelta(bytes: Buffer): Delta | undefined {
 /** Returns the time at which a revision of the delta arrived. */
 export function timeOf({ times }: Delta, revision: number): number {
   return times.findLast(([from]) => from <= revision)![1];
+}
+
+/** If the revision arrived late, returns the time after which it was written. */
+export function lateSince(delta: Delta, revision: number): number | undefined {
+  // Format 2 only shows where a watch began.
+  if (delta.auth !== undefined && revision === delta.first) return 0;
+  return delta.times.findLast(([from]) => from <= revision)![2];
 }
 
 /** A watch of all keys reports the events of a revision in the order of their sub revisions. */

@@ -18,7 +18,9 @@ const AGE = "age-encryption.org/";
 /** RFC 1952: deflate, a comment follows, no time, unknown system. */
 const GZIP_HEADER = Buffer.of(0x1f, 0x8b, 8, 0x10, 0, 0, 0, 0, 0, 0xff);
 /** Future formats must keep the gzip comment and its checksum, so that this release can report their version number. */
-export const BACKUP_FORMAT = 2;
+export const BACKUP_FORMAT = 3;
+/** Format 2 has no records of users, no heartbeats, and no marks of late revisions. A store may have objects of both. */
+const OLDEST_FORMAT = 2;
 /** Compression is kept cheap, because the backup shares its CPU with a member. */
 const FAST = { level: 1 };
 const LARGE = { chunkSize: 1 << 18 };
@@ -52,7 +54,8 @@ export async function unpack(name: string, object: Buffer, key: Key | undefined)
   const version = Number.parseInt(file.toString("latin1", GZIP_HEADER.length, end), 10);
   if (!headerOf(name, version, file.subarray(end)).equals(file.subarray(0, end)))
     throw new DamageError(`${name} does not match its checksum`);
-  if (version !== BACKUP_FORMAT) throw new BackupError(otherFormatText(name, version, BACKUP_FORMAT));
+  if (version < OLDEST_FORMAT || version > BACKUP_FORMAT)
+    throw new BackupError(otherFormatText(name, version, BACKUP_FORMAT));
   if (key !== undefined && start !== AGE)
     throw new BackupError(
       `${name} is not encrypted: a backup without a key wrote it, or it was forged, so it is not trusted. Check --store and who can write to it. To start encrypting, back up to an empty store`,

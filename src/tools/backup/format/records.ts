@@ -12,6 +12,17 @@ import {
   parseRecord,
   shape,
 } from "../../../base/record-shape.ts";
+import { type AuthCopy, isAuthCopy } from "./auth-copy.ts";
+
+/** A revision that the cluster had at a time. */
+export type Moment = { readonly revision: number; readonly time: number };
+
+/** A check of the cluster, which still had the users of the record with the number `users`. */
+export type Sighting = Moment & {
+  readonly users: number;
+  /** For a cluster that has never had a user and has stopped responding: the last revision of the seconds after the check. */
+  readonly assumedUntil?: number | undefined;
+};
 
 /** One unbroken history of one cluster. */
 export type Timeline = {
@@ -36,12 +47,32 @@ export type FullSnapshot = {
   readonly sha256: string;
   /** The hash of the rows of the snapshot's last revision, encoded as in a delta. */
   readonly lastRowsSha256: string;
-  /** A value that changes whenever users, roles or permissions change. The deltas do not record such changes. */
-  readonly authState: string;
-  /** The watch during which the snapshot was taken. */
-  readonly watchId: string;
+  /** The newest record of users when the download began. The snapshot's users are those, or newer ones. */
+  readonly users?: number | undefined;
+  /** Only in format 2: a value that changes with users and roles. */
+  readonly authState?: string | undefined;
+  /** Only in format 2: the watch during which the snapshot was taken. */
+  readonly watchId?: string | undefined;
   /** A lower bound on the time since the previous full snapshot. Clock jumps do not affect this value. */
   readonly elapsedMillis: number;
+};
+
+/** The users and roles at the start of a timeline, or after a change. */
+export type Users = {
+  readonly timeline: number;
+  readonly auth: AuthCopy;
+  /** The first check that found them. */
+  readonly from: Moment;
+  /** The last check that found the previous ones. */
+  readonly previous?: Sighting | undefined;
+};
+
+/** The timeline has every write that was acknowledged before this record's time. */
+export type Heartbeat = {
+  readonly timeline: number;
+  readonly users?: Sighting | undefined;
+  /** When the next one is due; 0 after a single round. */
+  readonly intervalMillis: number;
 };
 
 /** The record of what a clean-up retains. It is written first, so that the deletions are not mistaken for data loss. */
@@ -84,6 +115,8 @@ export type Pin = {
 export type Records = {
   timelines: Timeline;
   bases: FullSnapshot;
+  users: Users;
+  heartbeats: Heartbeat;
   windows: Window;
   proofs: Proof;
   restores: Restore;
@@ -93,10 +126,17 @@ export type Records = {
 export type Kind = keyof Records;
 export type Stored<T> = T & { readonly number: number; readonly time: number };
 
-export const RECORD_NAME = /^(timelines|bases|windows|proofs|restores|pins|releases)\/(\d+)$/;
+export const RECORD_NAME =
+  /^(timelines|bases|users|heartbeats|windows|proofs|restores|pins|releases)\/(\d+)$/;
 export const DELTA_NAME = /^log\/(\d+)\/(\d+)$/;
 export const SNAPSHOT_NAME = /^snapshots\/(\d+)-[0-9a-f]+\.db\.gz(\.age)?$/;
 
+export const isSighting = shape({
+  users: isNumber,
+  revision: isNumber,
+  time: isTime,
+  assumedUntil: optional(isNumber),
+});
 const POINT = { timeline: isNumber, revision: isNumber };
 const FIELDS: { readonly [K in Kind]: Record<keyof Records[K], Check> } = {
   timelines: { clusterId: isHex, revision: isNumber, keys: isNumber, origin: isText, reason: isText },
@@ -106,10 +146,18 @@ const FIELDS: { readonly [K in Kind]: Record<keyof Records[K], Check> } = {
     size: isNumber,
     sha256: isText,
     lastRowsSha256: isText,
-    authState: isText,
-    watchId: isText,
+    users: optional(isNumber),
+    authState: optional(isText),
+    watchId: optional(isText),
     elapsedMillis: isNumber,
   },
+  users: {
+    timeline: isNumber,
+    auth: isAuthCopy,
+    from: shape({ revision: isNumber, time: isTime }),
+    previous: optional(isSighting),
+  },
+  heartbeats: { timeline: isNumber, users: optional(isSighting), intervalMillis: isNumber },
   windows: { from: isNumber, kept: listOf(isNumber) },
   proofs: { ...POINT, base: isNumber, hashKv: isNumber, failure: isText },
   restores: { clusterId: isHex, revision: isNumber, end: optional(shape(POINT)) },

@@ -8,9 +8,12 @@ import { SeededRandom } from "../../../sim/random.ts";
 import type { History } from "../../host/testing/history.ts";
 import { recordRestore } from "../newest-point.ts";
 import { releasePin } from "../pins.ts";
+import { findPoint, NEWEST } from "../point.ts";
+import { ageAlarm, statusOf } from "../status.ts";
 import { MemoryBackup, MemoryCluster, wallTime } from "../testing/memory-cluster.ts";
 import { MemoryStore, WORK } from "../testing/memory-store.ts";
-import { PEER_URL, randomChanges, ttlOf } from "../testing/model.ts";
+import { assertRestores, PEER_URL, randomChanges, ttlOf } from "../testing/model.ts";
+import type { UsersChoice } from "../users.ts";
 import { verify } from "../verify.ts";
 import { Source } from "./source.ts";
 import { Takeover } from "./takeover.ts";
@@ -183,13 +186,73 @@ test("changed users reach the store, also if a rollback has hidden the change fr
     return [...users, ...roles].map(({ name }) => `${Buffer.from(name)}`);
   };
   cluster.users = ["alice"];
-  await backup.until(() => backup.store.names("bases").length === 2);
+  await backup.until(() => backup.store.names("users").length === 2);
   assert.deepEqual(await names(), ["alice", "role of alice"]);
   cluster.restart({ users: ["bob"] });
   cluster.put("f");
   await backup.caughtUp();
-  assert.deepEqual([await names(), backup.store.names("bases").length], [["bob", "role of bob"], 2]);
-  await backup.until(() => backup.store.names("bases").length === 3);
+  assert.deepEqual([await names(), backup.store.names("bases").length], [["bob", "role of bob"], 1]);
+});
+
+test("an idle cluster is not asked for its users each time, and its backup does not look old", async (t) => {
+  const backup = await running(t);
+  const { cluster } = backup;
+  t.mock.method(Date, "now", wallTime);
+  const alarm = async (millis?: number) => {
+    const catalog = await backup.catalog();
+    return ageAlarm(catalog, await statusOf(catalog), millis);
+  };
+  await backup.stop();
+  void backup.start({ retention: NOTHING });
+  await sleep(10_000);
+  cluster.authChecks = 0;
+  await sleep(120_000);
+  assert.ok(cluster.authChecks <= 6, `${cluster.authChecks} log entries`);
+  assert.deepEqual([await alarm(15_000), backup.store.names("heartbeats").length], [undefined, 6]);
+  await backup.stop();
+  await sleep(290_000);
+  assert.equal(await alarm(), undefined);
+  await sleep(20_000);
+  assert.match(`${await alarm()}`, /--max-age is 5m/);
+  await backup.once();
+  await sleep(24 * 3_600_000);
+  assert.equal(await alarm(), undefined);
+});
+
+test("keys whose users were not checked are restored only on request", async (t) => {
+  const backup = await running(t);
+  const { cluster } = backup;
+  const usersAt = async (revision: number, users: UsersChoice): Promise<string> => {
+    const catalog = await backup.catalog();
+    const point = await findPoint(catalog, { ...NEWEST, revision });
+    const { tables } = await assertRestores(catalog, { ...point, users }, cluster.history);
+    return tables.users.map(({ name }) => Buffer.from(name)).join();
+  };
+  await backup.stop();
+  cluster.put("f", "g");
+  cluster.users = ["alice"];
+  void backup.start();
+  await backup.caughtUp();
+  cluster.put("h");
+  await sleep(1);
+  cluster.restart({ isDown: true });
+  await backup.stop();
+  await assert.rejects(usersAt(7, "exact"), /changed close to revision 7.* --revision 6 or 8\./);
+  await assert.rejects(
+    usersAt(9, "exact"),
+    /could not check the users and roles of revision 9.* --revision 8,/,
+  );
+  for (const [revision, choice, expected] of [
+    [6, "exact", ""],
+    [7, "earlier", ""],
+    [7, "later", "alice"],
+    [8, "exact", "alice"],
+    [9, "earlier", "alice"],
+  ] as const)
+    assert.equal(await usersAt(revision, choice), expected);
+  backup.store.objects.delete("users/000002");
+  await assert.rejects(usersAt(8, "exact"), /could not check/);
+  assert.deepEqual((await verify(backup.store.repository, WORK)).problems, ["users/000002 is missing"]);
 });
 
 test("a mass deletion is pinned before it is stored, also if it spans a restart of the backup", async (t) => {

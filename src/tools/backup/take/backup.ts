@@ -13,22 +13,24 @@ import {
   StoreLostData,
   TimelineEnded,
 } from "../errors.ts";
-import { DELTA_NAME, SNAPSHOT_NAME } from "../format/records.ts";
+import { SNAPSHOT_NAME } from "../format/records.ts";
 import { addPin } from "../pins.ts";
 import { progressLines } from "../progress.ts";
 import type { Repository } from "../repository.ts";
 import { accidentBefore } from "./accidents.ts";
 import { requireSameHistory } from "./continuity.ts";
 import { Health } from "./health.ts";
+import { Heartbeats } from "./heartbeat.ts";
 import { LeaseTimes } from "./lease-times.ts";
 import { type AccidentPolicy, LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
-import { Shipper, together } from "./shipper.ts";
-import { readAuth } from "./snapshot.ts";
+import { Shipper } from "./shipper.ts";
 import type { Head, Source } from "./source.ts";
 import { StoreCheck } from "./store-check.ts";
 import { compareEnd, Takeover } from "./takeover.ts";
+import { together } from "./together.ts";
 import { Upkeep } from "./upkeep.ts";
+import { UserTracker } from "./users.ts";
 
 export class Backup {
   readonly health: Health;
@@ -56,8 +58,9 @@ export class Backup {
     while (!stop.aborted) {
       let log: LogWriter | undefined;
       try {
-        log = await this.#open(stop);
-        await this.#follow(log, stop);
+        const catalog = await Catalog.load(this.#repository);
+        log = await this.#open(catalog, stop);
+        await this.#follow(catalog, log, stop);
         if (once && !stop.aborted) return;
       } catch (error) {
         if (!stop.aborted) this.#failed(error);
@@ -81,8 +84,7 @@ export class Backup {
     } else this.health.failed("timeline", error);
   }
 
-  async #open(signal: AbortSignal): Promise<LogWriter> {
-    const catalog = await Catalog.load(this.#repository);
+  async #open(catalog: Catalog, signal: AbortSignal): Promise<LogWriter> {
     await this.#source.choose(signal);
     await this.#source.requireVisibleConnection(signal);
     const head = await this.#source.countedHead(signal);
@@ -107,8 +109,8 @@ export class Backup {
       );
     if (!isBackup) return;
     const owner = records.timelines.at(-1);
-    // A store with only deltas counts as empty: they were written after the store was emptied, and cannot be restored.
-    const hasOnlyDeltas = [...sizes.keys()].every((name) => DELTA_NAME.test(name));
+    // A store with only deltas, users and heartbeats counts as empty: they were written after the store was emptied, and cannot be restored.
+    const hasOnlyDeltas = [...sizes.keys()].every((name) => /^(log|users|heartbeats)\//.test(name));
     if (owner === undefined && (hasOnlyDeltas || clusterId === this.#clusterId)) return;
     if (owner?.clusterId === clusterId) return;
     const loss = await this.#takeover.loss(catalog, clusterId, signal);
@@ -182,19 +184,31 @@ export class Backup {
     return new LogWriter(this.#repository, timeline, leases, policy);
   }
 
-  #follow(log: LogWriter, stop: AbortSignal): Promise<void> {
-    const progress = progressLines(this.#settings.print);
-    const shipper = new Shipper(this.#source, log, this.health, {
-      flushMillis: this.#settings.flushMillis,
-      requireSameHistory: (signal) =>
-        requireSameHistory(this.#repository, log, this.#source, { signal, progress }),
-      readAuth: (signal) => readAuth(this.#source, this.#settings.bytesPerSecond, { signal, progress }),
+  async #follow(catalog: Catalog, log: LogWriter, stop: AbortSignal): Promise<void> {
+    const [repository, source, settings, { health }] = [this.#repository, this.#source, this.#settings, this];
+    const progress = progressLines(settings.print);
+    const timeline = log.timeline.number;
+    const users = await new UserTracker(repository, timeline, source, health, settings).resume(catalog);
+    const shipper = new Shipper(source, log, health, {
+      flushMillis: settings.flushMillis,
+      requireSameHistory: (signal) => requireSameHistory(repository, log, source, { signal, progress }),
+      users,
+      completeUntil: await catalog.completeUntil(timeline),
     });
-    return together(stop, [
-      (signal) => shipper.receive(signal),
-      (signal) => shipper.store(signal, stop),
-      (signal) => new StoreCheck(this.#repository, log, this.health).run(this.#settings.checkMillis, signal),
-      (signal) => this.#upkeep!.run({ signal, progress, shipper, log, timeline: log.timeline.number }),
-    ]);
+    const parts = { timeline, shipper, users };
+    const heartbeats = new Heartbeats(repository, catalog.nextNumber("heartbeats"), parts, settings);
+    try {
+      await together(stop, [
+        (signal) => shipper.receive(signal),
+        (signal) => shipper.store(signal, stop),
+        (signal) => users.run(signal),
+        (signal) => heartbeats.run(signal),
+        (signal) => new StoreCheck(repository, log, users, health).run(settings.checkMillis, signal),
+        (signal) => this.#upkeep!.run({ ...parts, signal, progress, log }),
+      ]);
+    } catch (error) {
+      if (!stop.aborted) throw error;
+    }
+    if (!health.fails("store")) await heartbeats.write();
   }
 }

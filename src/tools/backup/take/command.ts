@@ -4,7 +4,6 @@ import { once } from "node:events";
 import { errorText } from "../../../base/error-text.ts";
 import { splitHostPort } from "../../../base/host-port.ts";
 import { args, type CommandSpec } from "../../../cli/command.ts";
-import { openContext } from "../../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import { bool, duration, string, uint } from "../../../cli/specs.ts";
@@ -13,9 +12,11 @@ import { createHttpServer, type HttpServer } from "../../../node/http1/server.ts
 import { MetricsRegistry } from "../../../node/metrics/registry.ts";
 import { commandContainment, containServer } from "../../../node/net/containment.ts";
 import { sendError, sendNotFound, sendText } from "../../../node/net/http-reply.ts";
+import { withResult } from "../../host/procedure/result.ts";
+import { clientOptionsOf } from "../connection.ts";
 import { BackupError } from "../errors.ts";
 import { RETENTION_FLAGS, retentionOf, type Task, withRepository } from "../flags.ts";
-import { timeText } from "../format/records.ts";
+import { RECORD_NAME, timeText } from "../format/records.ts";
 import { pinText } from "../pins.ts";
 import { Backup } from "./backup.ts";
 import type { Health } from "./health.ts";
@@ -31,7 +32,8 @@ export const RUN: CommandSpec = {
 Stores periodic full snapshots, and every change as deltas, until it is stopped. It reads from a
 follower among the endpoints, and resumes after the last stored revision. It periodically restores
 the backup into a temporary file (in TMPDIR) and compares its HashKV with the cluster's; only then
-does it delete expired data. It takes the same connection flags and ETCDCTL_ variables as etcdctl.`,
+does it delete expired data. It takes the same connection flags and ETCDCTL_ variables as etcdctl.
+Without them, it uses the address and the certificates of this node's member.`,
   example: "  cairn backup run --store /backup --endpoints 127.0.0.1:2379 --listen-metrics 127.0.0.1:2384",
   args: args.none,
   commonFlags: ["store", "endpoints", "cacert", "cert", "key", "once", "window", "encryption-key-file"],
@@ -56,9 +58,10 @@ does it delete expired data. It takes the same connection flags and ETCDCTL_ var
       "once",
       "take one full snapshot, verify it, clean up and exit; the exit code is 0 only if every step succeeded",
     ),
+    bool("unencrypted", "begin a store in S3 without --encryption-key-file; its readers then see all values"),
     string("listen-metrics", "HOST:PORT for /metrics and /health"),
   ],
-  run: withRepository(run),
+  run: withResult(withRepository(run)),
 };
 
 function settingsOf({ flags, print }: Task): BackupSettings {
@@ -83,11 +86,9 @@ function settingsOf({ flags, print }: Task): BackupSettings {
 
 async function run(task: Task): Promise<void> {
   const settings = settingsOf(task);
-  const { options, timeoutMillis } = await openContext(
-    task,
-    GLOBAL_FLAGS.map(({ name }) => task.flags.lookup(name)!),
-  );
-  const source = new Source({ ...options, timeoutMillis });
+  await requireEncryptionChoice(task);
+  const options = await clientOptionsOf(task);
+  const source = new Source(options);
   const backup = new Backup(task.repository, source, settings);
   const address = task.flags.string("listen-metrics");
   const server = address === "" ? undefined : await serveMetrics(address, backup.health);
@@ -101,10 +102,24 @@ async function run(task: Task): Promise<void> {
       throw new BackupError(`the backup is stored, but ${backup.health.pins.map(pinText).join("; ")}`);
     settings.print(settings.once ? "done" : "stopped; all received changes are stored");
   } finally {
+    const { timeline, revision, pins } = backup.health;
+    task.record({ changed: timeline > 0, timeline, revision, pins: pins.map(({ number }) => number) });
     process.off("SIGINT", abort).off("SIGTERM", abort);
     source.close();
     server?.close().closeAllConnections();
   }
+}
+
+/** A store cannot be encrypted later, and other people than the cluster's operators can often read a bucket. */
+async function requireEncryptionChoice({ flags, repository }: Task): Promise<void> {
+  const { store, isEncrypted } = repository;
+  if (isEncrypted && flags.bool("unencrypted"))
+    fail(Exit.BadArgs, "--unencrypted and --encryption-key-file are mutually exclusive");
+  if (isEncrypted || flags.bool("unencrypted") || !store.url.startsWith("s3://")) return;
+  if ((await store.list()).some(({ name }) => RECORD_NAME.test(name))) return;
+  throw new BackupError(
+    `${store.url} would get all values unencrypted, Kubernetes' Secrets included. Create a key with age-keygen -o FILE, keep a copy of it elsewhere, and add --encryption-key-file FILE. To store them unencrypted, add --unencrypted`,
+  );
 }
 
 async function serveMetrics(text: string, health: Health): Promise<HttpServer> {

@@ -66,7 +66,12 @@ test("a store that has lost an object ends the timeline, however large it is, an
     const [store, health] = [new MemoryStore(generated.store.objects), newHealth()];
     const [listed, list] = [await store.list(), store.list];
     store.list = () => Promise.reject(new StoreError("failed", "down"));
-    const check = new StoreCheck(store.repository, { timeline, full, neededDeltas: [2] } as never, health);
+    const check = new StoreCheck(
+      store.repository,
+      { timeline, full, neededDeltas: [2] } as never,
+      {} as never,
+      health,
+    );
     const ended = check.run(1000, t.signal).catch((error: unknown) => error);
     await eventually(() => health.fails("contents"));
     // The listing of the large store is outdated, so only the reads between listings find its loss.

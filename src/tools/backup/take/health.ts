@@ -13,6 +13,7 @@ const PARTS = [
   "store",
   "timeline",
   "contents",
+  "users",
   "accident",
   "full_snapshot",
   "test_restore",
@@ -41,10 +42,11 @@ export class Health {
   hasFullSnapshot = false;
   fullSnapshotTime = 0;
   provenTime = 0;
+  /** The newest revision that can be restored. */
+  revision = 0;
   readonly #options: HealthOptions;
   readonly #alarms = new Map<Part, { text: string; printedAt: number }>();
   #pins: readonly Stored<Pin>[] = [];
-  #revision = 0;
   #safeAt = Number.NEGATIVE_INFINITY;
   #clockOffset: number;
 
@@ -107,7 +109,7 @@ export class Health {
   /** `safeAt` is a time on the monotonic clock. */
   shipped(revision: number, safeAt: number): void {
     if (!this.hasFullSnapshot) return;
-    this.#revision = revision;
+    this.revision = revision;
     this.#safeAt = Math.max(this.#safeAt, safeAt);
   }
 
@@ -119,7 +121,7 @@ export class Health {
       "Writes older than this can be restored.",
       () => this.#lagMillis / 1000,
     );
-    gauge("recovery_point_revision", "The newest revision that can be restored.", () => this.#revision);
+    gauge("recovery_point_revision", "The newest revision that can be restored.", () => this.revision);
     gauge(
       "last_full_snapshot_timestamp_seconds",
       "When the newest full snapshot was taken.",

@@ -10,6 +10,8 @@ export class LeaseTimes {
   readonly #source: Source;
   /** TTLs in seconds, by lease id; 0 for an expired lease. */
   readonly #known = new Map<bigint, number>();
+  /** The leases whose query has failed. They are asked for again with the next delta. */
+  #unknown: bigint[] = [];
   readonly #asking = new Map<bigint, Promise<void>>();
 
   constructor(source: Source) {
@@ -22,7 +24,8 @@ export class LeaseTimes {
   }
 
   /** Returns the TTLs in the format of a delta. Stops querying when a member does not respond. */
-  async of(ids: readonly bigint[]): Promise<Record<string, number>> {
+  async of(wanted: readonly bigint[]): Promise<Record<string, number>> {
+    const ids = [...new Set([...wanted, ...this.#unknown])];
     const times: Record<string, number> = {};
     let isResponding = true;
     for (let at = 0; at < ids.length; at += PARALLEL_MAX) {
@@ -31,6 +34,7 @@ export class LeaseTimes {
       isResponding &&= some.every((id) => this.#known.has(id));
       for (const id of some) times[`${id}`] = this.#known.get(id) ?? 0;
     }
+    this.#unknown = ids.filter((id) => !this.#known.has(id)).slice(0, KNOWN_MAX);
     if (this.#known.size > KNOWN_MAX) this.#known.clear();
     return times;
   }

@@ -48,25 +48,23 @@ test("a resumed log accepts its last revision again, and then only the next one"
   assert.deepEqual([log.stored, log.neededDeltas], [8, [4, 7]]);
 });
 
-test("a new watch asks for the TTLs again, and its users are stored once", async () => {
+test("a new watch asks for the TTLs again, and so does the delta after a failed query", async () => {
   let ttl = 10;
-  const { generated, history, log } = await resumed(leaseTimes(() => ttl++));
-  const auth = { watchId: "w", authState: "", enabled: true, revision: 2, users: [], roles: [] };
+  const { generated, history, log } = await resumed(
+    leaseTimes((id) => {
+      if (id === 8n && ttl < 12) throw new RpcError(Code.Unavailable, "down");
+      return ttl++;
+    }),
+  );
   const stored = [];
-  for (const isNewWatch of [false, false, true, false]) {
-    if (isNewWatch) log.beginWatch(auth);
-    const revision = history.write({ key: "key", value: "", lease: 9n });
+  for (const [at, lease] of [9n, 8n, 9n, 9n].entries()) {
+    if (at === 2) log.beginWatch();
+    const revision = history.write({ key: "key", value: "", lease });
     log.add(history.between(revision, revision), 1);
     await log.flush();
-    const delta = await generated.store.repository.readDelta(1, revision);
-    stored.push([delta.leases[9], delta.auth]);
+    stored.push((await generated.store.repository.readDelta(1, revision)).leases);
   }
-  assert.deepEqual(stored, [
-    [10, undefined],
-    [10, undefined],
-    [11, auth],
-    [11, undefined],
-  ]);
+  assert.deepEqual(stored, [{ 9: 10 }, { 8: 0 }, { 8: 12, 9: 11 }, { 9: 11 }]);
 });
 
 test("every lease gets its TTL, and a member that does not respond is not asked for all of them", async () => {

@@ -5,10 +5,22 @@ import { bytesSource } from "../../../storage/bbolt/reader.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
 import type { Catalog } from "../catalog.ts";
 import { DamageError, HistoryRewound, TimelineEnded } from "../errors.ts";
-import type { AuthCopy } from "../format/auth-copy.ts";
-import { type Delta, decodeRows, encodeRows, type KeyCount, rowOfEvent } from "../format/delta.ts";
+import {
+  type Arrival,
+  type Delta,
+  decodeRows,
+  encodeRows,
+  type KeyCount,
+  rowOfEvent,
+} from "../format/delta.ts";
 import { sha256 } from "../format/packing.ts";
-import { deltaName, type FullSnapshot, type Stored, type Timeline } from "../format/records.ts";
+import {
+  deltaName,
+  type FullSnapshot,
+  type Sighting,
+  type Stored,
+  type Timeline,
+} from "../format/records.ts";
 import type { Repository } from "../repository.ts";
 import { type Accident, countKeys, steadyCount } from "./accidents.ts";
 import type { LeaseTimes } from "./lease-times.ts";
@@ -22,6 +34,7 @@ const REVISION_BYTES = 384;
 type Waiting = {
   readonly rows: Buffer;
   readonly time: number;
+  readonly since: number | undefined;
   readonly leases: readonly bigint[];
   readonly count: KeyCount;
   readonly accident: Accident | undefined;
@@ -54,8 +67,6 @@ export class LogWriter {
   /** The rows of revision `received`, or their hash. Undefined at the start of a timeline. */
   #lastRows: Buffer | string | undefined;
   #unwritten: Delta | undefined;
-  /** For the next delta. */
-  #auth: AuthCopy | undefined;
 
   constructor(
     repository: Repository,
@@ -103,10 +114,9 @@ export class LogWriter {
     );
   }
 
-  /** Call before the first new revision of a watch, whose history may have other leases, users and roles. */
-  beginWatch(auth: AuthCopy | undefined): void {
+  /** Call before the first new revision of a watch, whose history may have other leases. */
+  beginWatch(): void {
     this.#leases.forget();
-    this.#auth = auth;
   }
 
   get isFull(): boolean {
@@ -116,8 +126,9 @@ export class LogWriter {
   /**
    * Adds the events of the next revision. Each watch restarts at the last received revision, so that revision may
    * arrive again. Throws TimelineEnded if its events then differ, because the cluster's history has changed.
+   * `since` is as in an Arrival.
    */
-  add(events: readonly Event[], time: number): void {
+  add(events: readonly Event[], time: number, since?: number): void {
     const revision = events[0]!.kv!.modRevision;
     const rows = encodeRows(events.map(rowOfEvent));
     if (revision === this.received) {
@@ -131,17 +142,17 @@ export class LogWriter {
       for (const id of leases) this.#leases.expect(id);
       const { count, accident } = countKeys(this.#count, events, time, this.#policy.vanishedPercent);
       this.#count = count;
-      this.#waiting.push({ rows, time, leases, count, accident });
+      this.#waiting.push({ rows, time, since, leases, count, accident });
       this.#waitingBytes += rows.length + REVISION_BYTES;
     } else throw new TimelineEnded(`the cluster's revision went from ${this.received} to ${revision}`);
     this.received = revision;
     this.#lastRows = rows;
   }
 
-  /** Writes what has arrived so far. Must not be called concurrently. */
-  async flush(): Promise<void> {
-    for (const end = this.received; this.stored < end; ) {
-      this.#unwritten ??= await this.#nextDelta();
+  /** Writes the revisions up to `end`, with the last check of the users. Must not be called concurrently. */
+  async flush(end = this.received, users?: Sighting): Promise<void> {
+    while (this.stored < end) {
+      this.#unwritten ??= await this.#nextDelta(end, users);
       if (this.#accident !== undefined) {
         // Write the pin before the delta. In the other order, a crash in between would leave the accident undetected.
         await this.#policy.pin(this.timeline.number, this.#accident);
@@ -154,10 +165,10 @@ export class LogWriter {
     }
   }
 
-  async #nextDelta(): Promise<Delta> {
+  async #nextDelta(end: number, users: Sighting | undefined): Promise<Delta> {
     let count = 0;
     let bytes = 0;
-    while (count < this.#waiting.length && bytes < DELTA_BYTES) {
+    while (this.stored + count < end && bytes < DELTA_BYTES) {
       // An accident starts a new delta, so that its pin names only stored revisions.
       if (count > 0 && this.#waiting[count]!.accident !== undefined) break;
       bytes += this.#waiting[count++]!.rows.length + REVISION_BYTES;
@@ -166,17 +177,16 @@ export class LogWriter {
     this.#waitingBytes -= bytes;
     this.#accident = taken[0]!.accident;
     const first = this.stored + 1;
-    const auth = this.#auth;
-    this.#auth = undefined;
     return {
-      auth,
+      users,
       first,
       last: this.stored + count,
       previous: this.#previous,
-      times: taken.flatMap(({ time }, at) =>
-        time === taken[at - 1]?.time ? [] : [[first + at, time] as const],
-      ),
-      leases: await this.#leases.of([...new Set(taken.flatMap(({ leases }) => leases))]),
+      times: taken.flatMap(({ time, since }, at): Arrival[] => {
+        if (time === taken[at - 1]?.time && since === taken[at - 1]!.since) return [];
+        return [since === undefined ? [first + at, time] : [first + at, time, since]];
+      }),
+      leases: await this.#leases.of(taken.flatMap(({ leases }) => leases)),
       count: taken.at(-1)!.count,
       rows: Buffer.concat(taken.map(({ rows }) => rows)),
     };

@@ -8,6 +8,7 @@ import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { Shipper } from "./shipper.ts";
 import type { Source } from "./source.ts";
+import type { UserTracker } from "./users.ts";
 
 const never = (signal: AbortSignal): Promise<unknown> =>
   new Promise((_, reject) => whenAborted(signal, reject));
@@ -44,7 +45,8 @@ for (const [members, expected] of [
     await new Shipper(source as unknown as Source, log as unknown as LogWriter, health as unknown as Health, {
       flushMillis: 2,
       requireSameHistory: async () => {},
-      readAuth: () => assert.fail("a new timeline needs no copy"),
+      users: { beginWatch: async () => {} } as unknown as UserTracker,
+      completeUntil: 0,
     }).receive(stop.signal);
     assert.ok(stop.signal.reason.endsWith(expected), stop.signal.reason);
   });

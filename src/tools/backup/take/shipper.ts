@@ -7,43 +7,51 @@ import { systemClock } from "../../../client/clock.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
 import { BackupError, HistoryRewound, isExpected, TimelineEnded } from "../errors.ts";
-import type { AuthCopy } from "../format/auth-copy.ts";
+import type { Moment } from "../format/records.ts";
 import { StoreError } from "../store/store.ts";
+import { Arrivals } from "./arrivals.ts";
 import { compactedEnd } from "./continuity.ts";
 import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
 import type { Source } from "./source.ts";
+import { together } from "./together.ts";
+import type { UserTracker } from "./users.ts";
 
-/** The cluster's revision at a moment of the monotonic clock. */
-type Mark = { readonly at: number; readonly revision: number; readonly raftTerm: number };
+/** The cluster's revision just after a moment. `at` is that moment on the monotonic clock. */
+type Mark = Moment & { readonly at: number; readonly raftTerm: number };
 
 type ShipperOptions = {
   readonly flushMillis: number;
   /** Rejects with TimelineEnded unless the cluster has the history up to the last stored revision. */
   readonly requireSameHistory: (signal: AbortSignal) => Promise<void>;
-  readonly readAuth: (signal: AbortSignal) => Promise<Omit<AuthCopy, "watchId">>;
+  readonly users: UserTracker;
+  /** The time up to which the timeline was complete when it was opened. */
+  readonly completeUntil: number;
 };
 
 const MARKS_MAX = 1000;
+const POLL_MILLIS_MAX = 1000;
 const RETRY_MILLIS = 250;
 const COMPARE_RETRY_MILLIS_MAX = 60_000;
 
 export class Shipper {
   /** Identifies the newest watch that was found to continue the timeline. */
   watchId = "";
+  /** Everything that was acknowledged before this mark is stored. */
+  safe: Mark | undefined;
   readonly #source: Source;
   readonly #log: LogWriter;
   readonly #health: Health;
   readonly #flushMillis: number;
   readonly #requireSameHistory: ShipperOptions["requireSameHistory"];
-  readonly #readAuth: ShipperOptions["readAuth"];
+  readonly #users: UserTracker;
+  readonly #pollMillis: number;
+  readonly #arrivals: Arrivals;
   /** The members that have responded during this watch. Only a proxy makes it more than one. */
   readonly #responders = new Set<bigint>();
   readonly #state = new Condition();
   /** The marks whose revisions are not stored yet. */
   readonly #marks: Mark[] = [];
-  /** Everything that was acknowledged before this moment is stored. */
-  #safeAt = Number.NEGATIVE_INFINITY;
   /** False until the current watch is known to continue the timeline. */
   #isConfirmed = false;
   #isAddingSnapshot = false;
@@ -54,13 +62,15 @@ export class Shipper {
     this.#health = health;
     this.#flushMillis = options.flushMillis;
     this.#requireSameHistory = options.requireSameHistory;
-    this.#readAuth = options.readAuth;
+    this.#users = options.users;
+    this.#pollMillis = Math.min(options.flushMillis / 2, POLL_MILLIS_MAX);
+    this.#arrivals = new Arrivals(options.completeUntil, this.#pollMillis);
   }
 
   /** Resolves when the store has everything that the cluster acknowledged before the call. */
   async caughtUp(signal: AbortSignal): Promise<void> {
     const now = systemClock.now();
-    await this.#until(() => this.#safeAt >= now, signal);
+    await this.#until(() => this.safe !== undefined && this.safe.at >= now, signal);
   }
 
   /**
@@ -96,6 +106,7 @@ export class Shipper {
         ]);
       } catch (error) {
         if (signal.aborted) return;
+        this.#isConfirmed = false;
         if (!(error instanceof RpcError)) throw error;
         this.#health.failed("cluster", error);
         await pause(systemClock, RETRY_MILLIS, signal);
@@ -113,7 +124,9 @@ export class Shipper {
       await pause(systemClock, began + this.#flushMillis - systemClock.now(), hasFailed ? stop : signal);
       began = systemClock.now();
       try {
-        await this.#log.flush();
+        const { received } = this.#log;
+        await this.#users.check(received, signal.aborted && this.#isConfirmed);
+        await this.#log.flush(received, this.#users.seen);
         this.#health.passed("store");
         hasFailed = false;
       } catch (error) {
@@ -156,7 +169,8 @@ export class Shipper {
       if (events.length > 0 && this.#responders.size > 1 && header?.raftTerm !== raftTerm)
         throw new RpcError(Code.Unavailable, "the cluster behind the proxy has a new term");
       const time = this.#health.wallTime();
-      for (const ofRevision of byRevision(events)) log.add(ofRevision, time);
+      for (const each of byRevision(events))
+        log.add(each, time, this.#arrivals.lateSince(each[0]!.kv!.modRevision, time));
       if (log.isFull) return;
     }
     throw responses.error ?? new RpcError(Code.Unavailable, "the member ended the watch");
@@ -171,14 +185,10 @@ export class Shipper {
     const isComparable = (): boolean =>
       log.stored === log.received && (log.full !== undefined || !this.#isAddingSnapshot);
     await this.#until(isComparable, signal);
-    const watchId = randomUUID();
-    // A timeline's first full snapshot is still to come, and has the users and roles.
-    const isFirst = log.full === undefined && this.watchId === "";
-    let auth: AuthCopy | undefined;
     for (let millis = RETRY_MILLIS; ; millis = Math.min(2 * millis, COMPARE_RETRY_MILLIS_MAX)) {
       try {
         await this.#requireSameHistory(signal);
-        if (!isFirst) auth = { ...(await this.#readAuth(signal)), watchId };
+        await this.#users.beginWatch(signal);
         break;
       } catch (error) {
         if (error instanceof TimelineEnded || !isExpected(error) || signal.aborted) throw error;
@@ -186,21 +196,24 @@ export class Shipper {
         await pause(systemClock, millis, signal);
       }
     }
+    this.#arrivals.beginWatch(await this.#mark(signal), log.received);
     signal.throwIfAborted();
     this.#health.passed("timeline");
-    log.beginWatch(auth);
+    log.beginWatch();
     this.#isConfirmed = true;
-    this.watchId = watchId;
+    this.watchId = randomUUID();
   }
 
   /** Polls the cluster's revision. This also detects a hung member, whose watch would just stop delivering events. */
   async #poll(signal: AbortSignal): Promise<void> {
     const ask = async (own: AbortSignal): Promise<void> => {
       const mark = await this.#mark(own);
-      if (this.#isConfirmed && this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+      if (!this.#isConfirmed) return;
+      if (this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+      this.#arrivals.polled(mark, this.#log.received);
     };
     for (;;) {
-      await pause(systemClock, this.#flushMillis / 2, signal);
+      await pause(systemClock, this.#pollMillis, signal);
       await together(signal, [ask, (own) => this.#source.watchSilence(own)]);
       this.#advance();
     }
@@ -208,7 +221,7 @@ export class Shipper {
 
   async #mark(signal: AbortSignal): Promise<Mark> {
     const { received, timeline } = this.#log;
-    const at = systemClock.now();
+    const [at, time] = [systemClock.now(), this.#health.wallTime()];
     const { clusterId, revision, memberId, raftTerm } = await this.#source.head(signal);
     this.#responders.add(memberId);
     if (clusterId !== timeline.clusterId) throw new TimelineEnded(`the cluster's id is now ${clusterId}`);
@@ -216,34 +229,14 @@ export class Shipper {
       throw new HistoryRewound(
         `the cluster's revision fell from ${received} to ${revision}: it was restored or replaced`,
       );
-    return { at, revision, raftTerm };
+    return { at, time, revision, raftTerm };
   }
 
   #advance(): void {
     const { stored } = this.#log;
-    while (this.#marks[0] !== undefined && this.#marks[0].revision <= stored)
-      this.#safeAt = this.#marks.shift()!.at;
-    this.#health.shipped(stored, this.#safeAt);
+    while (this.#marks[0] !== undefined && this.#marks[0].revision <= stored) this.safe = this.#marks.shift();
+    this.#health.shipped(stored, this.safe?.at ?? Number.NEGATIVE_INFINITY);
     this.#state.changed();
-  }
-}
-
-/**
- * Runs the tasks until the first one settles, then stops the others and waits for them. Settles like that first task.
- */
-export async function together(
-  signal: AbortSignal,
-  tasks: readonly ((signal: AbortSignal) => Promise<void>)[],
-): Promise<void> {
-  const stop = new AbortController();
-  const unsubscribe = whenAborted(signal, (reason) => stop.abort(reason));
-  const running = tasks.map((task) => task(stop.signal));
-  try {
-    await Promise.race(running);
-  } finally {
-    unsubscribe();
-    stop.abort();
-    await Promise.allSettled(running);
   }
 }
 

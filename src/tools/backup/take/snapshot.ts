@@ -16,7 +16,6 @@ import type { FullSnapshot } from "../format/records.ts";
 import { paced, type Work } from "../progress.ts";
 import { keyRows } from "../rebuild.ts";
 import { ScratchFile } from "../scratch-file.ts";
-import { type Source, UNUSED_AUTH_STATES } from "./source.ts";
 
 type LastRevision = Pick<FullSnapshot, "revision" | "lastRowsSha256">;
 
@@ -49,18 +48,15 @@ export async function downloadSnapshot(
   }
 }
 
-/** Only a snapshot has the passwords. It is skipped if the cluster has never had a user or a role. */
-export async function readAuth(
-  source: Source,
+/** Returns the users and roles of a new snapshot, and its revision. */
+export function readAuth(
+  member: ServiceClient,
   bytesPerSecond: number,
   work: Work,
-): Promise<Omit<AuthCopy, "watchId">> {
-  const authState = await source.authState(work.signal);
-  const revision = UNUSED_AUTH_STATES.indexOf(authState);
-  if (revision >= 0) return { authState, enabled: undefined, revision, users: [], roles: [] };
-  return await ScratchFile.with(async (file) => {
-    await downloadSnapshot(source.member, file, bytesPerSecond, work);
-    return { authState, ...encodeAuth(readTables(new BoltFile(file.content()))) };
+): Promise<{ auth: AuthCopy; revision: number }> {
+  return ScratchFile.with(async (file) => {
+    const { revision } = await downloadSnapshot(member, file, bytesPerSecond, work);
+    return { auth: encodeAuth(readTables(new BoltFile(file.content()))), revision };
   });
 }
 

@@ -7,6 +7,7 @@ import { ServiceClient } from "../../../client/services/service-client.ts";
 import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import { BackupError } from "../errors.ts";
+import { authStateOf } from "../format/auth-copy.ts";
 
 export type Head = { readonly clusterId: string; readonly revision: number };
 /** Which member has responded, and in which term. */
@@ -26,9 +27,6 @@ const PROBE_READS = 4;
 const COUNT_MILLIS = 60_000;
 /** A member needs minutes to hash the largest databases. */
 const HASH_MILLIS = 600_000;
-
-/** The results of `authState` for a cluster that has never had a user or a role, by auth revision. */
-export const UNUSED_AUTH_STATES: readonly string[] = ["false 0", "false 1"];
 
 export class Source {
   readonly #members: readonly ServiceClient[];
@@ -148,13 +146,13 @@ export class Source {
     if (ended instanceof BackupError) throw ended;
   }
 
-  /** Returns a value that changes whenever users or roles change. etcd 3.4 does not provide one. */
-  async authState(signal: AbortSignal): Promise<string> {
+  /** Returns the auth state, and the revision at which the cluster had it. etcd 3.4 does not provide one. */
+  async authState(signal?: AbortSignal): Promise<{ state: string; revision: number } | undefined> {
     try {
-      const { enabled, authRevision } = await this.member.auth.status({ signal });
-      return `${enabled} ${authRevision}`;
+      const { enabled, authRevision, header } = await this.member.auth.status(signal && { signal });
+      return { state: authStateOf({ enabled, revision: authRevision }), revision: header!.revision };
     } catch (error) {
-      if (error instanceof RpcError && error.code === Code.Unimplemented) return "";
+      if (error instanceof RpcError && error.code === Code.Unimplemented) return undefined;
       throw error;
     }
   }

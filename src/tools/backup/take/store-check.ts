@@ -8,6 +8,7 @@ import type { Repository } from "../repository.ts";
 import type { Store } from "../store/store.ts";
 import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
+import type { UserTracker } from "./users.ts";
 
 /** The number of objects in one S3 list request. A larger store is listed less often, with single reads in between. */
 const LISTED_PER_CHECK = 1000;
@@ -15,12 +16,14 @@ const LISTED_PER_CHECK = 1000;
 export class StoreCheck {
   readonly #repository: Repository;
   readonly #log: LogWriter;
+  readonly #users: UserTracker;
   readonly #health: Health;
   #checksUntilListing = 0;
 
-  constructor(repository: Repository, log: LogWriter, health: Health) {
+  constructor(repository: Repository, log: LogWriter, users: UserTracker, health: Health) {
     this.#repository = repository;
     this.#log = log;
+    this.#users = users;
     this.#health = health;
   }
 
@@ -59,6 +62,8 @@ export class StoreCheck {
         this.#health.setPins(this.#health.pins.filter((pin) => pin.number !== number));
     if (full === undefined) return;
     await this.#repository.readRecord("bases", full.number);
+    const users = this.#users.stored?.number ?? 0;
+    if (users > (full.users ?? 0)) await this.#repository.readRecord("users", users);
     if (--this.#checksUntilListing > 0) {
       for (const name of [full.snapshot, ...deltas.slice(0, 1), ...deltas.slice(-1)])
         if (!(await exists(store, name))) throw new DamageError(`${name} is missing`);

@@ -18,14 +18,18 @@ import type { LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
 import type { Shipper } from "./shipper.ts";
 import { downloadSnapshot } from "./snapshot.ts";
-import { type Source, UNUSED_AUTH_STATES } from "./source.ts";
+import type { Source } from "./source.ts";
+import type { UserTracker } from "./users.ts";
 
-/** The interval between checks for changed users and roles. In etcd each check is a write. */
-const AUTH_MILLIS = 30_000;
 const RETRY_MILLIS_MIN = 1000;
 const RETRY_MILLIS_MAX = 600_000;
 
-type Run = Work & { readonly timeline: number; readonly shipper: Shipper; readonly log: LogWriter };
+type Run = Work & {
+  readonly timeline: number;
+  readonly shipper: Shipper;
+  readonly log: LogWriter;
+  readonly users: UserTracker;
+};
 
 export class Upkeep {
   readonly #repository: Repository;
@@ -36,11 +40,6 @@ export class Upkeep {
   /** When the last snapshot began whose record may be in the store. */
   #recordedAt: number;
   #proofAt: number;
-  #authAt = Number.NEGATIVE_INFINITY;
-  /** The auth state of the newest full snapshot. */
-  #authState: string | undefined;
-  /** The watch during which the newest full snapshot was taken; empty if an earlier process took it. */
-  #watchId = "";
   #failures = 0;
 
   constructor(catalog: Catalog, source: Source, health: Health, settings: BackupSettings) {
@@ -57,7 +56,6 @@ export class Upkeep {
     this.#fullSnapshotAt = since(health.fullSnapshotTime, settings.fullSnapshotMillis);
     this.#recordedAt = this.#fullSnapshotAt;
     this.#proofAt = since(proofs.at(-1)?.failure === "" ? health.provenTime : 0, settings.proveMillis);
-    this.#authState = fullSnapshots.at(-1)?.authState;
   }
 
   /** Runs until the signal is aborted, or for one round with `once`. Rejects with TimelineEnded if a test restore fails. */
@@ -97,19 +95,14 @@ export class Upkeep {
     const { once, fullSnapshotMillis } = this.#settings;
     const now = systemClock.now();
     const isDue = once || !this.#health.hasFullSnapshot || now - this.#fullSnapshotAt >= fullSnapshotMillis;
-    if (!isDue && now - this.#authAt < AUTH_MILLIS) return;
-    const authState = await this.#source.authState(run.signal);
-    // After a rollback, other users can have the same auth revision, and only a snapshot shows their passwords.
-    const mayHaveForked = run.shipper.watchId !== this.#watchId && !UNUSED_AUTH_STATES.includes(authState);
-    if (isDue || mayHaveForked || authState !== this.#authState)
-      await ScratchFile.with((file) => this.#takeFullSnapshot(run, file, authState));
-    this.#authAt = now;
+    if (isDue) await ScratchFile.with((file) => this.#takeFullSnapshot(run, file));
   }
 
-  async #takeFullSnapshot(run: Run, file: ScratchFile, authState: string): Promise<void> {
+  async #takeFullSnapshot(run: Run, file: ScratchFile): Promise<void> {
     const { member } = this.#source;
     const began = systemClock.now();
     const { watchId } = run.shipper;
+    const users = run.users.stored?.number;
     const facts = await downloadSnapshot(member, file, this.#settings.bytesPerSecond, run);
     const time = this.#health.wallTime();
     const full = await run.shipper.addSnapshot(watchId, run.signal, async () => {
@@ -124,8 +117,7 @@ export class Upkeep {
         time,
         timeline: run.timeline,
         ...object,
-        authState,
-        watchId,
+        users,
         elapsedMillis,
       });
     });
@@ -135,8 +127,6 @@ export class Upkeep {
     if (!this.#health.hasFullSnapshot && !this.#health.fails("test_restore"))
       this.#proofAt = Number.NEGATIVE_INFINITY;
     this.#fullSnapshotAt = began;
-    this.#authState = authState;
-    this.#watchId = watchId;
     this.#health.hasFullSnapshot = true;
     this.#health.fullSnapshotTime = time;
     this.#settings.print(

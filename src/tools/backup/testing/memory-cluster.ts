@@ -27,6 +27,10 @@ export class MemoryCluster {
   clusterId = 0xcn;
   peerUrl = PEER_URL;
   users: readonly string[] = [];
+  /** Is added to the auth revision, which a deletion of a user must raise too. */
+  userDeletions = 0;
+  /** The number of calls of AuthStatus, each of which is a log entry. */
+  authChecks = 0;
   isDown = false;
   /** Runs after a snapshot was read, and before it is sent. */
   duringSnapshot: (() => Promise<void>) | undefined;
@@ -82,10 +86,19 @@ export class MemoryCluster {
         list: call(() => ({ leases: [] })),
         timeToLive: call((id: bigint) => ({ grantedTtl: ttlOf(id) })),
       },
-      auth: { status: call(() => ({ enabled: this.users.length > 0, authRevision: 1 + this.users.length })) },
+      auth: {
+        status: call(() => {
+          this.authChecks++;
+          return { enabled: this.users.length > 0, authRevision: this.#authRevision };
+        }),
+      },
       cluster: { memberList: call(() => ({ members: [{ peerUrls: [this.peerUrl] }] })) },
       maintenance: {
-        status: call(() => ({ leader: 1n, dbSize: 1, raftIndex: this.history.revision })),
+        status: call(() => ({
+          leader: 1n,
+          dbSize: 1,
+          raftIndex: this.history.revision + this.#authRevision + this.authChecks,
+        })),
         hashKv: call(hashKv),
         snapshot: () => this.#snapshot(),
       },
@@ -98,13 +111,17 @@ export class MemoryCluster {
     } as unknown as ServiceClient;
   }
 
+  get #authRevision(): number {
+    return 1 + this.users.length + 2 * this.userDeletions;
+  }
+
   get #header() {
     return { clusterId: this.clusterId, memberId: 1n, revision: this.history.revision, raftTerm: 2 };
   }
 
   async *#snapshot(): AsyncGenerator<{ blob: Buffer }> {
     if (this.isDown) throw unavailable();
-    const blob = snapshotOf(this.history, this.users);
+    const blob = snapshotOf(this.history, this.users, this.#authRevision);
     await this.duringSnapshot?.();
     yield { blob };
   }

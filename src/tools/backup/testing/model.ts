@@ -48,7 +48,11 @@ export function rowsOf(history: History, compacted = history.compacted): Row[] {
 }
 
 /** A snapshot file, with its checksum. Each name in `users` also names a role. */
-export function snapshotOf(history: History, users: readonly string[] = []): Buffer {
+export function snapshotOf(
+  history: History,
+  users: readonly string[] = [],
+  authRevision = 1 + users.length,
+): Buffer {
   const mark = history.compacted || undefined;
   const leases = new Set([...history.keysAt(history.revision).values()].map(({ lease }) => lease));
   const tables = {
@@ -58,7 +62,7 @@ export function snapshotOf(history: History, users: readonly string[] = []): Buf
     ...{ removed: [], clusterVersion: "3.6.0", downgrade: undefined },
     leases: [...leases].filter(Boolean).map((id) => ({ id, ttl: ttlOf(id), remainingTtl: 0 })),
     alarms: [{ memberId: 1n, alarm: AlarmType.NOSPACE }],
-    ...{ authEnabled: users.length > 0 || undefined, authRevision: 1 + users.length },
+    ...{ authEnabled: users.length > 0 || undefined, authRevision },
     users: users.map((name) => ({ ...createUser(), name: Buffer.from(name) })),
     roles: users.map((name) => ({ ...createRole(), name: Buffer.from(`role of ${name}`) })),
   };

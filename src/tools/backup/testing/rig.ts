@@ -22,6 +22,7 @@ import { type Body, StoreError } from "../store/store.ts";
 import { Backup } from "../take/backup.ts";
 import type { BackupSettings } from "../take/settings.ts";
 import { Source } from "../take/source.ts";
+import type { UsersChoice } from "../users.ts";
 import { type Fault, HOUR, WORK } from "./memory-store.ts";
 
 export class FaultyStore extends DirectoryStore {
@@ -124,8 +125,8 @@ export class Rig {
   }
 
   /** The names of the roles that a restore of this revision has. */
-  async rolesAt(revision: number): Promise<string[]> {
-    const target = { ...(await this.point({ revision })), compactRevision: 0 };
+  async rolesAt(revision: number, users: UsersChoice = "exact"): Promise<string[]> {
+    const target = { ...(await this.point({ revision })), compactRevision: 0, users };
     return rebuild(await Catalog.load(this.repository), target, WORK, ({ snapshot }) =>
       readTables(new BoltFile(snapshot)).roles.map(({ name }) => `${Buffer.from(name)}`),
     );

@@ -118,7 +118,7 @@ async function readState(get: Get, from: number, shared: number, isLarge: boolea
 }
 
 /** Finds the first revision from `from` on that is not compacted. No response of the KV service reports it. */
-async function oldestRevision(get: Get, from: number, current: number): Promise<number> {
+export async function oldestRevision(get: Get, from: number, current: number): Promise<number> {
   let [low, high] = [from, current];
   for (let revision = low; low < high; revision = low + Math.floor((high - low) / 2)) {
     try {
