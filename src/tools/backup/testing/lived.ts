@@ -1,0 +1,77 @@
+// Lives a drawn life with a cluster and a backup in memory, and records every state that the cluster has had.
+import { sleep } from "../../../client/clock.ts";
+import type { Step } from "./life.ts";
+import { type MemoryBackup, wallTime } from "./memory-cluster.ts";
+import { HOUR } from "./memory-store.ts";
+
+/** What the cluster had from `time` until the next state. */
+export type State = { readonly time: number; readonly revision: number; readonly users: readonly string[] };
+
+export type Lived = {
+  readonly states: readonly State[];
+  /** From when until when the backup had a reason not to know the cluster's state. */
+  readonly troubles: readonly (readonly [from: number, until: number])[];
+  readonly end: number;
+};
+
+/** No two steps have the same time. */
+const STEP_MILLIS = 20;
+const SETTINGS = {
+  fullSnapshotMillis: 25_000,
+  retention: { windowMillis: HOUR, hourly: 0, daily: 0, weekly: 0 },
+};
+
+/** The backup has stopped afterwards. If `isLost`, the life ends with the loss of the member. */
+export async function live(backup: MemoryBackup, steps: readonly Step[], isLost: boolean): Promise<Lived> {
+  const { cluster, store } = backup;
+  const states: State[] = [];
+  const troubles: [number, number][] = [];
+  const note = (): unknown =>
+    states.push({ time: wallTime(), revision: cluster.history.revision, users: cluster.users });
+  let isRunning = false;
+  const start = async (): Promise<void> => {
+    void backup.start(SETTINGS);
+    isRunning = true;
+    // An error before the first timeline has been opened would end the backup.
+    await backup.until(() => backup.health.timeline > 0);
+  };
+  const stop = async (): Promise<void> => {
+    // A backup that cannot store what it has received fails, which other tests check.
+    await backup.stop().catch(() => {});
+    isRunning = false;
+  };
+  await start();
+  await backup.caughtUp();
+  note();
+  for (const step of steps) {
+    await sleep(step.kind === "wait" ? step.millis : STEP_MILLIS);
+    const now = wallTime();
+    if (step.kind === "write") cluster.write(...step.changes);
+    if (step.kind === "users") {
+      cluster.userDeletions += Number(step.users.length < cluster.users.length);
+      cluster.users = step.users;
+    }
+    if (step.kind === "write" || step.kind === "users") note();
+    if (step.kind === "users" || step.kind === "restart the member") troubles.push([now, now]);
+    if (step.kind === "compact") cluster.history.compacted = cluster.history.revision;
+    if (step.kind === "restart the member") cluster.restart();
+    if (/^(stop|kill|lose) /.test(step.kind)) troubles.push([now, Number.POSITIVE_INFINITY]);
+    if (step.kind === "lose the member") cluster.restart({ isDown: true });
+    if (step.kind === "lose the store" || step.kind === "kill the backup") store.fault = () => "before";
+    if (step.kind === "stop the backup" || step.kind === "kill the backup") await stop();
+    if (step.kind === "heal") {
+      store.fault = () => undefined;
+      cluster.isDown = false;
+      if (!isRunning) await start();
+      troubles.findLast(([, until]) => until > now)![1] = wallTime();
+    }
+  }
+  await sleep(STEP_MILLIS);
+  const end = wallTime();
+  if (isLost) troubles.push([end, end]);
+  await sleep(isLost ? 0 : 5000);
+  cluster.restart({ isDown: isLost });
+  await stop();
+  cluster.isDown = false;
+  return { states, troubles, end };
+}
