@@ -72,6 +72,7 @@ const SUMS: Readonly<Record<string, string>> = {
   "0.1.0/doctor.json.gz": "032d1f56834c67e8",
   "0.1.0/journal.json.gz": "b84afb9b42766d18",
   "0.1.0/transfer.json.gz": "d19fd29ad307f295",
+  "0.2.0/backup.json.gz": "a91ba148b3f3560f",
   "0.2.0/doctor.json.gz": "e106351e3a5d9733",
 };
 const NEW_FIXTURES = "run: node dist/scripts/generate/format-fixtures.js NEXT-VERSION FORMAT";

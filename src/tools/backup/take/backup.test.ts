@@ -10,6 +10,7 @@ import { recordRestore } from "../newest-point.ts";
 import { releasePin } from "../pins.ts";
 import { findPoint, NEWEST } from "../point.ts";
 import { ageAlarm, statusOf } from "../status.ts";
+import { GeneratedStore } from "../testing/generated-store.ts";
 import { MemoryBackup, MemoryCluster, wallTime } from "../testing/memory-cluster.ts";
 import { MemoryStore, WORK } from "../testing/memory-store.ts";
 import { assertRestores, PEER_URL, randomChanges, ttlOf } from "../testing/model.ts";
@@ -253,6 +254,25 @@ test("keys whose users were not checked are restored only on request", async (t)
   backup.store.objects.delete("users/000002");
   await assert.rejects(usersAt(8, "exact"), /could not check/);
   assert.deepEqual((await verify(backup.store.repository, WORK)).problems, ["users/000002 is missing"]);
+});
+
+test("a timeline of format 2 goes on, and each of its revisions keeps its users", async (t) => {
+  const backup = new MemoryBackup(t);
+  const old = new GeneratedStore(new SeededRandom(1));
+  await old.addTimeline();
+  await old.addDelta(2);
+  await old.addFullSnapshot(3, ["alice"]);
+  await old.addDelta(2);
+  backup.store = old.store;
+  Object.assign(backup.cluster, { history: old.history, users: ["alice"] });
+  backup.cluster.put("f", "g");
+  await backup.once();
+  const catalog = await backup.catalog();
+  for (const revision of [3, 4, 5, 6, 7]) {
+    const point = await findPoint(catalog, { ...NEWEST, revision });
+    const { tables } = await assertRestores(catalog, { ...point, users: "exact" }, old.history);
+    assert.deepEqual([point.full.timeline, tables.users.length], [1, 1]);
+  }
 });
 
 test("a mass deletion is pinned before it is stored, also if it spans a restart of the backup", async (t) => {
