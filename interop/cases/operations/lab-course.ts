@@ -320,6 +320,8 @@ async function diagnose(
   for (const placed of printed) if (!isRepair(placed)) await look(terminal, script, placed);
   const { code, output } = await terminal.type("cairn lab check");
   check(code !== 0, "the fault has lasted until its repair");
+  if (name === "overload-reads") match(output, /the client .* still runs/, "the condition that has failed");
+  if (name === "nospace") match(output, /reports .*NOSPACE/, "the condition that has failed");
   if (name === "partition-leader") match(output, /still present on m1, m2, m3;/, "the nodes with a rule");
   return printed.filter(isRepair);
 }

@@ -29,7 +29,7 @@ export type Text = {
 };
 
 /** What a text may depend on. Without `hasFirewall`, the lab's proxies imitate the rules of a firewall. */
-export type Setting = Readonly<Record<"isEtcd" | "hasApiServer" | "hasFirewall", boolean>>;
+export type Setting = Readonly<Record<"isEtcd" | "hasApiServer" | "hasFirewall" | "isIsolated", boolean>>;
 
 export type Lesson = Fault & (Text | { readonly text: (setting: Setting) => Text });
 
@@ -51,8 +51,8 @@ type Fault = {
    */
   readonly prelude?: (lab: Lab) => Promise<void>;
   readonly inject: (lab: Lab) => Promise<void>;
-  /** An additional condition. The three members must always be healthy. */
-  readonly isHealed?: (lab: Lab) => Promise<boolean>;
+  /** An additional condition, and what `check` says while it fails. The three members must always be healthy. */
+  readonly healed?: { readonly holds: (lab: Lab) => Promise<boolean>; readonly otherwise: string };
   /**
    * A repair that commands on the members' machines cannot make, such as fixing a cable, stopping a client or deleting
    * another program's files.

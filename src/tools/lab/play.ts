@@ -13,6 +13,7 @@ import { Lab } from "./engine/lab.ts";
 import { acknowledged, ledgerKey, missingWrites } from "./engine/ledger.ts";
 import { whyNoPacketFilter } from "./engine/packet-filter.ts";
 import { degradedMembers } from "./engine/readiness.ts";
+import type { RepairCause } from "./engine/repairs.ts";
 import type { Lesson } from "./lesson.ts";
 import { COURSE, LESSONS } from "./lessons/all.ts";
 
@@ -23,6 +24,18 @@ type Obstacle = "fault" | "unavailable" | "degraded" | "api";
 type Timeouts = Readonly<Record<Obstacle, number>>;
 
 export const AFTER_REPAIR: Timeouts = { fault: 60_000, unavailable: 60_000, degraded: 60_000, api: 60_000 };
+/** What `check` says while a repair is not done. */
+const CAUSES: Readonly<Record<RepairCause, string>> = {
+  network: "the fault of the network is still present",
+  clock: "a clock is still wrong",
+  disk: "the fault of the disk is still present",
+  client: "the client that causes the fault still runs",
+  certificates: "a member still has a bad certificate",
+  flags: "a member's flags are still wrong",
+  backup: "the backup is not repaired",
+  webhook: "the webhook is still at fault",
+  database: "the database is still at fault",
+};
 const POLL_MILLIS = 200;
 const SUGGESTIONS_MAX = 3;
 
@@ -159,14 +172,11 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
       const nodes = (await lesson.byHand?.nodesLeft?.(lab)) ?? [];
       const where = nodes.length === 0 ? "" : ` on ${nodes.join(", ")}`;
       const help = `for help, run: ${labCommand(lab.directory)} hint`;
-      return no(`the cause of the fault is still present${where}; ${help}`, "fault");
+      return no(`${CAUSES[lesson.byHand!.cause]}${where}; ${help}`, "fault");
     }
-    if (!(await lab.isHealthy()))
-      return no(
-        "a member is not serving reads, reports an error, or disagrees about the leader",
-        "unavailable",
-      );
-    if ((await lesson.isHealed?.(lab)) === false) return no("the fault is still present", "fault");
+    const unhealthy = await lab.whyUnhealthy();
+    if (unhealthy !== undefined) return no(unhealthy, "unavailable");
+    if ((await lesson.healed?.holds(lab)) === false) return no(lesson.healed!.otherwise, "fault");
     const degraded = await degradedMembers(lab);
     if (degraded.length > 0) return no(`${membersAre(degraded)} still degraded`, "degraded");
     if (!(await isApiServing(lab))) return no("kube-apiserver is not ready", "api");

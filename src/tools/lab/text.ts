@@ -7,9 +7,14 @@ import type { Lesson, Line, Step, Text } from "./lesson.ts";
 
 const WIDTH = 100;
 
-export function textOf(lesson: Lesson, { etcd, apiServer, isRouted }: LabState): Text {
+export function textOf(lesson: Lesson, { etcd, apiServer, isRouted, isIsolated }: LabState): Text {
   if (!("text" in lesson)) return lesson;
-  return lesson.text({ isEtcd: etcd !== "", hasApiServer: apiServer !== "", hasFirewall: isRouted });
+  return lesson.text({
+    isEtcd: etcd !== "",
+    hasApiServer: apiServer !== "",
+    hasFirewall: isRouted,
+    isIsolated,
+  });
 }
 
 /** A heading and its lines, for the lab in `directory`. */

@@ -27,7 +27,7 @@ import { type Environment, nodeEnvironment } from "./environment.ts";
 import { markUsed } from "./idle.ts";
 import { acknowledged } from "./ledger.ts";
 import type { LinkRule } from "./link-rules.ts";
-import { AS_ROUTER, onNode } from "./namespaces.ts";
+import { AS_ROUTER, amongProcessesOf, onNode } from "./namespaces.ts";
 import type { PacketFilter } from "./packet-filter.ts";
 import type { Work } from "./work-kinds.ts";
 
@@ -124,8 +124,15 @@ export class Lab {
   }
 
   /** Starts a helper process of the lab: `cairn lab work …` (see work.ts). */
-  async work(id: string, what: Work): Promise<void> {
-    const command = [...ownCommand("cairn"), "lab", "work", `--dir=${this.directory}`];
+  async work(id: string, what: Work, visibleOn = ""): Promise<void> {
+    const node = this.state.nodes[visibleOn];
+    const command = [
+      ...(node ? amongProcessesOf(node.pid) : []),
+      ...ownCommand("cairn"),
+      "lab",
+      "work",
+      `--dir=${this.directory}`,
+    ];
     await this.ask({ op: "run", id, command: [...command, JSON.stringify(what)] });
   }
 
@@ -293,18 +300,26 @@ export class Lab {
     await this.until(async () => count() >= wanted, "acknowledged writes");
   }
 
-  /** True if all members respond, agree on the leader and serve a linearizable read. */
   async isHealthy(): Promise<boolean> {
-    const leaders = await Promise.all(
+    return (await this.whyUnhealthy()) === undefined;
+  }
+
+  /** Undefined if all members respond, agree on the leader and serve a linearizable read. */
+  async whyUnhealthy(): Promise<string | undefined> {
+    const views = await Promise.all(
       MEMBER_NAMES.map((name) =>
         this.with(async ({ maintenance, kv }) => {
           const { leader, errors } = await maintenance.status({ timeoutMillis: 2000 });
+          if (leader === 0n) return `${name} has no leader`;
+          if (errors.length > 0) return `${name} reports ${errors.join(", ").trim()}`;
           await kv.get("/lab", { timeoutMillis: 2000 });
-          return errors.length === 0 ? leader : 0n;
-        }, name).catch(() => 0n),
+          return leader;
+        }, name).catch((error: unknown) => `${name} does not serve reads (${errorText(error)})`),
       ),
     );
-    return leaders[0] !== 0n && leaders.every((leader) => leader === leaders[0]);
+    const problems = views.filter((view) => typeof view === "string");
+    if (problems.length > 0) return problems.join("; ");
+    return new Set(views).size > 1 ? "the members disagree about the leader" : undefined;
   }
 }
 

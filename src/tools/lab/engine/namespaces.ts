@@ -139,6 +139,11 @@ export function onRouter(pid: number): string[] {
   return ["nsenter", `--target=${pid}`, "--user", "--preserve-credentials", "--net", ...UNPRIVILEGED];
 }
 
+/** Returns the command prefix with which the router puts a process among those of a node. Files and network stay its own. */
+export function amongProcessesOf(pid: number): string[] {
+  return ["nsenter", `--target=${pid}`, "--pid"];
+}
+
 export function mountVolume(pid: number, path: string, megabytes: number): void {
   const [command, ...args] = entering(pid, "host");
   execFileSync(command!, [...args, "mount", "-n", "-t", "tmpfs", `-osize=${megabytes}m`, "volume", path], {

@@ -36,3 +36,6 @@ export type Work =
     }
   /** An admission webhook that allows everything. */
   | { readonly kind: "webhook" };
+
+/** The name of the process of "big-reads", by which a learner finds it. */
+export const READER = "report-job";

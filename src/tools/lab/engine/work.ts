@@ -16,7 +16,7 @@ import { callApi, readAccess } from "./api-client.ts";
 import { whilePaused } from "./idle.ts";
 import type { Lab } from "./lab.ts";
 import { acknowledge, ledgerKey, ledgerValue } from "./ledger.ts";
-import type { Work } from "./work-kinds.ts";
+import { READER, type Work } from "./work-kinds.ts";
 
 export type ClientReport = {
   readonly acknowledged: number;
@@ -48,6 +48,7 @@ export async function runWork(lab: Lab, work: Work): Promise<void> {
     case "writes":
       return await writeRepeatedly(lab, work);
     case "big-reads":
+      process.title = READER;
       return await inParallel(work.clients, async () => {
         const own = lab.client(...work.via);
         await repeat(

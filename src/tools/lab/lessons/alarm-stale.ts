@@ -24,6 +24,6 @@ export const alarmStale: Lesson = {
     await nospace.inject(lab);
     await lab.compactAndDefragment();
   },
-  isHealed: nospace.isHealed!,
+  healed: nospace.healed!,
   solve: (lab) => lab.with(async ({ maintenance }) => void (await maintenance.alarmDisarm())),
 };

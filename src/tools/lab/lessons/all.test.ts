@@ -17,7 +17,9 @@ test("every lesson has a solution and an expected finding", () => {
   for (const lesson of LESSONS) {
     const { name, solve, byHand, expected } = lesson;
     const { diagnose, fix } =
-      "text" in lesson ? lesson.text({ isEtcd: false, hasApiServer: false, hasFirewall: false }) : lesson;
+      "text" in lesson
+        ? lesson.text({ isEtcd: false, hasApiServer: false, hasFirewall: false, isIsolated: false })
+        : lesson;
     assert.ok(solve !== undefined || byHand !== undefined, `${name} cannot be solved`);
     assert.ok(
       (expected.length > 0 || solve !== undefined) && diagnose.length > 0 && fix.length > 0,

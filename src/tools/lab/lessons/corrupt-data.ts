@@ -38,11 +38,14 @@ export const corruptData: Lesson = {
     await (lab.state.etcd === "" ? changeCairn : changeEtcd)(lab, memberPaths(lab.directory, "m2").data);
     await lab.member("start", "m2").catch(() => undefined);
   },
-  isHealed: async (lab) => {
-    const hashes = await Promise.all(
-      MEMBER_NAMES.map((name) => lab.with((client) => hashOf(client, lab), name)),
-    );
-    return new Set(hashes).size === 1;
+  healed: {
+    holds: async (lab) => {
+      const hashes = await Promise.all(
+        MEMBER_NAMES.map((name) => lab.with((client) => hashOf(client, lab), name)),
+      );
+      return new Set(hashes).size === 1;
+    },
+    otherwise: "the members' data still differs",
   },
   solve: async (lab) => {
     await lab.replaceMember("m2");

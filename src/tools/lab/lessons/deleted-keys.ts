@@ -64,9 +64,12 @@ export const deletedKeys: Lesson = {
     // A continuous backup would have these revisions too.
     await operate(lab, "m1", backUp);
   },
-  isHealed: async (lab) => {
-    const found = await Promise.all(KEYS.map((key) => lab.with(({ kv }) => kv.get(key))));
-    return found.every(({ kvs }) => kvs.length === 1);
+  healed: {
+    holds: async (lab) => {
+      const found = await Promise.all(KEYS.map((key) => lab.with(({ kv }) => kv.get(key))));
+      return found.every(({ kvs }) => kvs.length === 1);
+    },
+    otherwise: "some of the deleted keys are still missing",
   },
   solve: async (lab) => {
     const place = lab.state.isIsolated ? "" : ` '${auditPath(lab, "m1")}' --store '${storeOf(lab)}'`;

@@ -41,7 +41,10 @@ export const flippedBit: Lesson = {
     await lab.member("start", "m2");
     await lab.until(async () => (await hasValue(lab)) && hasRepaired(lab), "m2 to repair the value");
   },
-  isHealed: hasValue,
+  healed: {
+    holds: hasValue,
+    otherwise: "m2 does not serve the right value of the damaged key",
+  },
   byHand: {
     cause: "disk",
     what: "the member's disk was replaced, and its repair counter was reset",

@@ -22,6 +22,9 @@ export const fragmented: Lesson = {
       const { header } = await client.kv.delete(CHURN.prefix, { prefix: true, timeoutMillis: 20_000 });
       await client.kv.compact(header!.revision, { physical: true, timeoutMillis: 30_000 });
     }),
-  isHealed: (lab) => lab.with(async ({ maintenance }) => (await maintenance.status()).dbSize < 50_000_000),
+  healed: {
+    holds: (lab) => lab.with(async ({ maintenance }) => (await maintenance.status()).dbSize < 50_000_000),
+    otherwise: "the database is still larger than 50 MB",
+  },
   solve: (lab) => lab.compactAndDefragment(),
 };

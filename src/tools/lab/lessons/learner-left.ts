@@ -18,8 +18,13 @@ export const learnerLeft: Lesson = {
     };
     await lab.until(hasJoined, "the learner to join");
   },
-  isHealed: (lab) =>
-    lab.with(async ({ cluster }) => !(await cluster.memberList()).members.some(({ isLearner }) => isLearner)),
+  healed: {
+    holds: (lab) =>
+      lab.with(
+        async ({ cluster }) => !(await cluster.memberList()).members.some(({ isLearner }) => isLearner),
+      ),
+    otherwise: "the cluster still has a learner",
+  },
   solve: (lab) =>
     lab.with(async ({ cluster }) => {
       const { members } = await cluster.memberList();

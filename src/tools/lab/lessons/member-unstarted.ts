@@ -20,7 +20,10 @@ export const memberUnstarted: Lesson = {
         "a fourth member to be added",
       );
     }),
-  isHealed: async (lab) => (await lab.with(unstarted)).length === 0,
+  healed: {
+    holds: async (lab) => (await lab.with(unstarted)).length === 0,
+    otherwise: "the cluster still lists a member that has never started",
+  },
   solve: (lab) =>
     lab.with(async (client) => {
       for (const id of await unstarted(client)) await client.cluster.memberRemove(id);

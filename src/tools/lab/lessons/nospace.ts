@@ -26,7 +26,10 @@ export const nospace: Lesson = {
     // The ordinary client creates keys below another prefix.
     if (lab.state.etcd === "") await lab.moreWrites();
   },
-  isHealed: (lab) => lab.with(async ({ maintenance }) => (await maintenance.alarmList()).alarms.length === 0),
+  healed: {
+    holds: (lab) => lab.with(async ({ maintenance }) => (await maintenance.alarmList()).alarms.length === 0),
+    otherwise: "an alarm is still raised",
+  },
   solve: async (lab) => {
     await lab.compactAndDefragment();
     await lab.with(async ({ maintenance }) => void (await maintenance.alarmDisarm()));

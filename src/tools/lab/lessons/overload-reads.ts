@@ -2,10 +2,12 @@
 import { askDoctor, GET_NODES, healthCommand, verifySteps } from "../course.ts";
 import { fill } from "../engine/fill.ts";
 import { stopClient } from "../engine/repairs.ts";
+import { READER } from "../engine/work-kinds.ts";
 import type { Lesson, Setting, Step, Text } from "../lesson.ts";
 
 const OBJECTS = { prefix: "/lab/objects/", values: 3000, valueBytes: 10_000 };
 const on = "m1";
+const IN_KUBERNETES = "In Kubernetes you would find it in the API server's audit log, and scale it to zero.";
 
 export const overloadReads: Lesson = {
   name: "overload-reads",
@@ -20,13 +22,13 @@ export const overloadReads: Lesson = {
   flags: { "warning-unary-request-duration": "50ms" },
   inject: async (lab) => {
     await lab.with((client) => fill(client, OBJECTS));
-    await lab.work("reads", { kind: "big-reads", clients: 6, prefix: OBJECTS.prefix, via: [on] });
+    await lab.work("reads", { kind: "big-reads", clients: 6, prefix: OBJECTS.prefix, via: [on] }, on);
   },
   byHand: stopClient("reads", "the client that lists everything was stopped"),
 };
 
 function text(setting: Setting): Text {
-  const { isEtcd, hasApiServer } = setting;
+  const { isEtcd, hasApiServer, isIsolated } = setting;
   const kubectl: Step = {
     text: isEtcd
       ? "kubectl still gets an answer, because this database is small. With reads of gigabytes, etcd can run out of memory, and kubectl then times out."
@@ -53,7 +55,7 @@ function text(setting: Setting): Text {
     ],
     diagnose: [
       {
-        text: "See how much CPU time and memory (RES) the member takes. It is the first process.",
+        text: "See how much CPU time and memory (RES) the member takes, and what else is busy.",
         on,
         command: "top -bn1",
         shows: "%CPU",
@@ -71,13 +73,23 @@ function text(setting: Setting): Text {
         shows: `"Count" : ${OBJECTS.values}`,
       },
     ],
-    fix: [
-      {
-        text: "Stop the client. In Kubernetes you would find it in the API server's audit log, and scale it to zero. Here the lab does that.",
-        command: "cairn lab repair client",
-        shows: "was stopped",
-      },
-    ],
+    fix: isIsolated
+      ? [
+          {
+            text: "Find the client. It is the other busy process of this node.",
+            on,
+            command: "top -bn1",
+            shows: READER,
+          },
+          { text: `Stop it. ${IN_KUBERNETES}`, on, command: `pkill -x ${READER}` },
+        ]
+      : [
+          {
+            text: `Stop the client. ${IN_KUBERNETES} Here the lab does that.`,
+            command: "cairn lab repair client",
+            shows: "was stopped",
+          },
+        ],
     verify: verifySteps(setting, on),
   };
 }

@@ -25,6 +25,9 @@ export const quotaNear: Lesson = {
       while (!(await isNear()))
         await fill(client, { prefix: "/lab/history/", keys: 4, values: 4, valueBytes: 500_000 });
     }),
-  isHealed: (lab) => lab.with(async ({ maintenance }) => (await maintenance.status()).dbSize < 0.65 * QUOTA),
+  healed: {
+    holds: (lab) => lab.with(async ({ maintenance }) => (await maintenance.status()).dbSize < 0.65 * QUOTA),
+    otherwise: "the database still fills more than 65 % of its quota",
+  },
   solve: (lab) => lab.compactAndDefragment(),
 };

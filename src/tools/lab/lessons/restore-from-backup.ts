@@ -17,7 +17,7 @@ export const restoreFromBackup: Lesson = {
   title: "All three data disks are lost, and only a backup is left",
   text,
   takeaway:
-    "A restore loses every write since the backup, so it is the last resort. Take backups often, and keep them off the nodes. If one member has survived, use its data: see the lesson restore-from-survivor.",
+    "A restore loses every write since the backup, so it is the last resort. Take backups often, and keep them off the nodes. If one member has survived, use its data: see the lesson restore-from-survivor. On real machines, one command makes all the steps that you have made: cairn restore FILE --ssh m1,m2,m3 --apply",
   expected: ["member.wiped", "quorum.lost"],
   needsIsolation: true,
   apiServerVia: on,
