@@ -86,10 +86,17 @@ export async function readAllInput(): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** Prompts for a password without echo. Spaces around it are dropped, as in speakeasy v0.2.0. */
-export async function askPassword(prompt: string): Promise<string> {
-  const line = await (isatty(0) ? typedLine(prompt) : pipedLine(prompt));
-  process.stdout.write("\n");
+/**
+ * Prompts for a password without echo. Spaces around it are dropped, as in speakeasy v0.2.0. etcdctl prompts on stdout.
+ * `cairn` keeps that for its result: it prompts on stderr, and only at a terminal.
+ */
+export async function askPassword(
+  prompt: string,
+  screen: NodeJS.WriteStream = process.stdout,
+): Promise<string> {
+  if (screen !== process.stdout && !isatty(0)) return checkedPassword((await readUntil(/\n/, nextBytes)).text.trim());
+  const line = await (isatty(0) ? typedLine(prompt, screen) : pipedLine(prompt));
+  screen.write("\n");
   return checkedPassword(line.trim());
 }
 
@@ -103,7 +110,7 @@ function checkedPassword(text: string): string {
  * Reads a line from the terminal with only the echo turned off, so that line editing still works and typed-ahead input
  * is kept.
  */
-async function typedLine(prompt: string): Promise<string> {
+async function typedLine(prompt: string, screen: NodeJS.WriteStream): Promise<string> {
   const { spawnSync } = await import("node:child_process");
   const stty = (mode: string): boolean => spawnSync("stty", [mode], { stdio: "inherit" }).status === 0;
   const interrupt = (): never => process.exit(INTERRUPTED);
@@ -112,7 +119,7 @@ async function typedLine(prompt: string): Promise<string> {
   if (!hasStty) process.stdin.setRawMode(true);
   const restore = (): unknown => (hasStty ? stty("echo") : process.stdin.setRawMode(false));
   process.once("exit", restore);
-  process.stdout.write(prompt);
+  screen.write(prompt);
   const line = hasStty ? (await readUntil(/\n/, nextChunk)).text : await rawLine();
   process.off("exit", restore);
   restore();

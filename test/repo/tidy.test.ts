@@ -36,7 +36,7 @@ const RANKS: readonly (readonly string[])[] = [
   // The proxies are part of the server, but have their own command lines.
   ["server/proxy"],
   ["tools/host"],
-  ["tools/datafile", "tools/lab-state"],
+  ["tools/datafile", "tools/lab-state", "tools/fleet"],
   ["tools/etcdctl", "tools/etcdutl", "tools/backup", "tools/lab"],
   ["tools/journal", "tools/restore"],
   ["tools/inspect", "tools/export", "tools/restore-keys"],

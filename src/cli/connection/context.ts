@@ -42,7 +42,10 @@ export async function openContext(
   if (flags.bool("debug")) printFlags(flags, [...globals.map((flag) => flag.spec.name), ...silent]);
   const endpoints = await endpointsOf(flags);
   const secure = secureFlags(flags);
-  const auth = await authOf(flags);
+  const auth = await authOf(
+    flags,
+    invocation.command.path().startsWith("cairn") ? process.stderr : process.stdout,
+  );
   const format = flags.string("write-out") as Format;
   if (!FORMATS.includes(format)) fail(Exit.BadFeature, "unsupported output format");
   const tls = await tlsOf(secure);
@@ -185,10 +188,13 @@ export async function tlsOf(secure: SecureFlags): Promise<TlsOptions | undefined
   };
 }
 
-async function authOf(flags: FlagSet): Promise<Pick<ClientOptions, "username" | "password" | "token">> {
+async function authOf(
+  flags: FlagSet,
+  screen: NodeJS.WriteStream,
+): Promise<Pick<ClientOptions, "username" | "password" | "token">> {
   const token = flags.string("auth-jwt-token");
   if (token !== "") return { token };
-  return await credentialsOf(flags.string("user"), flags.string("password"), "Password: ");
+  return await credentialsOf(flags.string("user"), flags.string("password"), "Password: ", screen);
 }
 
 /** Accepts `user` or `user:password`. Prompts for a missing password. */
@@ -196,12 +202,13 @@ export async function credentialsOf(
   user: string,
   password: string,
   prompt: string,
+  screen: NodeJS.WriteStream = process.stdout,
 ): Promise<Pick<ClientOptions, "username" | "password">> {
   if (user === "") return {};
   if (password !== "") return { username: user, password };
   const colon = user.indexOf(":");
   if (colon >= 0) return { username: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { username: user, password: await askPassword(prompt) };
+  return { username: user, password: await askPassword(prompt, screen) };
 }
 
 /** Waits for `call`. If it fails, exits with the error's message and exit code `code`. */

@@ -4,6 +4,7 @@ import type { FlagSpec } from "../../cli/flag.ts";
 import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, choice, string, strings, uint32 } from "../../cli/specs.ts";
+import { orOverSsh, SSH } from "../fleet/flags.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { withResult } from "../host/procedure/result.ts";
 
@@ -84,8 +85,9 @@ use the new certificate for their next connection.
 
 If kubeadm, k3s or another distribution manages the member, the command prints that distribution's
 procedure instead.`,
-  example: "  cairn cert renew --apply\n  cairn cert renew operator.crt --ca ca-2.crt --apply",
-  commonFlags: ["apply", "add-hosts", "days"],
+  example:
+    "  cairn cert renew --ssh cp1,cp2,cp3 --apply\n  cairn cert renew operator.crt --ca ca-2.crt --apply",
+  commonFlags: ["apply", "ssh", "add-hosts", "days"],
   flags: [
     string("dir", "renew the certificates in this directory"),
     string("ca", "the certificate file of the signing CA (default: the original issuer)"),
@@ -97,9 +99,13 @@ procedure instead.`,
     strings("add-hosts", "IP addresses and host names to add"),
     days("days of validity (default: the same as before)"),
     APPLY,
+    SSH,
     ...MEMBER,
   ],
-  run: withResult(async (invocation) => (await import("./renew.ts")).renew(invocation)),
+  run: orOverSsh(
+    withResult(async (invocation) => (await import("./renew.ts")).renew(invocation)),
+    async () => (await import("../fleet/rolling.ts")).rollingCommand,
+  ),
 };
 
 const PHASES = ["trust", "reissue", "drop"];

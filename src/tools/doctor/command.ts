@@ -67,11 +67,17 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
       DoctorExit.CouldNotLook,
       `unknown command "${args[0]}" for "cairn doctor"; files follow --from, and a command follows --`,
     );
+  const isOverSsh = flags.changed("ssh");
+  if (isOverSsh && (from.length > 0 || flags.bool("watch")))
+    throw new ExitError(DoctorExit.CouldNotLook, "--ssh cannot be combined with --from or --watch");
   if (from.length === 0 && flags.bool("watch"))
     return await watch(flags, request, show, (text) => output.out(text));
-  const untried = pasted ?? (line && notRun(line, "--from only reads files"));
-  const observation =
-    from.length === 0
+  const untried =
+    pasted ??
+    (line && notRun(line, isOverSsh ? "--ssh runs no command of yours" : "--from only reads files"));
+  const observation = isOverSsh
+    ? await withAttempt(untried, (await import("./over-ssh.ts")).observeHosts(flags))
+    : from.length === 0
       ? await collectObservation(flags, request)
       : await withStore(withAttempt(untried, readSaved(from)), flags, false);
   const decided = { gone: flags.strings("gone"), keep: flags.string("keep") || undefined };
@@ -115,9 +121,11 @@ export function runExplain({ args, output }: Invocation): void {
 
 export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
   const path = args[0]!;
-  checkArchivePath(path);
+  if (path !== "-") checkArchivePath(path);
   const { seen: _, ...observation } = await collectObservation(flags, await readRequest(flags));
-  const bytes = writeArchive(path, flags.bool("keep-text") ? observation : withKnownText(observation));
+  const kept = flags.bool("keep-text") ? observation : withKnownText(observation);
+  if (path === "-") return output.out(`${JSON.stringify(kept)}\n`);
+  const bytes = writeArchive(path, kept);
   const reached = observation.members.filter(({ reachable }) => reachable).length;
   const server = observation.kubernetes === undefined ? "" : `, ${observation.kubernetes.server}`;
   const members = `${reached} of ${countOf(observation.members.length, "member")}${server}`;
@@ -277,7 +285,7 @@ export async function askedTarget(flags: Flags): Promise<Asked> {
     foundBy: isNamed ? "--endpoints" : "ETCDCTL_ENDPOINTS",
     files: { cacert: text("cacert"), cert: text("cert"), key: text("key") },
     insecureSkipVerify: isInsecure,
-    auth: await credentialsOf(text("user"), text("password"), "Password: "),
+    auth: await credentialsOf(text("user"), text("password"), "Password: ", process.stderr),
     metricsUrls: flags.strings("metrics-urls"),
   };
 }

@@ -6,6 +6,7 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, duration, lazily, string, strings } from "../../cli/specs.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
+import { SSH } from "../fleet/flags.ts";
 import { FORMATS } from "./report/formats.ts";
 
 type Commands = typeof import("./command.ts");
@@ -40,6 +41,7 @@ const EXAMPLE = `  cairn doctor
   cairn doctor -- kubectl apply -f ingress.yaml
   cairn doctor --error - < helm-error.txt
   cairn doctor --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
+  cairn doctor --ssh cp1,cp2,cp3
   cairn doctor --context prod
   cairn doctor --eks NAME --region eu-central-1
   cairn doctor --output markdown > ticket.md
@@ -91,6 +93,7 @@ const DOCTOR: CommandSpec = {
   example: EXAMPLE,
   flags: [
     ...TARGET_FLAGS,
+    SSH,
     outputFlag(FORMATS),
     bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show every finding with all its evidence and steps, and the undecided checks"),
@@ -124,7 +127,7 @@ const DOCTOR: CommandSpec = {
 Writes the doctor's observations to one file, for "cairn doctor --from FILE" elsewhere. The
 file holds names, addresses, sizes and metrics. Of errors, logs and your command it keeps only the
 words that the doctor knows, unless you give --keep-text. Names of keys are in it only where keys
-were counted.`,
+were counted. If FILE is -, it prints JSON instead.`,
       args: (given, collect) => {
         const own = collect.flags.argsLengthAtDash;
         return args.exactly(1)(own < 0 ? given : given.slice(0, own), collect);

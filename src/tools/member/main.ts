@@ -2,6 +2,7 @@
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
+import { orOverSsh, SSH } from "../fleet/flags.ts";
 import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
 import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import {
@@ -24,6 +25,8 @@ import { start } from "./start.ts";
 import { switchServer } from "./switch.ts";
 
 const SERVERS = ["etcd", "cairn"];
+
+const rolling = async () => (await import("../fleet/rolling.ts")).rollingCommand;
 
 const noName: ArgsCheck = (given) =>
   given.length === 0
@@ -101,11 +104,12 @@ steps.`,
     long: `
 Transfers leadership if this member is the leader, restarts it, and waits until it counts toward the
 quorum again. The next member can then be restarted. It refuses if another voter is down or cannot
-write, and warns if one is degraded.`,
+write, and warns if one is degraded. With --ssh it restarts the members of those hosts in turn.`,
+    example: "  cairn member restart --ssh cp1,cp2,cp3 --apply",
     args: noName,
-    commonFlags: ["apply", "stop-command", "start-command"],
-    flags: [APPLY, GONE, NO_COPY],
-    run: withLocalMember("other", restart),
+    commonFlags: ["apply", "ssh", "stop-command", "start-command"],
+    flags: [APPLY, SSH, GONE, NO_COPY],
+    run: orOverSsh(withLocalMember("other", restart), rolling),
   },
   {
     use: "stop",
@@ -158,7 +162,7 @@ runs Cairn already, --program only changes what its next start runs.
 Before switching a unit to Cairn, even in a dry run, it starts a temporary member with the unit's
 user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
 needs.`,
-    example: `  cairn member switch cairn --program /opt/cairn/bin/etcd --apply
+    example: `  cairn member switch cairn --program /opt/cairn/bin/etcd --ssh cp1,cp2,cp3 --apply
   cairn member switch cairn --image registry.example/cairn/etcd:3.7.5-cairn.0.1.0 --apply
   cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
@@ -166,9 +170,10 @@ needs.`,
       args.exactly(1)(given, command) ??
       (SERVERS.includes(given[0]!) ? undefined : "the argument must be etcd or cairn"),
     choices: SERVERS,
-    commonFlags: ["image", "program", "apply"],
+    commonFlags: ["image", "program", "apply", "ssh"],
     flags: [
       APPLY,
+      SSH,
       GONE,
       NO_COPY,
       ACCEPT_LOSS,
@@ -176,7 +181,7 @@ needs.`,
       bool("record-image", "with kubeadm: also write the image to the ConfigMap kubeadm-config"),
       string("program", "the new executable, unless the member is a static pod"),
     ],
-    run: withLocalMember("other", switchServer),
+    run: orOverSsh(withLocalMember("other", switchServer), rolling),
   },
   {
     use: "repair-directory",

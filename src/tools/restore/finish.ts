@@ -19,7 +19,7 @@ import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { printNext } from "../host/procedure/result.ts";
+import { printError, printNext } from "../host/procedure/result.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { startByHand, startSteps, stopSteps } from "../host/procedure/stop-and-start.ts";
 import { replaceData } from "./data-directory.ts";
@@ -41,6 +41,7 @@ export async function finishEarlierRestore(
   }
   const receipt = readReceipt(local.dataDirectory);
   if (receipt === undefined || !(await isRepeated(procedure, source, facts, receipt))) return false;
+  recordRestored(procedure, receipt);
   const joined = (facts.members ?? [])
     .filter(({ id, isLearner }) => !isLearner && id !== facts.memberId)
     .map(({ name }) => name);
@@ -50,8 +51,8 @@ export async function finishEarlierRestore(
   if (receipt.isFinished && written > 0) {
     // This is no Refusal, which would name this command as the next one.
     const error = `${done}, and has been written to since. Nothing was changed. To restore once more, add --again`;
-    procedure.record({ error });
-    invocation.output.err(`Error: ${error}\n`);
+    procedure.record({ writtenSince: true });
+    printError(error, { output: invocation.output, record: procedure.record });
     printNext(await next(), procedure);
     throw new SilentExit(Exit.Error);
   }
@@ -61,10 +62,15 @@ export async function finishEarlierRestore(
   return true;
 }
 
+function recordRestored({ record }: Procedure, { stopped, gone }: Receipt, restored = true): void {
+  record({ restored, others: [...stopped, ...gone].map((name) => ({ name })) });
+}
+
 async function finishReplacement(procedure: Procedure, source: Source, fence: Fence): Promise<void> {
   const { local, print, again } = procedure;
   const { receipt } = fence;
   const isSame = receipt.source === source.id;
+  recordRestored(procedure, receipt, isSame);
   print(
     `The restore of ${timeText(receipt.time)} was interrupted${isSame ? "" : ". It had another source, and is completed first"}.`,
   );
@@ -81,7 +87,7 @@ async function finishReplacement(procedure: Procedure, source: Source, fence: Fe
 
 /**
  * A command with the same source is a repetition, unless the operator has done something that shows a new decision:
- * added --again or --accept-loss, or stopped the members that have joined since.
+ * added --again or --accept-loss, or stopped the voters that have joined since. A learner is left by a join that failed.
  */
 async function isRepeated(
   { invocation, acceptsLoss, access }: Procedure,
@@ -96,7 +102,9 @@ async function isRepeated(
   if (acceptsLoss && !receipt.hadAcceptLoss && receipt.isFinished && revision > receipt.revision)
     return false;
   const others = await Promise.all(
-    members.filter(({ id }) => id !== memberId).map((member) => probe(listed(member), access)),
+    members
+      .filter(({ id, isLearner }) => id !== memberId && !isLearner)
+      .map((member) => probe(listed(member), access)),
   );
   return others.length === 0 || others.some(isUp);
 }

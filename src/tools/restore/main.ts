@@ -6,12 +6,14 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, uint } from "../../cli/specs.ts";
 import { BackupError } from "../backup/errors.ts";
+import { orOverSsh, SSH } from "../fleet/flags.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
 import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
 import { backupSource } from "./backup-source.ts";
+import { EVIDENCE, recordCopies } from "./evidence.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags, SKIP_HASH_CHECK, wishOf } from "./point-flags.ts";
 import { NO_REPLAY, SAVE_LATER_KEYS } from "./replay.ts";
 import { restoreCluster } from "./restore.ts";
@@ -19,6 +21,8 @@ import { fileSource, OWN_DATA } from "./source.ts";
 
 const CLUSTER_FLAGS: readonly FlagSpec[] = [
   APPLY,
+  SSH,
+  EVIDENCE,
   bool("from-member", "restore from this member's own data, after damage or a permanent loss of quorum"),
   KEEP_LATER_WRITES,
   NO_REPLAY,
@@ -49,7 +53,10 @@ Restores Cairn or etcd from a snapshot FILE, from a backup made by cairn backup 
 or the one selected by --revision or --time), or with --from-member from this node's own data.
 FILE may be compressed with gzip, or with zip as k3s and RKE2 do.
 
-Run it on one node only. This member becomes a single-member cluster with a new id, and the
+With --ssh it restores the whole cluster: it stops the other members, restores the first host, and
+joins the others to it. A FILE that this machine does not have, and --store, are read on that host.
+
+Otherwise run it on one node only. This member becomes a single-member cluster with a new id, and the
 command prints how to join the others to it. Without --apply it only prints its plan and what would
 be lost, also while the cluster serves. With --apply, the other members must be stopped, or named
 in --gone. If it is interrupted, run it again. Restoring a cluster needs Linux.
@@ -69,12 +76,12 @@ unreadable is left out. cairn inspect shows which member has the most data.
 
 To bring only some keys or a namespace back, use cairn restore-keys. For replicas on PostgreSQL,
 write a file with cairn export and load it with cairn journal import.`,
-  example: `  cairn restore snapshot.db
+  example: `  cairn restore snapshot.db --ssh cp1,cp2,cp3
   cairn restore --store /backup --time 2026-03-01T09:30:00Z
   cairn restore --from-member --gone cp2,cp3`,
   args: args.atMost(1),
   flags: [...CLUSTER_FLAGS, ...BACKUP_FLAGS, ...CONNECTION_FLAGS, outputFlag()],
-  commonFlags: ["store", "time", "revision", "from-member", "gone", "apply", "accept-loss"],
+  commonFlags: ["ssh", "store", "time", "revision", "from-member", "gone", "apply", "accept-loss"],
   hints: {
     n: FOR_KEYS,
     namespace: FOR_KEYS,
@@ -93,8 +100,10 @@ export const main = (words: readonly string[]): Promise<number> => runCommands(R
 async function run(invocation: Invocation): Promise<void> {
   const { flags, args: files } = invocation;
   const wish = wishOf(flags);
-  if (files.length + Number(flags.changed("store")) + Number(flags.bool("from-member")) !== 1)
-    refuse("specify one source: a snapshot FILE, --store STORE, or --from-member");
+  const sources = files.length + Number(flags.changed("store")) + Number(flags.bool("from-member"));
+  if (sources === 0 && flags.bool(EVIDENCE.name))
+    return await withLocalMember("list", recordCopies)(invocation);
+  if (sources !== 1) refuse("specify one source: a snapshot FILE, --store STORE, or --from-member");
   if (!flags.changed("store")) refuseFlags(flags, BACKUP_FLAGS, "needs --store");
   if (!flags.bool("from-member")) refuseFlags(flags, [KEEP_LATER_WRITES], "needs --from-member");
   else refuseFlags(flags, [NO_REPLAY, SAVE_LATER_KEYS], "needs a snapshot FILE or --store");
@@ -102,7 +111,7 @@ async function run(invocation: Invocation): Promise<void> {
     refuse(
       "a restore always raises the revision and marks it as compacted. To keep the revision, use etcdutl snapshot restore",
     );
-  await withLocalMember("restore", async (procedure) => {
+  const here = withLocalMember("restore", async (procedure) => {
     const [file] = files;
     const other = flags.changed("store") ? backupSource(invocation, wish) : OWN_DATA;
     const source =
@@ -112,5 +121,6 @@ async function run(invocation: Invocation): Promise<void> {
     await restoreCluster(procedure, chosen).catch((error: unknown) => {
       throw error instanceof BackupError ? new Refusal(error.message) : error;
     });
-  })(invocation);
+  });
+  await orOverSsh(here, async () => (await import("../fleet/restore.ts")).restoreCommand)(invocation);
 }

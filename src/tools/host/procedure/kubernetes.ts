@@ -18,7 +18,10 @@ import { tryProgram } from "./programs.ts";
 import { killApiServer, restartKubelet } from "./static-pod.ts";
 
 /** Since Kubernetes 1.29 the rights of admin.conf are stored in etcd, so they may be missing after a restore. */
-const KUBECONFIGS = ["/etc/kubernetes/super-admin.conf", "/etc/kubernetes/admin.conf"];
+export const KUBECONFIGS: readonly string[] = [
+  "/etc/kubernetes/super-admin.conf",
+  "/etc/kubernetes/admin.conf",
+];
 /** The kubelet backs off from a crashing container for up to five minutes. */
 const API_SERVER_SECONDS = 360;
 /** The resources whose lists are compared, and their directories in etcd. */

@@ -15,13 +15,15 @@ export type { Next };
 export type Step = {
   /** A sentence in the imperative: "Stop the member." */
   readonly text: string;
+  /** The steps of another command that this one runs. */
+  readonly details?: readonly string[];
   /** Must be safe to repeat after an interruption. `report` prints a line of progress. */
   readonly run: (report: Print) => Promise<void>;
   /** Takes the step back, if it or a later one fails. It must be safe after only a part of the step. */
   readonly undo?: ((report: Print) => Promise<void>) | undefined;
   /** From the beginning or the end of this step on, no earlier step is taken back. */
   readonly pointOfNoReturn?: "before" | "after";
-  /** True for a step that only checks or waits. */
+  /** True for a step that only checks or waits, or that records its changes itself. */
   readonly changesNothing?: boolean;
   /** After the run: why the result may not be what the operator wanted. It completes the sentence "Done, but ". */
   readonly caveat?: () => string | undefined;
@@ -115,7 +117,11 @@ export async function runPlan(
     const plan = steps.map(({ text }) => text);
     record({ plan, loss: loss ?? null, lostKeys, possibleLoss: unknownLoss ?? null });
     print("\nPlan:");
-    for (const [at, text] of plan.entries()) print(`  ${at + 1}. ${text}`);
+    if (alternative.length > 0) record({ alternative });
+    for (const [at, text] of plan.entries()) {
+      print(`  ${at + 1}. ${text}`);
+      for (const line of steps[at]!.details ?? []) print(`       ${line}`);
+    }
     if (loss !== undefined) print(`Lost: ${loss}`);
     for (const line of lossLines) print(line);
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);

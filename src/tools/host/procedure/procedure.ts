@@ -2,8 +2,7 @@
 // cluster's lock. Each command adds its own checks, and passes its plan to `runPlan`.
 
 import { hostname } from "node:os";
-import { formatDuration } from "../../../base/go/duration.ts";
-import { indented, printableLine } from "../../../base/printable.ts";
+import { printableLine } from "../../../base/printable.ts";
 import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh, shellWords, withArguments } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
@@ -40,8 +39,9 @@ import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { RESCUE_FILE, rescueCommand } from "./newest-data.ts";
 import { type Next, Refusal, type Run, waitUntil } from "./plan.ts";
 import { startsMember } from "./preconditions.ts";
-import { printNext, type Recording, withResult } from "./result.ts";
+import { printError, printNext, type Recording, withResult } from "./result.ts";
 import { Turn } from "./turn.ts";
+import { typedFlags } from "./typed-flags.ts";
 
 const CONNECTION = [
   "endpoints",
@@ -126,9 +126,8 @@ export function withLocalMember(
       if (!isExpected) throw error;
       const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
-      const message = indented((error as Error).message);
-      record({ error: (error as Error).message });
-      output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
+      const { message } = error as Error;
+      printError(`${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}`, invocation);
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
@@ -192,18 +191,7 @@ export async function keepDeletedFiles(
 
 async function openProcedure(invocation: Recording, need: Need, onStep: () => void): Promise<Procedure> {
   const { flags, command, args, output, record } = invocation;
-  // Remember what was typed, before the ETCDCTL_ variables are applied. A password is never printed.
-  const typed = flags
-    .all()
-    .filter(({ changed, spec }) => changed && !["password", "auth-jwt-token", "output"].includes(spec.name));
-  const words = (isWanted: (name: string) => boolean): Shell[] =>
-    typed
-      .filter(({ spec }) => isWanted(spec.name))
-      .map(({ spec: { name, kind }, value }) => {
-        if (value === true) return sh`--${name}`;
-        const text = kind === "duration" ? formatDuration(value as bigint) : String(value);
-        return sh`--${name}=${name === "user" ? text.split(":")[0]! : text}`;
-      });
+  const words = typedFlags(flags);
   // Unlike in etcdctl, a flag overrides its variable, so that a printed command works in any shell.
   for (const { spec } of flags.all().filter(({ changed }) => changed))
     delete process.env[variableName(spec.name)];

@@ -2,6 +2,7 @@
 // same values, and goes to stderr then, so that stdout has one JSON object and nothing else.
 import { hostname } from "node:os";
 import { errorText } from "../../../base/error-text.ts";
+import { indented } from "../../../base/printable.ts";
 import { type Shell, wordsOf } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { SilentExit } from "../../../cli/exit.ts";
@@ -81,8 +82,14 @@ export function nextJson({ on, command, details }: Next): NextJson {
   return {
     node: on === "default" ? hostname() : on,
     args: words !== undefined && PROGRAMS.includes(words[0]!) ? words : null,
-    text: details ? `${command} ${details}` : command,
+    text: [command, details].filter(Boolean).join(" "),
   };
+}
+
+/** For a failure that is followed by `printNext` and a SilentExit. */
+export function printError(error: string, { output, record }: Pick<Recording, "output" | "record">): void {
+  record({ error });
+  output.err(`Error: ${indented(error)}\n`);
 }
 
 /** Prints and records the lines with which a command ends. */

@@ -1,0 +1,33 @@
+// The copies of this node, from which `cairn restore --ssh` makes one table for all nodes. It changes nothing.
+import { statSync } from "node:fs";
+import { bool } from "../../cli/specs.ts";
+import { unlessRefused } from "../../node/host/unless-refused.ts";
+import type { Copies } from "../fleet/restore.ts";
+import { historyOf } from "../host/copies/history.ts";
+import { inventoryOf } from "../host/copies/inventory.ts";
+import { inspectLocal, isUsable } from "../host/procedure/local-data.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
+
+/** With a source, the result describes that instead. Its checksums of rows would bloat every other result. */
+export const EVIDENCE = {
+  ...bool("evidence", "add the evidence that --ssh compares to the result"),
+  hidden: true,
+};
+
+export async function recordCopies(procedure: Procedure): Promise<void> {
+  const { local, record } = procedure;
+  const [{ copies, skipped }, facts] = await Promise.all([inventoryOf(local), inspectLocal(procedure)]);
+  const hasData = facts.condition !== "absent" && facts.condition !== "empty";
+  const written =
+    facts.use.state === "in-use"
+      ? undefined
+      : unlessRefused(() => statSync(facts.logDirectory ?? local.dataDirectory).mtime);
+  const own = {
+    ...historyOf(facts),
+    path: local.dataDirectory,
+    modified: (written ?? new Date()).toISOString(),
+    intact: isUsable(facts),
+    isDirectory: true,
+  };
+  record({ copies: hasData ? [own, ...copies] : copies, skipped, hasData } satisfies Copies);
+}
