@@ -1,0 +1,81 @@
+// Whole-cluster procedures through real sshd, sudo and Ansible, on the machines of interop/fleet.
+import { join } from "node:path";
+import { type Case, equal, type Suite, say } from "../../../test/framework/case.ts";
+import { NETWORK, programs } from "../../../test/framework/needs.ts";
+import { projectRoot } from "../../../test/framework/paths.ts";
+import { runCommand } from "../../../test/framework/process/command.ts";
+import type { Scenario } from "../../fleet/run.ts";
+import type { Server } from "../../fleet/site.ts";
+
+const HOUR_MILLIS = 3_600_000;
+const ANSIBLE_ROUNDS = 10;
+
+/** `count` is given the number of --rounds. */
+function caseOf(
+  name: string,
+  scenario: Scenario,
+  server: Server = "cairn",
+  count = (rounds: number) => rounds,
+): Case {
+  const limitMs = scenario.startsWith("interrupted") ? 3 * HOUR_MILLIS : HOUR_MILLIS;
+  return {
+    name: `fleet: ${name}`,
+    longOnly: true,
+    limitMs,
+    async run({ rounds }) {
+      const argv = [
+        process.execPath,
+        join(projectRoot, "dist/interop/fleet/run.js"),
+        scenario,
+        server,
+        String(count(rounds)),
+      ];
+      const { code, stderr } = await runCommand(argv, { timeoutMs: limitMs, onLine: say });
+      equal(code, 0, stderr);
+    },
+  };
+}
+
+export const suite: Suite = {
+  schedule: "weekly/fleet",
+  longOptions: "--rounds 100",
+  needs: [...NETWORK, ...programs("sshd", "ssh", "sudo", "flock")],
+  covers: [
+    "src/tools/fleet/",
+    "src/tools/host/procedure/turn.ts",
+    "interop/fleet/",
+    "docs/automation.md",
+    "docs/migration.md",
+    "docs/restart.md",
+    "docs/restore.md",
+  ],
+};
+export const cases: readonly Case[] = [
+  {
+    ...caseOf("a serving cluster is examined and restarted, and a silent host stops the driver", "serving"),
+    isSample: true,
+  },
+  caseOf("one command moves three members to Cairn under load, and one moves them back", "moves"),
+  ...(["cairn", "etcd"] as const).flatMap((server) => [
+    caseOf(
+      `one command brings Kubernetes back after the loss of all disks, on ${server}`,
+      "lostDisks",
+      server,
+    ),
+    caseOf(
+      `an interrupted restore is finished by the same command, on ${server}`,
+      "interruptedRestores",
+      server,
+    ),
+  ]),
+  caseOf("an interrupted move is finished by the same command", "interruptedMoves"),
+  {
+    ...caseOf(
+      "Ansible upgrades, restarts, switches and joins without losing the quorum",
+      "ansible",
+      "cairn",
+      (rounds) => Math.min(rounds, ANSIBLE_ROUNDS),
+    ),
+    needs: programs("ansible-playbook"),
+  },
+];

@@ -1,0 +1,25 @@
+// Runs one scenario of interop/cases/operations/fleet.ts in a network namespace of its own: `run.js SCENARIO SERVER COUNT`.
+import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
+import { mustRun } from "../../test/framework/process/command.ts";
+import { ansible } from "./ansible.ts";
+import { interruptedMoves, interruptedRestores } from "./interruptions.ts";
+import { lostDisks } from "./lost-disks.ts";
+import { moves, servingCluster } from "./moves.ts";
+import type { Server } from "./site.ts";
+
+const SCENARIOS = {
+  serving: servingCluster,
+  moves,
+  lostDisks,
+  interruptedRestores,
+  interruptedMoves: (_, count) => interruptedMoves(count),
+  ansible: (_, count) => ansible(count),
+} satisfies Record<string, (server: Server, count: number) => Promise<void>>;
+
+export type Scenario = keyof typeof SCENARIOS;
+
+if (PRIVATE_NETWORK in process.env) {
+  const [scenario, server, count] = process.argv.slice(2);
+  await mustRun(["ip", "link", "set", "lo", "up"]);
+  await SCENARIOS[scenario as Scenario](server as Server, Number(count));
+} else await runInPrivateNetwork();
