@@ -23,21 +23,31 @@ export function servingCluster(): Promise<void> {
     const plan = await site.run(`${RESTORE.replace(" --accept-loss --apply", "")} --list-keys`);
     match(
       plan,
-      /etcd on cp2.*^Plan:.*stop cp3.*restore cp1.*join cp3.*^Lost:.*later.*dry run.*--accept-loss --apply$/ms,
+      /used here.*^Plan:.*stop cp3.*restore cp1.*join cp3.*^Lost:.*later.*dry run.*--accept-loss --apply$/ms,
       "the plan",
     );
-    say(plan);
+    for (const { name } of site.nodes)
+      check(plan.includes(`/var/lib/etcd on ${name}`), `the data of ${name} is not listed`);
     match(
       await site.run(RESTORE.replace(" --accept-loss", ""), 1),
       /needs --accept-loss/,
       "a loss that nobody has accepted",
     );
-    equal(await first!.box.shell("ls /var/backups"), "", "the copies of the snapshot that are left");
+    equal(await first!.box.shell("ls /var/lib/cairn-ssh"), "", "the copies of the snapshot that are left");
 
     const report = site.start("cairn doctor --ssh cp1,cp2,cp3 --all");
     await report.closed;
     check(report.code !== 2 && !report.output.includes("incomplete"), report.output);
-    say(`restart: ${await underLoad(site, async () => say(await site.run(RESTART)))}`);
+    say(`restart: ${await underLoad(site, async () => void (await site.run(RESTART)))}`);
+
+    for (const { box } of site.nodes)
+      await box.shell(
+        "cd /etc; PATH=/opt/cairn/bin:$PATH; cairn cert create-ca --dir tls; cairn cert issue one --dir tls --days 1",
+      );
+    const renewal = await site.run(
+      "cairn cert renew /etc/tls/one.crt --days 30 --ssh cp1,cp2,cp3 --apply -o json",
+    );
+    equal(renewal.match(/\[1\/1\] Replace/g)?.length, 3, renewal);
 
     await last!.box.ip("link set eth0 down");
     for (const command of [RESTORE, RESTART])

@@ -94,7 +94,8 @@ export async function askPassword(
   prompt: string,
   screen: NodeJS.WriteStream = process.stdout,
 ): Promise<string> {
-  if (screen !== process.stdout && !isatty(0)) return checkedPassword((await readUntil(/\n/, nextBytes)).text.trim());
+  if (screen !== process.stdout && !isatty(0))
+    return checkedPassword((await readUntil(/\n/, nextBytes)).text.trim());
   const line = await (isatty(0) ? typedLine(prompt, screen) : pipedLine(prompt));
   screen.write("\n");
   return checkedPassword(line.trim());

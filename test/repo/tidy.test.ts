@@ -415,9 +415,9 @@ test("tools open, create, move and delete files only through src/node/guarded", 
 });
 
 test("no step, hint or log line has the operator run chown, mkdir or touch on a member's path", () => {
-  // These paths are root's own: the folder of rescue files, root's kubeconfig, and the drop-ins of a unit.
+  // These paths are root's own: the folder of rescue files, root's kubeconfig, the drop-ins of a unit, and the copy of --ssh.
   const allowed =
-    /^(mkdir -p (\$\{(RESCUE_DIRECTORY|folder)\}|\/var\/backups )|chown --reference="\$\(dirname)/;
+    /^(mkdir -p (\$\{(RESCUE_DIRECTORY|folder)\}|\/var\/backups )|chown --reference="\$\(dirname|touch -d "@\$3")/;
   const command = /\b(chown|chgrp|mkdir|touch|install -d) +(-|\$\{|['"]?\/).*/g;
   const printing = [
     ...product.filter(({ path }) => !path.startsWith("src/tools/lab/engine/")),

@@ -80,7 +80,7 @@ async function restore(driver: Driver, nodes: readonly Node[], source: Shell): P
       node.skipped.map((one) => ({ ...one, path: `${one.path} on ${node.host.name}` })),
     );
     const chosen = planned.source && { ...planned.source, on: host.name };
-    // A file that was copied to the host after the search is not among them.
+    // The search does not find a file in every place.
     const isNew =
       chosen?.modified !== undefined &&
       !copies.some(({ path, on }) => path === chosen.path && on === chosen.on);

@@ -4,7 +4,6 @@ import { createHash } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { RESCUE_DIRECTORY } from "../../base/rescue-file.ts";
 import { sh } from "../../base/shell.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { systemClock } from "../../client/clock.ts";
@@ -13,9 +12,11 @@ import { type Print, Refusal } from "../host/procedure/plan.ts";
 import type { Host } from "./host.ts";
 
 const REPORT_MILLIS = 5000;
+/** Another user may be able to write to a directory of backups, or for temporary files, but not to /var/lib. */
+const folder = "/var/lib/cairn-ssh";
 /** A connection that is cut ends the input too, so the size is checked. */
 const RECEIVE = [
-  'umask 077; mkdir -p "$(dirname "$1")" && cat >"$1.$$" && [ "$(wc -c <"$1.$$")" -eq "$2" ]',
+  `umask 077; mkdir -p ${folder} && cat >"$1.$$" && [ "$(wc -c <"$1.$$")" -eq "$2" ]`,
   'touch -d "@$3" "$1.$$" && mv "$1.$$" "$1" && exit; rm -f "$1.$$"; exit 1',
 ].join(" && ");
 
@@ -32,7 +33,7 @@ export async function withFileOn(
   // A restore recognizes its own repetition by the file's name, size and time, so the copy gets the same ones each time.
   const hash = createHash("sha256");
   for await (const chunk of chunksOf(file, stats, "Reading", print)) hash.update(chunk);
-  const path = `${RESCUE_DIRECTORY}/cairn-ssh-${hash.digest("hex").slice(0, 16)}.db`;
+  const path = `${folder}/${hash.digest("hex").slice(0, 16)}.db`;
   print(
     `Copying ${resolve(file)} (${humanBytes(stats.size)}) to ${host.name}:${path}, until this command ends.`,
   );

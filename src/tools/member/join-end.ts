@@ -1,3 +1,4 @@
+// The end of a join: the steps that confirm it, and the commands that the other nodes still need.
 import { sh } from "../../base/shell.ts";
 import { type Listed, nameOf, nodeOf, publicUrl } from "../host/cluster/peer.ts";
 import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";

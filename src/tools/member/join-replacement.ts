@@ -1,3 +1,5 @@
+// The plan that replaces the local member with a new one. It must compare the member's data with the cluster's before it
+// gives that data up, and only renames it.
 import { clusterId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";

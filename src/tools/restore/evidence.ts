@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import { bool } from "../../cli/specs.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
 import type { Copies } from "../fleet/restore.ts";
+import type { Data } from "../host/copies/choice.ts";
 import { historyOf } from "../host/copies/history.ts";
 import { inventoryOf } from "../host/copies/inventory.ts";
 import { inspectLocal, isUsable } from "../host/procedure/local-data.ts";
@@ -13,6 +14,14 @@ export const EVIDENCE = {
   ...bool("evidence", "add the evidence that --ssh compares to the result"),
   hidden: true,
 };
+
+export function recordSource(
+  { invocation, record }: Procedure,
+  source: Data & { readonly path: string },
+): void {
+  if (!invocation.flags.bool(EVIDENCE.name)) return;
+  record({ source: { modified: unlessRefused(() => statSync(source.path).mtime.toISOString()), ...source } });
+}
 
 export async function recordCopies(procedure: Procedure): Promise<void> {
   const { local, record } = procedure;

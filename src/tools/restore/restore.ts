@@ -50,7 +50,7 @@ import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { stopSteps } from "../host/procedure/stop-and-start.ts";
 import { stage } from "./data-directory.ts";
 import { inspectDestination, requireAccess, withPeerUrls } from "./destination.ts";
-import { EVIDENCE } from "./evidence.ts";
+import { recordSource } from "./evidence.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { requireQuotaForFile, requireQuotaForOwnData } from "./quota.ts";
@@ -210,10 +210,7 @@ class Restore {
     const path = file?.path ?? this.#source.name;
     const history = this.#snapshot ? historyOfFile(this.#snapshot.file) : historyOf(this.#facts);
     const chosen = withPossibleTime({ ...file, path, ...history });
-    if (this.#procedure.invocation.flags.bool(EVIDENCE.name))
-      this.#procedure.record({
-        source: this.#snapshot ? chosen : { ...chosen, path: this.#procedure.local.dataDirectory },
-      });
+    recordSource(this.#procedure, this.#snapshot ? chosen : { ...chosen, path: this.#facts.dataDirectory });
     const isAlone = copies.every((one) => one === file && one.distrust === undefined);
     for (const line of copyTable(isAlone ? [] : copies, chosen, skipped))
       this.#procedure.print(`Found     ${line}`);
