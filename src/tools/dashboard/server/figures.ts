@@ -53,7 +53,8 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
         ...views.map(({ status }) => status?.revision),
         ...all("etcd_debugging_mvcc_current_revision"),
       ]),
-      compacted: highest(all("etcd_debugging_mvcc_compact_revision")),
+      // The metric is -1 before the first compaction.
+      compacted: highest(all("etcd_debugging_mvcc_compact_revision").map((one) => one && Math.max(0, one))),
       bytes: highest(members.map(({ bytes }) => bytes)),
       quota: highest(all("etcd_server_quota_backend_bytes")),
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
