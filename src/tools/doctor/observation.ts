@@ -670,6 +670,8 @@ export type EksView = {
   readonly region: string;
   /** The AWS profile, if a flag or the kubeconfig names one. */
   readonly profile?: string;
+  /** The role or the wrapper with which the kubeconfig logs in, which no flag of `aws` can express. */
+  readonly login?: string;
   readonly answers: Readonly<Record<string, unknown>>;
 };
 

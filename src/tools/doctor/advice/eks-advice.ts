@@ -43,9 +43,23 @@ export function eksPathSteps(observation: Observation): Step[] {
  */
 export function withoutControlPlane(observation: Observation, occurrence: Occurrence): Occurrence {
   const own = occurrence.fix.filter(({ onControlPlane }) => onControlPlane !== true);
-  if (observation.target.kind !== "eks" || own.length === occurrence.fix.length) return occurrence;
+  if (observation.target.kind !== "eks" || own.length === occurrence.fix.length)
+    return withLogin(observation, occurrence);
   const wait = waitStep("AWS replaces broken parts of the control plane by itself");
-  return withSupportCase(observation, { ...occurrence, fix: [...own, wait] });
+  return withLogin(observation, withSupportCase(observation, { ...occurrence, fix: [...own, wait] }));
+}
+
+/** The user's own login may lead to another account, which may have a cluster of the same name. */
+function withLogin({ eks }: Observation, occurrence: Occurrence): Occurrence {
+  if (eks?.login === undefined) return occurrence;
+  const noted = (step: Step): Step =>
+    step.command?.startsWith("aws ")
+      ? {
+          ...step,
+          text: `${step.text.replace(/\.$/, "")}. Log in to AWS with ${eks.login} first, as the kubeconfig does.`,
+        }
+      : step;
+  return { ...occurrence, fix: occurrence.fix.map(noted) };
 }
 
 /** Adds a support case with the occurrence's evidence to its steps. */

@@ -117,7 +117,8 @@ export class AwsReader {
       [
         service,
         operation.replace(/\B[A-Z]/g, "-$&").toLowerCase(),
-        `--cli-input-json=${JSON.stringify(input)}`,
+        // The command does not recognize this flag if its value follows an equals sign.
+        ...["--cli-input-json", JSON.stringify(input)],
         `--region=${this.#regionOf(service)}`,
         ...["--output=json", "--no-paginate", ...(endpoint ? [`--endpoint-url=${endpoint}`] : [])],
       ],
@@ -149,6 +150,8 @@ export class AwsReader {
     const bundle = process.env["AWS_CA_BUNDLE"];
     const client = new sdk[service.client]!({
       maxAttempts: ATTEMPTS,
+      // Without a logger, it prints a warning if there are keys in variables beside a profile.
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
       // The SDK reads neither HTTPS_PROXY nor AWS_CA_BUNDLE; the aws command reads both.
       requestHandler: { httpsAgent: httpsAgent(bundle ? { ca: readFileOrOwnPipe(bundle) } : {}, {}) },
       ...(region === "" ? {} : { region }),

@@ -321,3 +321,11 @@ test("an event of AWS Health counts only if it concerns the region, the account 
   assert.deepEqual(await codes(denied), ["REGION"]);
   assert.match(denied.observation.gaps[0]!.advice, /allow the action health:DescribeAffectedEntities /);
 });
+
+test("a printed aws command goes to the account that the doctor has examined", async () => {
+  const { observation } = await look(withIssue("KmsKeyDisabled"));
+  const eks = { ...observation.eks!, profile: "ops", login: "the role admin" };
+  const [step] = diagnose({ ...observation, eks }, allFindings()).problems[0]!.occurrence.fix;
+  assert.match(step!.command!, /^aws --profile ops kms enable-key /);
+  assert.match(step!.text, /Log in to AWS with the role admin first/);
+});

@@ -60,12 +60,7 @@ class EksLook {
     this.#answers.DescribeCluster = identified.cluster;
     if (identified.cluster === undefined) this.#gaps.push(identified.gap);
     const { role } = identified.login;
-    if (role !== undefined || command.length > 1)
-      this.#gaps.push({
-        what: "whether your own aws commands reach the cluster's account",
-        why: `the kubeconfig logs in ${role ? `with the role ${role}` : `through ${command[0]}`}`,
-        advice: "log in the same way before you run an aws command of this report",
-      });
+    const login = role ? `the role ${role}` : command.length > 1 ? command[0] : undefined;
     await Promise.all([
       this.#updates(),
       this.#versions(),
@@ -78,7 +73,7 @@ class EksLook {
     if (Object.keys(answers).length === 0) return { gaps: this.#gaps };
     const { region } = this.#reader;
     const chosen = profile || env?.["AWS_PROFILE"] || undefined;
-    return { eks: known<EksView>({ name, region, profile: chosen, answers }), gaps: this.#gaps };
+    return { eks: known<EksView>({ name, region, profile: chosen, login, answers }), gaps: this.#gaps };
   }
 
   async #updates(): Promise<void> {

@@ -120,7 +120,9 @@ test("if only the aws command has a session, it makes the calls", async () => {
   installAws({
     "configure list":
       "   profile  mfa  env  x\naccess_key  ****V1  assume-role\n    region  one  config-file  x",
-    "eks describe-cluster": JSON.stringify({ cluster: { name: "shop", createdAt: 86400 } }),
+    "eks describe-cluster --cli-input-json {": JSON.stringify({
+      cluster: { name: "shop", createdAt: 86400 },
+    }),
   });
   const { cluster, login } = await identifyCluster({ name: "shop", region: "", profile: "" }, LIMIT_MILLIS);
   assert.deepEqual([cluster, login.region], [{ name: "shop", createdAt: "1970-01-02T00:00:00.000Z" }, "one"]);

@@ -148,7 +148,9 @@ async function tryOwn(
   const isOther = access && examined && isOtherCluster(access, examined);
   // Under sudo, another user's credential plugin would run as root.
   const login =
-    access && !(isAnotherUsers && access.exec) ? logIn(access, new Deadline(2 * REQUEST_MILLIS)) : undefined;
+    access && !(isAnotherUsers && (access.exec || access.provider))
+      ? logIn(access, new Deadline(2 * REQUEST_MILLIS))
+      : undefined;
   return { ...(await tryKubeconfig(own, login, false)), ...(isOther && { isOtherCluster: true }) };
 }
 
