@@ -112,8 +112,8 @@ export async function downgradeSteps(
 }
 
 /**
- * Refuses to begin a mix of Cairn and an etcd that would apply requests which Cairn rejects. They differ only in what
- * they check for a user or under an alarm, so a cluster with neither may go on. So may one that is mixed already, which
+ * Refuses to begin a mix of Cairn and an etcd that would apply requests which Cairn rejects. The patch releases
+ * differ only in what they check for a user or under an alarm, so a cluster with neither may go on. So may one that is mixed already, which
  * a refusal would keep so. `version` is that of the etcd to which the member switches, if it does.
  */
 export async function refuseDisagreeingEtcd(
