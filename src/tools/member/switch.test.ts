@@ -45,6 +45,22 @@ test("a running member is switched only if the others keep the quorum: to Cairn 
   });
 });
 
+test("with authentication, no switch begins a mix with an etcd that checks fewer permissions", async (t) => {
+  useVirtualTime(t);
+  const refusalOf = async (servers: readonly ("etcd" | "cairn")[], hasUsers: boolean, image = "") => {
+    const local = image === "" ? new LocalNode(HEALTHY) : withImage(new LocalNode(HEALTHY), image);
+    for (const [at, server] of servers.entries()) local.cluster.nodes[at]!.server = server;
+    local.cluster.hasUsers = hasUsers;
+    const args = [image === "" ? "cairn" : "etcd"];
+    return (await local.run(switchServer, { args, isDryRun: true })).refusal ?? "";
+  };
+  assert.match(await refusalOf(["etcd", "etcd", "etcd"], true), /other members to etcd 3.7.1 or a later/);
+  assert.equal(await refusalOf(["etcd", "etcd", "etcd"], false), "");
+  assert.equal(await refusalOf(["etcd", "cairn", "etcd"], true), "", "a mix that has begun may end");
+  assert.match(await refusalOf(["cairn", "cairn", "cairn"], true, "etcd:3.6.5"), /Use etcd 3.6.14/);
+  assert.equal(await refusalOf(["cairn", "cairn", "cairn"], true, "etcd:3.6.14"), "");
+});
+
 test("the cluster's version is lowered before the member is stopped, and only while all members run Cairn", async (t) => {
   useVirtualTime(t);
   const run = (minor: number, arrange: (local: LocalNode) => unknown = () => {}) => {

@@ -55,6 +55,7 @@ export class MemoryCluster {
   readonly nodes: Node[];
   members: ClusterMember[];
   readonly history = new History();
+  hasUsers = false;
   /** The ids of the members with a CORRUPT alarm. */
   readonly corrupt = new Set<bigint>();
   minor = 7;
@@ -208,7 +209,7 @@ export class MemoryCluster {
       kv: {
         get: read((node, _: unknown, options: GetOptions) => viewOf(node, options).history.range(options)),
       },
-      auth: { status: read(() => ({ enabled: false, authRevision: 1 })) },
+      auth: { status: read(() => ({ enabled: this.hasUsers, authRevision: 1 })) },
       lease: { list: read(() => ({ leases: [] })) },
       cluster: {
         memberList: read((node, options: GetOptions) => ({ members: viewOf(node, options).members })),
