@@ -83,9 +83,9 @@ async function start(cluster: Cluster, machine: Machine): Promise<string> {
 }
 
 const CASES: readonly (readonly [members: number, works: readonly Work[], outcomes: string])[] = [
-  [1, [write], "starts"],
-  [1, [checkpoint], "starts"],
-  [1, [write, wait], "refuses starts"],
+  [1, [wait], "starts"],
+  [1, [write], "refuses starts"],
+  [1, [checkpoint], "refuses starts"],
   [1, [write, reclaim], "refuses starts"],
   [3, [write], "rebuilds starts"],
   [3, [write, reclaim], "rebuilds starts"],
