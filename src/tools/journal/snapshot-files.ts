@@ -5,6 +5,7 @@ import { checkFile } from "../../storage/bbolt/check.ts";
 import { refuseNewerVersion } from "../../storage/etcdfile/import.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { openPacked } from "../datafile/open-snapshot.ts";
 import { storeOf } from "../host/data-directory/etcd-contents.ts";
 import { readHead, withContent } from "./content.ts";
 import { hasData, startGeneration } from "./generation.ts";
@@ -24,7 +25,8 @@ export type ImportOptions = {
 
 export async function importFile(journal: Journal, options: ImportOptions, task: Task): Promise<void> {
   const { path, savePath } = options;
-  await withDatabase(await openDatabase(path, "shared", LOCK_MILLIS), async ({ source, file }) => {
+  const database = (await openPacked(path)) ?? (await openDatabase(path, "shared", LOCK_MILLIS));
+  await withDatabase(database, async ({ source, file }) => {
     if (!options.skipHashCheck && !hasRightDigest(source))
       refuse(
         `${path} has no valid checksum at its end: use another snapshot, or --skip-hash-check for a copy of etcd's member/snap/db`,

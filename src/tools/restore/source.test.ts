@@ -1,11 +1,11 @@
-// Goal: a snapshot file is used only if its checksum and its pages are sound, also in gzip, and a backup's newest point
+// Goal: a snapshot file is used only if its checksum and its pages are sound, also in gzip or zip, and a backup's newest point
 // only if no loss is suspected. A point states what it gives up. Method: one file, with a changed value, without its
 // checksum, and with a damaged page; small backups; and command lines.
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { gzipSync } from "node:zlib";
+import { crc32, deflateRawSync, gzipSync } from "node:zlib";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { addPin } from "../backup/pins.ts";
 import { runLine, storeDirectory } from "../backup/testing/command-line.ts";
@@ -20,6 +20,17 @@ import { fileSource, withSnapshotFile } from "./source.ts";
 
 const PAGE_BYTES = 4096;
 const XZ_HEADER = Buffer.from([0xfd, 0x37, 0x7a, 0x58, 0x5a, 0]);
+
+/** As Go writes it for k3s: the header before the data has no sizes. `offset` is that of the last entry. */
+function zipOf(bytes: Uint8Array, crc = crc32(bytes), offset = 0): Buffer {
+  const [local, central, name] = [Buffer.alloc(30), Buffer.alloc(46), Buffer.from("on-demand-cp1-1767225600")];
+  local.write("PK\x03\x04\x14\0\x08\0\x08");
+  local.writeUInt16LE(name.length, 26);
+  central.write("PK\x01\x02");
+  central.writeUInt32LE(crc, 16);
+  central.writeUInt32LE(offset, 42);
+  return Buffer.concat([local, name, deflateRawSync(bytes), Buffer.alloc(16), central, name, Buffer.alloc(22)]);
+}
 
 test("a damaged snapshot is refused, and --skip-hash-check excuses only its checksum", async () => {
   const history = new History();
@@ -37,6 +48,11 @@ test("a damaged snapshot is refused, and --skip-hash-check excuses only its chec
     [sound.subarray(0, -32), true, /^used$/],
     [wrongPage, true, /is damaged: /],
     [Buffer.concat([XZ_HEADER, sound]), true, /is compressed or an archive/],
+    [zipOf(sound), false, /^used$/],
+    [zipOf(wrongValue), false, /does not end in a valid hash/],
+    [zipOf(sound).subarray(0, -80), true, /is damaged: /],
+    [zipOf(sound, crc32(wrongValue)), true, /zip file's checksum is wrong/],
+    [zipOf(sound, crc32(sound), 4711), false, /compressed or an archive. Unpack it/],
     [gzipSync(sound), false, /^used$/],
     [gzipSync(wrongValue), false, /does not end in a valid hash/],
     [gzipSync(wrongValue), true, /^used$/],

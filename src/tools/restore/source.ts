@@ -2,24 +2,19 @@
 // database with its original revisions, so that the rest of the restore is the same for all three.
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
-import { pipeline } from "node:stream/promises";
-import { createGunzip } from "node:zlib";
-import { errorText } from "../../base/error-text.ts";
-import { FormatError } from "../../base/format-error.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import type { StoppedState } from "../../member/snapshot/backup.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
-import * as guarded from "../../node/guarded/files.ts";
 import { isWithin } from "../../node/host/same-path.ts";
-import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import { paced, type Work } from "../backup/progress.ts";
 import { writeSnapshot } from "../backup/rebuild.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { openPacked } from "../datafile/open-snapshot.ts";
 import { verifySnapshot } from "../datafile/verify-snapshot.ts";
-import { hasSoundChecksum, packingOf } from "../host/copies/read-copy.ts";
+import { hasSoundChecksum } from "../host/copies/read-copy.ts";
 import { readCairn } from "../host/data-directory/cairn-contents.ts";
 import { readEtcd } from "../host/data-directory/etcd-contents.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -84,11 +79,23 @@ export async function withSnapshotFile(
   skipsHashCheck: boolean,
   use: (snapshot: Snapshot) => Promise<void>,
 ): Promise<void> {
-  // A file that cannot be opened gets etcd's error below.
-  const packing = unlessRefused(() => packingOf(path));
-  if (packing === "other")
-    throw new Refusal(`${path} is compressed or an archive. Unpack it, and name the snapshot file in it`);
-  if (packing === "gzip") return await withGunzipped(path, skipsHashCheck, use);
+  const packed = await openPacked(path).catch((error: unknown) => {
+    throw error instanceof ExitError ? new Refusal(error.message) : error;
+  });
+  if (packed === undefined) verifyPlain(path, skipsHashCheck);
+  await withDatabase(packed ?? (await openDatabase(path, "shared", 0, Exit.Error)), ({ file, source }) => {
+    if (packed !== undefined && !skipsHashCheck && !hasSoundChecksum(source))
+      throw new Refusal(
+        `${path} does not end in a valid hash. It is damaged, or is a copy of member/snap/db: use another snapshot, or --skip-hash-check`,
+      );
+    const [problem] = checkFile(file, source);
+    if (problem !== undefined) throw new Refusal(`${path} is damaged: ${problem}. Use another snapshot`);
+    return use({ bytes: source });
+  });
+}
+
+/** The refusal has etcd's message. */
+function verifyPlain(path: string, skipsHashCheck: boolean): void {
   let advice = "";
   try {
     verifySnapshot(path, skipsHashCheck, (text) => {
@@ -97,49 +104,6 @@ export async function withSnapshotFile(
   } catch (error) {
     throw error instanceof ExitError ? new Refusal(`${path}: ${error.message}${advice}`) : error;
   }
-  await withDatabase(await openDatabase(path, "shared", 0, Exit.Error), ({ file, source }) =>
-    use(checked(path, file, source)),
-  );
-}
-
-function checked(path: string, file: BoltFile, bytes: ByteSource): Snapshot {
-  const [problem] = checkFile(file, bytes);
-  if (problem !== undefined) throw damaged(path, problem);
-  return { bytes };
-}
-
-function damaged(path: string, problem: string): Refusal {
-  return new Refusal(`${path} is damaged: ${problem}. Use another snapshot`);
-}
-
-function withGunzipped(
-  path: string,
-  skipsHashCheck: boolean,
-  use: (snapshot: Snapshot) => Promise<void>,
-): Promise<void> {
-  return ScratchFile.with(async (out) => {
-    let snapshot: Snapshot;
-    try {
-      await pipeline(
-        guarded.readStream(path, false),
-        createGunzip(),
-        async (chunks: AsyncIterable<Buffer>) => {
-          for await (const chunk of chunks) out.append(chunk);
-        },
-      );
-      const bytes = out.content();
-      if (!skipsHashCheck && !hasSoundChecksum(bytes))
-        throw new Refusal(
-          `${path} does not end in a valid hash. It is damaged, or is a copy of member/snap/db: use another snapshot, or --skip-hash-check`,
-        );
-      snapshot = checked(path, new BoltFile(bytes), bytes);
-    } catch (error) {
-      const isDamage =
-        error instanceof FormatError || `${(error as NodeJS.ErrnoException).code}`.startsWith("Z_");
-      throw isDamage ? damaged(path, errorText(error)) : error;
-    }
-    await use(snapshot);
-  });
 }
 
 /** Calls `use` with the state of a stopped member after the last entry of its log, committed or not. */

@@ -1,12 +1,11 @@
 // Recognizes and reads one copy of the data: a snapshot file, or a data directory. It never changes either.
 import { createHash } from "node:crypto";
-import { closeSync, readSync } from "node:fs";
+import { closeSync, fstatSync, readSync } from "node:fs";
 import { basename } from "node:path";
-import { constants, gunzipSync } from "node:zlib";
+import { constants } from "node:zlib";
 import { FormatError } from "../../../base/format-error.ts";
 import * as guarded from "../../../node/guarded/files.ts";
 import { checksumsOf, hasChecksum, readOnlyFile, SHA256_BYTES } from "../../../node/snapshot-file.ts";
-import { decodeMeta } from "../../../storage/bbolt/meta.ts";
 import { BoltFile, type ByteSource, bucketName, bytesSource } from "../../../storage/bbolt/reader.ts";
 import { BucketName } from "../../../storage/etcdfile/backend.ts";
 import { FileSource } from "../../../storage/etcdfile/file-source.ts";
@@ -17,18 +16,16 @@ import { type Salvaged, withSalvaged } from "../data-directory/salvage.ts";
 import { useOf } from "../data-directory/use.ts";
 import type { Candidate } from "./choice.ts";
 import { type History, historyOf, historyOfFile, historyOfStore } from "./history.ts";
+import { type Ends, innerOf, isBolt, isCompressed, isTar, packingIn, unpacked, zipStart } from "./packing.ts";
 
-const HEAD_BYTES = 8192;
+const END_BYTES = 8192;
 const READ_BYTES = 1 << 20;
 /** A compressed snapshot is read in memory, so a larger one is known only by its time. */
 const UNPACKED_BYTES_MAX = 256 << 20;
-/** gzip, bzip2, xz, Zstandard and zip. */
-const PACKED_HEADER = /^(1f8b|425a68|fd377a585a00|28b52ffd|504b0304)/;
 const SCANNED_BYTES_MAX = 16 << 20;
 /** bbolt's magic number, and the names of a member's folder and of a compressed snapshot. */
 const DATA_MARKS = ["\xed\xda\x0c\xed", "member/", ".db."];
 const ENCRYPTED_SUFFIX = /\.(enc|gpg|pgp|age)$/;
-const TAR_MAGIC = { at: 257, text: "ustar" };
 /** Only for files whose header does not show what they hold. */
 const SNAPSHOT_NAME = /\.(db|snapshot|snap)(\.part)?$|^etcd-snapshot-/;
 const PACKED_SUFFIX = /\.(gz|tgz|bz2|xz|zst|zip|tar)$/;
@@ -51,11 +48,12 @@ export function snapshotKind(
   const isExpected = hasUsualName && (isOfEtcd || isAtTop || hasChecksum(bytes));
   try {
     return withFile(path, (file) => {
-      const head = headOf(file);
+      const ends = endsIn(file);
+      const { head } = ends;
       if (isBolt(head))
         return hasKeys(path, file) ? { ...(!hasChecksum(bytes) && { intact: false }) } : undefined;
-      const packing = packingIn(head);
-      if (packing === "gzip") return {};
+      const packing = packingIn(ends);
+      if (packing === "gzip" || packing === "zip") return {};
       if (packing === undefined && ENCRYPTED_SUFFIX.test(name))
         return !isBrief || isOfEtcd ? { isPacked: true } : undefined;
       if (packing === undefined)
@@ -68,41 +66,27 @@ export function snapshotKind(
   }
 }
 
-/** "gzip" is a database in gzip, which a restore reads. The operator must unpack any other compressed file or archive. */
-type Packing = "gzip" | "other" | undefined;
-
-export function packingOf(path: string): Packing {
-  return withFile(path, (file) => packingIn(headOf(file)));
-}
-
-function packingIn(head: Buffer): Packing {
-  if (isBolt(head)) return undefined;
-  if (isBolt(innerOf(head))) return "gzip";
-  return isTar(head) || PACKED_HEADER.test(head.toString("hex", 0, 6)) ? "other" : undefined;
+export function endsOf(path: string): Ends {
+  return withFile(path, endsIn);
 }
 
 /** False only for a small tar or gzip file that was seen to hold neither a database nor a member. */
 function mayHoldData(path: string, head: Buffer, bytes: number): boolean {
-  const inner = innerOf(head);
-  if (!isTar(inner)) return inner === head || PACKED_HEADER.test(inner.toString("hex", 0, 6));
+  // Of a zip file, only the first entry would be seen.
+  const inner = zipStart(head) === undefined ? innerOf(head) : head;
+  if (!isTar(inner)) return inner === head || isCompressed(inner);
   if (bytes > SCANNED_BYTES_MAX) return true;
   const stored = guarded.readFileSync(path, SCANNED_BYTES_MAX);
-  const archive = inner === head ? stored : gunzipped(stored, { maxOutputLength: UNPACKED_BYTES_MAX });
+  const archive = inner === head ? stored : unpacked(stored, { maxOutputLength: UNPACKED_BYTES_MAX });
   return archive === undefined || DATA_MARKS.some((mark) => archive.includes(mark, 0, "latin1"));
 }
 
-function headOf(file: number): Buffer {
-  const buffer = Buffer.alloc(HEAD_BYTES);
-  return buffer.subarray(0, readSync(file, buffer, 0, HEAD_BYTES, 0));
-}
-
-/** The beginning of what a gzip file holds, and of any other file its own. */
-function innerOf(head: Buffer): Buffer {
-  return gunzipped(head, { finishFlush: constants.Z_SYNC_FLUSH }) ?? head;
-}
-
-function isTar(head: Buffer): boolean {
-  return head.toString("latin1", TAR_MAGIC.at).startsWith(TAR_MAGIC.text);
+function endsIn(file: number): Ends {
+  const read = (at: number): Buffer => {
+    const buffer = Buffer.alloc(END_BYTES);
+    return buffer.subarray(0, readSync(file, buffer, 0, END_BYTES, at));
+  };
+  return { head: read(0), tail: read(Math.max(0, fstatSync(file).size - END_BYTES)) };
 }
 
 /** Whether the bytes end in the SHA-256 of all before them, as a snapshot does. */
@@ -113,10 +97,6 @@ export function hasSoundChecksum(source: ByteSource): boolean {
   return hash.digest().equals(source.read(end, SHA256_BYTES));
 }
 
-function isBolt(head: Uint8Array): boolean {
-  return typeof decodeMeta(head) !== "string";
-}
-
 /** False only for a sound database without etcd's buckets, such as containerd's. */
 function hasKeys(path: string, file: number): boolean {
   const buckets = unlessDamaged(() => boltFileOf(path, file).buckets().map(bucketName));
@@ -124,11 +104,12 @@ function hasKeys(path: string, file: number): boolean {
 }
 
 export function readSnapshotFile({ path, bytes = 0, intact }: Candidate): Partial<Candidate> {
-  if (packingOf(path) === "gzip") {
+  const packing = packingIn(endsOf(path));
+  if (packing === "gzip" || packing === "zip") {
     const packed = bytes > UNPACKED_BYTES_MAX ? undefined : guarded.readFileSync(path, UNPACKED_BYTES_MAX);
     // A stream that is cut off yields its beginning, so only one that is too large or damaged stays unread.
     const options = { maxOutputLength: UNPACKED_BYTES_MAX, finishFlush: constants.Z_SYNC_FLUSH };
-    const plain = packed && gunzipped(packed, options);
+    const plain = packed && unpacked(packed, options);
     if (plain === undefined) return {};
     const history = unlessDamaged(() => historyOfFile(new BoltFile(bytesSource(plain))));
     return { ...history, intact: history !== undefined && hasSoundChecksum(bytesSource(plain)) };
@@ -213,14 +194,5 @@ function unlessDamaged<T>(read: () => T): T | undefined {
   } catch (error) {
     if (error instanceof FormatError) return undefined;
     throw error;
-  }
-}
-
-/** Undefined unless the bytes are a gzip stream within the limits of `options`. */
-function gunzipped(bytes: Uint8Array, options: Parameters<typeof gunzipSync>[1]): Buffer | undefined {
-  try {
-    return gunzipSync(bytes, options);
-  } catch {
-    return undefined;
   }
 }
