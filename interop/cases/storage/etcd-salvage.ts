@@ -116,12 +116,7 @@ function salvages(command: ServerCommand, isSweep: boolean): Promise<void> {
       for (const page of [0, 1])
         await judge(`meta page ${page} is zeros`, withPage(database, page * PAGE_SIZE), wal);
       await judge("a leaf is zeros", withPage(database, database.indexOf("<85>") & -PAGE_SIZE), wal);
-      if (isSweep)
-        await judge(
-          "the database is older than the snapshot",
-          earlier[0]!.subarray(0, database.length),
-          late,
-        );
+      await judge("the database is older than the snapshot", earlier[0]!.subarray(0, database.length), late);
       for (const name of fs.readdirSync(snap)) fs.truncateSync(join(snap, name));
       await judge("the .snap files are empty", database, late);
       await judge("the database is empty", Buffer.alloc(0), wal);
