@@ -100,9 +100,10 @@ function indexBytesMax({ term }: EtcdData, { memory }: MemberOptions): number {
 /** What an imported state takes of the memory quota. Counts the keys of leases without attaching them, which would take that memory. */
 export function indexBytesOf(store: Store, { lessor }: Tables): number {
   let { heapBytes } = lessor;
-  store.forEachLeased((key) => {
-    heapBytes += attachedKeyBytes(key.length);
-  });
+  if (lessor.size > 0)
+    store.forEachLeased((key) => {
+      heapBytes += attachedKeyBytes(key.length);
+    });
   return memoryUseOf({ store, lessor: { heapBytes } }).indexBytes;
 }
 

@@ -175,6 +175,7 @@ function addRow(
 ): void {
   const { value } = fields;
   const location = value.length === 0 ? NO_LOCATION : runs.add(value);
+  const checksum = crc32c(value);
   const problem = importer.add({
     main: revision.main,
     sub: revision.sub,
@@ -186,9 +187,9 @@ function addRow(
     file: location.file,
     offset: location.offset,
     length: value.length,
-    checksum: crc32c(value),
+    checksum,
   });
   if (problem !== undefined) throw new FormatError(offset, problem);
   const { main, tombstone } = revision;
-  rowCheck?.addRow({ main, tombstone, key: fields.key, sum: sumOf(fields), offset });
+  rowCheck?.addRow({ main, tombstone, key: fields.key, sum: sumOf(fields, checksum), offset });
 }

@@ -10,17 +10,25 @@ import {
   readU32,
   readU64,
 } from "./page.ts";
-import { type BoltFile, type ByteSource, PageSet } from "./reader.ts";
+import { type BoltFile, type Bucket, type BucketCursor, type ByteSource, PageSet } from "./reader.ts";
 
 /** Maximum number of problems reported. */
 const FINDINGS_MAX = 1000;
 
-/** Returns the problems found, with bbolt's messages where they exist, or an empty list if the file is valid. */
-export function checkFile(file: BoltFile, source: ByteSource): string[] {
+/**
+ * Returns the problems found, with bbolt's messages where they exist, or an empty list if the file is valid. `visit` may read
+ * the rows of each bucket, which saves its caller a second pass.
+ */
+export function checkFile(
+  file: BoltFile,
+  source: ByteSource,
+  visit?: (bucket: Bucket, rows: BucketCursor) => void,
+): string[] {
   const reachable = new PageSet(file.meta.pageCount);
   try {
     for (const bucket of file.buckets(reachable)) {
       const rows = file.rows(bucket, reachable);
+      visit?.(bucket, rows);
       while (rows.next());
     }
     return freelistFindings(file, source, reachable);

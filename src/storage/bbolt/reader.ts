@@ -1,7 +1,7 @@
 // Reads a bbolt file: its buckets and their rows in key order. Every page id, flag, size and the order of keys is
 // checked while reading. A damaged or hostile file therefore causes a FormatError with page and offset, never a crash,
 // an infinite loop or spurious rows.
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, copyBytes } from "../../base/bytes.ts";
 import { malformed } from "../../base/format-error.ts";
 import { type Meta, newestMeta } from "./meta.ts";
 import {
@@ -23,7 +23,7 @@ export interface ByteSource {
   readonly size: number;
   /**
    * Returns the bytes [offset, offset + length), which must be inside the file. They must not change while
-   * the reader is in use.
+   * they are in use. A BoltFile and its cursors keep only the current leaf.
    */
   read(offset: number, length: number): Uint8Array;
 }
@@ -122,7 +122,7 @@ export class BoltFile {
       malformed(offset, `page ${id} has ${overflow} overflow pages, which extend beyond the last page`);
     if (overflow > 0) bytes = this.#source.read(offset, (overflow + 1) * pageSize);
     const { leaf, count } = readPageHeader(bytes, 0, offset, `page ${id}`);
-    return { id, offset, bytes, leaf, count, overflow };
+    return { id, offset, bytes: leaf ? bytes : copyBytes(bytes), leaf, count, overflow };
   }
 
   /** All top-level buckets, sorted by name. */
@@ -137,12 +137,12 @@ export class BoltFile {
   }
 
   #bucketOf(rows: BucketCursor): Bucket {
-    const value = rows.value();
+    const [name, value] = [copyBytes(rows.key()), copyBytes(rows.value())];
     const offset = rows.offset;
     if (value.length < BUCKET_HEADER_BYTES)
       malformed(offset, `page ${rows.pageId} contains a bucket without a header`);
     const root = readU64(value, 0);
-    if (root !== 0) return { name: rows.key(), root, inline: undefined };
+    if (root !== 0) return { name, root, inline: undefined };
     if (value.length < BUCKET_HEADER_BYTES + PAGE_HEADER_BYTES) {
       malformed(offset, `page ${rows.pageId} contains an inline bucket without a page`);
     }
@@ -150,7 +150,7 @@ export class BoltFile {
     const { leaf, count } = readPageHeader(bytes, 0, offset, `an inline bucket in page ${rows.pageId}`);
     if (!leaf) malformed(offset, `an inline bucket in page ${rows.pageId} is a branch`);
     return {
-      name: rows.key(),
+      name,
       root,
       inline: {
         id: rows.pageId,
@@ -182,6 +182,8 @@ export function bucketName(bucket: Bucket): string {
 type Frame = { readonly page: Page; index: number };
 
 const NO_BYTES = new Uint8Array(0);
+/** Longer keys are compared by a native call. */
+const LOOP_BYTES_MAX = 64;
 
 /**
  * A cursor over the rows of one tree. After next() returns true, read the row with `page` and keyAt,
@@ -206,6 +208,8 @@ export class BucketCursor {
    * (inclusive). `#lowerBoundInclusive` tells which.
    */
   #lowerBound: Uint8Array = NO_BYTES;
+  #lowerBoundAt = 0;
+  #lowerBoundLength = 0;
   #lowerBoundInclusive = true;
 
   constructor(file: BoltFile, root: Page, visited: PageSet | undefined) {
@@ -248,9 +252,7 @@ export class BucketCursor {
     if (keyAt < dataStart || keyAt + keyLength + valueLength > bytes.length) {
       malformed(leaf.offset, `page ${leaf.id}, element ${index}: key and value are outside the page`);
     }
-    const lowerBound = this.#lowerBound;
-    const order = compareAt(bytes, keyAt, keyLength, lowerBound);
-    if (order < 0 || (order === 0 && !this.#lowerBoundInclusive)) {
+    if (!this.#passBound(bytes, keyAt, keyLength, false)) {
       malformed(leaf.offset, `page ${leaf.id}, element ${index}: keys are out of order`);
     }
     this.page = bytes;
@@ -260,8 +262,25 @@ export class BucketCursor {
     this.valueAt = keyAt + keyLength;
     this.valueLength = valueLength;
     this.isBucket = (readU32(bytes, element) & BUCKET_ELEMENT) !== 0;
-    this.#lowerBound = bytes.subarray(keyAt, keyAt + keyLength);
-    this.#lowerBoundInclusive = false;
+  }
+
+  /** Makes this key the lower bound. Returns false if it is out of order. */
+  #passBound(bytes: Uint8Array, at: number, length: number, isInclusive: boolean): boolean {
+    const bound = this.#lowerBound;
+    const boundAt = this.#lowerBoundAt;
+    const boundLength = this.#lowerBoundLength;
+    const shared = Math.min(length, boundLength);
+    let order = 0;
+    if (shared > LOOP_BYTES_MAX)
+      order = compareBytes(bytes.subarray(at, at + shared), bound.subarray(boundAt, boundAt + shared));
+    else for (let i = 0; i < shared && order === 0; i++) order = bytes[at + i]! - bound[boundAt + i]!;
+    order ||= length - boundLength;
+    if (order < 0 || (order === 0 && !this.#lowerBoundInclusive)) return false;
+    this.#lowerBound = bytes;
+    this.#lowerBoundAt = at;
+    this.#lowerBoundLength = length;
+    this.#lowerBoundInclusive = isInclusive;
+    return true;
   }
 
   /** Moves to the next leaf page through the branches. Returns false at the end of the tree. */
@@ -294,12 +313,9 @@ export class BucketCursor {
     if (keyAt + keyLength > bytes.length) {
       malformed(branch.offset, `page ${branch.id}, element ${index}: the key is outside the page`);
     }
-    const order = compareAt(bytes, keyAt, keyLength, this.#lowerBound);
-    if (order < 0 || (order === 0 && !this.#lowerBoundInclusive)) {
+    if (!this.#passBound(bytes, keyAt, keyLength, true)) {
       malformed(branch.offset, `page ${branch.id}, element ${index}: keys are out of order`);
     }
-    this.#lowerBound = bytes.subarray(keyAt, keyAt + keyLength);
-    this.#lowerBoundInclusive = true;
     const child = this.#file.page(readU64(bytes, element + 8));
     this.#mark(child);
     return child;
@@ -313,15 +329,4 @@ export class BucketCursor {
       visited.add(id);
     }
   }
-}
-
-/** Compares bytes[at, at + length) with `other`, in byte order. */
-function compareAt(bytes: Uint8Array, at: number, length: number, other: Uint8Array): number {
-  if (length > 64 && other.length > 64) return compareBytes(bytes.subarray(at, at + length), other);
-  const shared = Math.min(length, other.length);
-  for (let i = 0; i < shared; i++) {
-    const difference = bytes[at + i]! - other[i]!;
-    if (difference !== 0) return difference;
-  }
-  return length - other.length;
 }

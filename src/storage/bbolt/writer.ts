@@ -33,6 +33,8 @@ const CHUNK_BYTES = 256 * 1024;
 /** Transaction id of the newer meta page. bbolt writes each meta to page (transaction % 2). */
 const TRANSACTION = 2;
 const NO_KEY = new Uint8Array(0);
+/** Up to this length, a loop clears the rest of a page faster than a native call. */
+const LOOP_BYTES_MAX = 64;
 
 export class BoltWriter {
   readonly #chunkBytes: number;
@@ -307,8 +309,8 @@ class BucketWriter {
       previous = keyAt;
       previousLength = cursor.keyLength;
     }
-    // A loop instead of fill(): the rest of a page is so short that the native call would cost more.
-    while (at < end) chunk[at++] = 0;
+    if (end - at > LOOP_BYTES_MAX) chunk.fill(0, at, end);
+    else while (at < end) chunk[at++] = 0;
     this.#onRow = false;
     const key = rows === 0 ? NO_KEY : chunk.slice(first, firstKey);
     this.#nextPage += length / PAGE_SIZE;

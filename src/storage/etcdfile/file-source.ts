@@ -1,6 +1,6 @@
 // A ByteSource over a file of the Disk port, for the bbolt and WAL readers. It reads blocks and caches the
-// newest ones, so that reading 4 KiB pages needs few system calls. A block's buffer is never reused, so views
-// into it stay valid.
+// newest ones, so that reading 4 KiB pages needs few system calls. Unless the source is `recycling`, a block's
+// buffer is never reused, so views into it stay valid.
 import { malformed } from "../../base/format-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { ByteSource } from "../bbolt/reader.ts";
@@ -11,6 +11,8 @@ export const BLOCK_BYTES: number = 256 * 1024;
  * pile up until a full one, which a member with a small memory limit does not live to see.
  */
 const BLOCKS_MAX = 8;
+/** A block is read after this many neighbouring misses. The pages of an old database lie all over its file. */
+const NEAR_MISSES_MIN = 2;
 
 /** The checksum of each block when it was written, for files without checksums of their own. */
 export type BlockChecksums = {
@@ -27,11 +29,24 @@ export class FileSource implements ByteSource {
 
   readonly #written: BlockChecksums | undefined;
   #blocksMax = BLOCKS_MAX;
+  #recycles = false;
+  #missedAt = 0;
+  #nearMisses = NEAR_MISSES_MIN;
 
   /** For a file that is read from its start to its end, such as a segment of the WAL. It keeps only one block. */
   static sequential(file: Readable): FileSource {
     const source = new FileSource(file);
     source.#blocksMax = 1;
+    return source;
+  }
+
+  /**
+   * For one cursor at a time, whose user keeps no view: a view is valid only until the next read. Allocating a block costs
+   * more than reading it from the page cache.
+   */
+  static recycling(file: Readable): FileSource {
+    const source = new FileSource(file);
+    source.#recycles = true;
     return source;
   }
 
@@ -49,20 +64,34 @@ export class FileSource implements ByteSource {
       return this.#written === undefined
         ? this.#readExactly(offset, length)
         : this.#readAcrossBlocks(offset, length);
-    return this.#block(number).subarray(start, start + length);
+    const known = this.#blocks.get(number);
+    if (known === undefined && this.#written === undefined && this.#isScattered(offset))
+      return this.#readExactly(offset, length);
+    return (known ?? this.#block(number)).subarray(start, start + length);
+  }
+
+  #isScattered(offset: number): boolean {
+    const distance = offset - this.#missedAt;
+    this.#missedAt = offset;
+    if (distance < 0 || distance > 2 * BLOCK_BYTES) this.#nearMisses = 0;
+    else if (distance > 0) this.#nearMisses++;
+    return this.#nearMisses < NEAR_MISSES_MIN;
   }
 
   #block(number: number): Uint8Array {
     const known = this.#blocks.get(number);
     if (known !== undefined) return known;
     const offset = number * BLOCK_BYTES;
-    const block = this.#readExactly(offset, Math.min(BLOCK_BYTES, this.size - offset));
+    const length = Math.min(BLOCK_BYTES, this.size - offset);
+    const oldest = this.#blocks.size >= this.#blocksMax ? this.#blocks.entries().next().value : undefined;
+    if (oldest !== undefined) this.#blocks.delete(oldest[0]);
+    const spare = this.#recycles && oldest?.[1].length === length ? oldest[1] : undefined;
+    const block = this.#readExactly(offset, length, spare);
     if (this.#written !== undefined && this.#written.crc32(block) !== this.#written.sums[number])
       malformed(
         offset,
         `the data read from disk differs from the data written (block of ${block.length} bytes)`,
       );
-    if (this.#blocks.size >= this.#blocksMax) this.#blocks.delete(this.#blocks.keys().next().value!);
     this.#blocks.set(number, block);
     return block;
   }
@@ -82,8 +111,7 @@ export class FileSource implements ByteSource {
     return bytes;
   }
 
-  #readExactly(offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(length);
+  #readExactly(offset: number, length: number, bytes: Uint8Array = new Uint8Array(length)): Uint8Array {
     const got = this.#file.readSync(bytes, offset);
     if (got !== length)
       malformed(offset, `the file was truncated while being read (got ${got} of ${length} bytes)`);

@@ -105,7 +105,7 @@ export type EtcdData = {
   readonly v2Keys: readonly string[];
   /**
    * Returns a new cursor over all key rows, in revision order. It throws a FormatError for a malformed row;
-   * databasePath names the file.
+   * databasePath names the file. Only one cursor may be in use at a time, and a row is valid until the next.
    */
   keys(): KeyCursor;
   /** Has seen the log, and detects the rows of keys() that contradict it. It can be used once. */
@@ -205,7 +205,7 @@ export async function whyEtcdMayRun(
 async function openSource(disk: Disk, path: string, open: DiskFile[]): Promise<FileSource> {
   const file = await disk.open(path, "read");
   open.push(file);
-  return path.endsWith(".wal") ? FileSource.sequential(file) : new FileSource(file);
+  return path.endsWith(".wal") ? FileSource.sequential(file) : FileSource.recycling(file);
 }
 
 async function openWal(disk: Disk, directory: string, open: DiskFile[]): Promise<WalSegment[]> {

@@ -12,7 +12,7 @@ export class KeyCursor {
   readonly #rows: BucketCursor | undefined;
   revision: RowRevision = NO_REVISION;
   /**
-   * Fields of the current row: views that are valid until the file is closed. A put with an empty key is only
+   * Fields of the current row: views that are valid as long as those of the file's source. A put with an empty key is only
    * a marker written by `--bump-revision`.
    */
   readonly fields: KeyValueFields = new KeyValueFields();

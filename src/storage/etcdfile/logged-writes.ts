@@ -45,9 +45,13 @@ type Row = {
   readonly offset: number;
 };
 
-/** Returns a checksum of the put. Collisions are rare, and impossible for puts that differ in one bit. */
-export function sumOf({ key, value, lease }: Put): number {
-  const sum = crc32c(value, crc32c(key, Number(BigInt.asUintN(32, lease ^ (lease >> 32n)))));
+/**
+ * Returns a checksum of the put. Collisions are rare, and impossible for puts that differ in one bit. `checksum` is the
+ * CRC-32C of the value.
+ */
+export function sumOf({ key, value, lease }: Put, checksum: number = crc32c(value)): number {
+  const folded = lease === 0n ? 0 : Number(BigInt.asUintN(32, lease ^ (lease >> 32n)));
+  const sum = crc32c(key, checksum ^ folded);
   return sum * 2 ** 20 + ((key.length * 31 + value.length) & 0xfffff);
 }
 
@@ -115,7 +119,9 @@ export class RowCheck {
   readonly #mayBeRefused: (request: Request) => boolean;
   readonly #leases: ReadonlySet<bigint>;
   readonly #snapshotTerms: ReadonlyMap<number, number>;
-  readonly #sums = new Uint8Array(2 ** SUM_BITS / 8);
+  /** Undefined while there is no put, as in the WAL of a restored directory. */
+  #sums: Uint8Array | undefined;
+  #hasKeySums = false;
   #lastIndex = 0;
   /** How many entries have each made a revision, whatever the state was. */
   #certain = 0;
@@ -151,8 +157,10 @@ export class RowCheck {
     if (index !== this.#lastIndex + 1 || changesRules(request)) this.#forgetOutcomes();
     this.#lastIndex = index;
     // The sums of overwritten entries stay, because --force-new-cluster may overwrite entries that were applied.
-    for (const { key, isPut, sum } of writes ?? writesOf(request))
+    for (const { key, isPut, sum } of writes ?? writesOf(request)) {
       if (isPut) this.#addSum(sum ?? keySum(key));
+      this.#hasKeySums ||= isPut && sum === undefined;
+    }
     this.#noteOutcome(request);
     if (request.leaseGrant !== undefined) [this.#latest, this.#latestBytes] = [[], 0];
     this.#latest.push(entry);
@@ -196,7 +204,8 @@ export class RowCheck {
 
   /** Whether no applied entry has this value. `--bump-revision` leaves a row without a key. */
   isUnverified({ tombstone, key, sum }: Pick<Row, "tombstone" | "key" | "sum">): boolean {
-    return !tombstone && key.length > 0 && !this.#hasSum(sum) && !this.#hasSum(keySum(key));
+    if (tombstone || key.length === 0) return false;
+    return !this.#hasSum(sum) && !(this.#hasKeySums && this.#hasSum(keySum(key)));
   }
 
   /** The first revision that an entry of the WAL has certainly made, if the applied entries end at `current`. */
@@ -230,12 +239,13 @@ export class RowCheck {
 
   #addSum(sum: number): void {
     const bit = bitOf(sum);
+    this.#sums ??= new Uint8Array(2 ** SUM_BITS / 8);
     this.#sums[bit >>> 3]! |= 1 << (bit & 7);
   }
 
   #hasSum(sum: number): boolean {
     const bit = bitOf(sum);
-    return (this.#sums[bit >>> 3]! & (1 << (bit & 7))) !== 0;
+    return this.#sums !== undefined && (this.#sums[bit >>> 3]! & (1 << (bit & 7))) !== 0;
   }
 }
 

@@ -25,8 +25,17 @@ export type OpenDatabase = {
   readonly path: string;
   readonly source: ByteSource;
   readonly file: BoltFile;
+  /** The same bytes, for a faster pass that keeps no view of them (see `FileSource.recycling`). */
+  recycling(): ByteSource;
   close(): Promise<void>;
 };
+
+/** Throws a FormatError if the open file is no database. */
+export function databaseAt(path: string, fd: number, close: () => Promise<void>): OpenDatabase {
+  const readable = readOnlyFile(path, fd);
+  const source = new FileSource(readable);
+  return { path, source, file: new BoltFile(source), recycling: () => FileSource.recycling(readable), close };
+}
 
 /** Returns bbolt's error message for a file that it cannot open. */
 function openError(size: number, error: FormatError): string {
@@ -58,8 +67,7 @@ export async function openDatabase(
     await locked.unlock();
   };
   try {
-    const source = new FileSource(readOnlyFile(path, fd));
-    return { path, source, file: new BoltFile(source), close };
+    return databaseAt(path, fd, close);
   } catch (error) {
     const { size } = fs.fstatSync(fd);
     await close();
@@ -94,7 +102,10 @@ export function writeDatabase(path: string, buckets: readonly BucketSource[], ha
   const fd = fileCall("open", path, () => guarded.openSync(path, "wx", FILE_MODE));
   try {
     fileCall("write", path, () => {
-      for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
+      let buffer = new Uint8Array(0);
+      for (let size = writer.nextChunkBytes(); size > 0; size = writer.nextChunkBytes()) {
+        if (size > buffer.length) buffer = new Uint8Array(size);
+        const chunk = buffer.subarray(0, writer.fill(buffer));
         hash?.update(chunk);
         writeAll(fd, chunk);
       }

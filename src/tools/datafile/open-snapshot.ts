@@ -10,12 +10,9 @@ import { FormatError, malformed } from "../../base/format-error.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
-import { readOnlyFile } from "../../node/snapshot-file.ts";
-import { BoltFile } from "../../storage/bbolt/reader.ts";
-import { FileSource } from "../../storage/etcdfile/file-source.ts";
 import { type Ends, packingIn, zipDirectory, zipStart } from "../host/copies/packing.ts";
 import { endsOf } from "../host/copies/read-copy.ts";
-import { type OpenDatabase, writeAll } from "./database.ts";
+import { databaseAt, type OpenDatabase, writeAll } from "./database.ts";
 
 const CHUNK_BYTES = 1 << 20;
 
@@ -32,8 +29,7 @@ export async function openPacked(path: string): Promise<OpenDatabase | undefined
   try {
     guarded.unlinkSync(name);
     await unpack(path, ends, fd);
-    const source = new FileSource(readOnlyFile(path, fd));
-    return { path, source, file: new BoltFile(source), close };
+    return databaseAt(path, fd, close);
   } catch (error) {
     await close();
     if (error instanceof FormatError || `${(error as NodeJS.ErrnoException).code}`.startsWith("Z_"))

@@ -8,6 +8,7 @@ import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
+import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
@@ -86,9 +87,9 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
     removeDirectories(made);
     throw error;
   }
-  await withDatabase(database, ({ file }) => {
+  await withDatabase(database, ({ recycling }) => {
     makeDirectories(walDirectory);
-    writeMember(file, { ...target, cluster, bump }, log);
+    writeMember(new BoltFile(recycling()), { ...target, cluster, bump }, log);
   });
   removeDirectories([unfinished, dirname(unfinished)]);
   log("info", CALLER, "restored snapshot", fields);

@@ -7,7 +7,13 @@ import { FormatError } from "../../base/format-error.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
-import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
+import {
+  BoltFile,
+  type Bucket,
+  type BucketCursor,
+  type ByteSource,
+  bucketName,
+} from "../../storage/bbolt/reader.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
@@ -16,6 +22,10 @@ import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
 import { NewestRows } from "../host/newest-rows.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
+
+/** The table of keys is sized for the file, because growing it costs more than filling it. */
+const BYTES_PER_KEY = 1024;
+const KEYS_EXPECTED_MAX = 1 << 20;
 
 type Counted = { hash: number; revision: number; readonly alive: NewestRows; version: string };
 
@@ -38,11 +48,10 @@ function countKey(rows: BucketCursor, fields: KeyValueFields, counted: Counted):
   }
 }
 
-function countBucket(file: BoltFile, bucket: Bucket, counted: Counted): void {
+function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void {
   const name = bucketName(bucket);
   const fields = new KeyValueFields();
   counted.hash = crc32c(bucket.name, counted.hash);
-  const rows = file.rows(bucket);
   while (rows.next()) {
     // The value directly follows the key in the page, so one checksum call covers both.
     counted.hash = crc32cRange(rows.page, rows.keyAt, rows.valueAt + rows.valueLength, counted.hash);
@@ -53,10 +62,26 @@ function countBucket(file: BoltFile, bucket: Bucket, counted: Counted): void {
   }
 }
 
-export function statusOf(file: BoltFile): SnapshotStatus {
-  const counted: Counted = { hash: 0, revision: 0, alive: new NewestRows(), version: "" };
-  for (const bucket of file.buckets()) countBucket(file, bucket, counted);
-  const { hash, revision, alive, version } = counted;
+/** Checks and counts in one pass. As in etcd, damage to the tree is reported before a row that cannot be parsed. */
+function statusOf(source: ByteSource): SnapshotStatus {
+  const file = new BoltFile(source);
+  const alive = new NewestRows(Math.min(KEYS_EXPECTED_MAX, file.size / BYTES_PER_KEY));
+  const counted: Counted = { hash: 0, revision: 0, alive, version: "" };
+  let unparsed: ExitError | undefined;
+  const findings = checkFile(file, source, (bucket, rows) => {
+    try {
+      countBucket(bucket, rows, counted);
+    } catch (error) {
+      if (!(error instanceof ExitError)) throw error;
+      unparsed ??= error;
+    }
+  });
+  if (findings.length > 0) {
+    const text = `snapshot file integrity check failed. ${findings.length} errors found.\n${findings.join("\n")}`;
+    throw new ExitError(Exit.Error, text);
+  }
+  if (unparsed !== undefined) throw unparsed;
+  const { hash, revision, version } = counted;
   return { hash, revision, totalKey: alive.size, totalSize: file.size, version };
 }
 
@@ -70,13 +95,5 @@ export async function snapshotStatus({ args, flags, output }: Invocation): Promi
   const database = await openCurrent(path, consoleLog(output), (file) =>
     openDatabase(file, "shared", flags.durationMillis("timeout")),
   );
-  const status = await withDatabase(database, ({ file, source }) => {
-    const findings = checkFile(file, source);
-    if (findings.length > 0) {
-      const text = `snapshot file integrity check failed. ${findings.length} errors found.\n${findings.join("\n")}`;
-      throw new ExitError(Exit.Error, text);
-    }
-    return statusOf(file);
-  });
-  printer.status(status);
+  printer.status(await withDatabase(database, ({ recycling }) => statusOf(recycling())));
 }

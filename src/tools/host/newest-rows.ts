@@ -15,10 +15,14 @@ export class NewestRows {
   /** The number of keys that exist. */
   size = 0;
   readonly #arena = new KeyArena(nodeRandom().below(2 ** 31));
-  readonly #hash = new KeyHash(this.#arena, 0);
+  readonly #hash: KeyHash;
   /** One byte per row, which is 1 for the newest row of a key that exists. */
   readonly #pages: Uint8Array[] = [];
   #rows = 0;
+
+  constructor(keysExpected = 0) {
+    this.#hash = new KeyHash(this.#arena, keysExpected);
+  }
 
   /** Adds the next row. The first has position 0. */
   add(key: Uint8Array, tombstone: boolean): void {

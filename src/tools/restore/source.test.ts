@@ -23,13 +23,25 @@ const XZ_HEADER = Buffer.from([0xfd, 0x37, 0x7a, 0x58, 0x5a, 0]);
 
 /** As Go writes it for k3s: the header before the data has no sizes. `offset` is that of the last entry. */
 function zipOf(bytes: Uint8Array, crc = crc32(bytes), offset = 0): Buffer {
-  const [local, central, name] = [Buffer.alloc(30), Buffer.alloc(46), Buffer.from("on-demand-cp1-1767225600")];
+  const [local, central, name] = [
+    Buffer.alloc(30),
+    Buffer.alloc(46),
+    Buffer.from("on-demand-cp1-1767225600"),
+  ];
   local.write("PK\x03\x04\x14\0\x08\0\x08");
   local.writeUInt16LE(name.length, 26);
   central.write("PK\x01\x02");
   central.writeUInt32LE(crc, 16);
   central.writeUInt32LE(offset, 42);
-  return Buffer.concat([local, name, deflateRawSync(bytes), Buffer.alloc(16), central, name, Buffer.alloc(22)]);
+  return Buffer.concat([
+    local,
+    name,
+    deflateRawSync(bytes),
+    Buffer.alloc(16),
+    central,
+    name,
+    Buffer.alloc(22),
+  ]);
 }
 
 test("a damaged snapshot is refused, and --skip-hash-check excuses only its checksum", async () => {
