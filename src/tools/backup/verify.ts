@@ -1,7 +1,7 @@
 // Verifies a backup store without the cluster: no object is modified, and the retention window has no missing objects.
-import { Catalog } from "./catalog.ts";
-import { DamageError } from "./errors.ts";
-import { deltaName, type FullSnapshot, type Stored } from "./format/records.ts";
+import { Catalog, HEARTBEATS_KEPT } from "./catalog.ts";
+import { DamageError, isStoreError } from "./errors.ts";
+import { deltaName, type FullSnapshot, RECORD_NAME, type Stored } from "./format/records.ts";
 import type { Work } from "./progress.ts";
 import type { Repository } from "./repository.ts";
 
@@ -53,6 +53,15 @@ async function allProblems(catalog: Catalog, work: Work): Promise<string[]> {
   if (records.bases.length === 0) problems.push("there is no full snapshot, so nothing can be restored");
   for (const full of records.bases)
     await repository.readSnapshot(full, () => {}, work).catch(noteIn(problems));
+  // The catalog has read only the newest heartbeats.
+  for (const name of catalog.sizes.keys()) {
+    const [, kind, number] = RECORD_NAME.exec(name) ?? [];
+    if (kind !== "heartbeats" || Number(number) >= catalog.nextNumber("heartbeats") - HEARTBEATS_KEPT)
+      continue;
+    await repository
+      .readRecord("heartbeats", Number(number))
+      .catch((error: unknown) => isStoreError(error, "missing") || noteIn(problems)(error));
+  }
   for (const [timeline, firsts] of catalog.deltas) {
     for (const first of firsts.filter((each) => !seen.has(deltaName(timeline, each))))
       await repository.readDelta(timeline, first).catch(noteIn(problems));

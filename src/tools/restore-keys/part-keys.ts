@@ -19,6 +19,7 @@ export type PastKey = {
   readonly createRevision: number;
   /** The revision that wrote this version. */
   readonly writtenAt: number;
+  readonly version: number;
   readonly size: number;
   readonly metadata: Metadata | undefined;
   value(): Uint8Array;
@@ -59,14 +60,23 @@ export function pastKeys(
   }
   const found = new Map<string, Omit<PastKey, "value"> & { at: number }>();
   let at = scratch.content().size;
-  for (const { key: bytes, value, lease, createRevision, modRevision } of rows()) {
+  for (const { key: bytes, value, lease, createRevision, modRevision, version } of rows()) {
     const key = latin1FromBytes(bytes);
     if (key === "" || !isWanted(key)) continue;
     // A later row replaces an earlier one, and a tombstone has no create revision.
     found.delete(key);
     if (createRevision === 0) continue;
     const metadata = key.startsWith(registry.root) ? metadataOf(value) : undefined;
-    found.set(key, { key, lease, createRevision, writtenAt: modRevision, metadata, at, size: value.length });
+    found.set(key, {
+      key,
+      lease,
+      createRevision,
+      writtenAt: modRevision,
+      version,
+      metadata,
+      at,
+      size: value.length,
+    });
     scratch.append(value);
     at += value.length;
   }

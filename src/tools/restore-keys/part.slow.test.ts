@@ -56,6 +56,7 @@ test("a key that is written after the comparison stays, and the rest of its batc
     lease: 0n,
     createRevision: 1,
     writtenAt: 1,
+    version: 1,
     size: 3,
     metadata: undefined,
     value: () => Buffer.from("old"),

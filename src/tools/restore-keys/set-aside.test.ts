@@ -8,8 +8,10 @@ import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-dir
 import { MemoryCluster } from "../backup/testing/memory-cluster.ts";
 import { WORK } from "../backup/testing/memory-store.ts";
 import { restoredIdentity } from "../host/copies/origin.ts";
+import type { History } from "../host/testing/history.ts";
 import type { ComparedKey } from "./part-keys.ts";
-import { sharedKeys, withSetAside } from "./set-aside.ts";
+import { withSetAside } from "./set-aside.ts";
+import { sharedKeys } from "./shared-keys.ts";
 
 test("a copy that is incomplete, ambiguous or in the middle of a rebuild gives no keys", async () => {
   const root = temporaryDirectory({ ...(await memberFiles()), "other/snap/db": "" });
@@ -28,6 +30,22 @@ test("a copy that is incomplete, ambiguous or in the middle of a rebuild gives n
   await assert.rejects(read("member"), /cannot be read: .* has an unfinished rebuild/);
 });
 
+/** The keys of the copy that would return if the cluster lacked them all. */
+async function returning(cluster: MemoryCluster, copy: History): Promise<string> {
+  const past = [...copy.keysAt(copy.revision)].map(
+    ([key, kv]) =>
+      ({
+        ...kv,
+        key,
+        writtenAt: kv.modRevision,
+        value: () => kv.value,
+        state: "missing",
+      }) as never as ComparedKey,
+  );
+  const skip = await sharedKeys(cluster.client(), { clusterId: 0xcn, revision: copy.revision }, past, WORK);
+  return past.flatMap((each) => (skip(each) ? [] : each.key)).join();
+}
+
 test("a key that the cluster had too, or may have had, is not brought back", async () => {
   // The copies part after revision 3. Then the cluster deletes both shared keys, and creates and deletes "both".
   const cluster = new MemoryCluster();
@@ -35,22 +53,28 @@ test("a key that the cluster had too, or may have had, is not brought back", asy
   const copy = cluster.history.copy();
   for (const key of ["updated", "lost", "both"]) copy.write({ key, value: "later" });
   cluster.write({ key: "kept" }, { key: "updated" });
-  cluster.put("other", "both");
-  cluster.write({ key: "both" });
-  const past = [...copy.keysAt(6)].map(
-    ([key, { createRevision, modRevision, value }]) =>
-      ({ key, createRevision, writtenAt: modRevision, value: () => value, state: "missing" }) as ComparedKey,
-  );
+  cluster.put("other", "other", "other", "both");
+  cluster.write({ key: "both" }, { key: "other" });
   const restored = restoredIdentity({ clusterId: 0xcn, revision: 3 }, 0, Date.UTC(2026, 2)).clusterId;
   for (const [clusterId, compacted, expected] of [
     [0xcn, 0, "lost"],
     [0xcn, 4, "lost"],
-    [0xcn, 5, ""],
-    [restored, 5, "lost"],
+    [0xcn, 8, ""],
+    [restored, 8, "lost"],
   ] as const) {
     cluster.clusterId = clusterId;
     cluster.history.compacted = compacted;
-    const skip = await sharedKeys(cluster.client(), { clusterId: 0xcn, revision: 6 }, past, WORK);
-    assert.equal(past.flatMap((each) => (skip(each) ? [] : each.key)).join(), expected);
+    assert.equal(await returning(cluster, copy), expected, `compacted at ${compacted}`);
   }
+});
+
+test("the keys show a fork that is older than the restore of the cluster", async () => {
+  const cluster = new MemoryCluster();
+  cluster.put("a", "revoked");
+  const copy = cluster.history.copy();
+  copy.write({ key: "lost", value: "" });
+  cluster.put("a", "a");
+  cluster.history.compacted = cluster.write({ key: "revoked" });
+  cluster.clusterId = restoredIdentity({ clusterId: 0xcn, revision: 6 }, 0, Date.UTC(2026, 2)).clusterId;
+  assert.equal(await returning(cluster, copy), "lost");
 });

@@ -1,10 +1,7 @@
 // The copy that `cairn member join` or `cairn restore` has renamed, as the source of keys. It never changes that copy, and
 // without a selection it never brings back a key that the cluster had too, and has deleted or changed since.
 import { basename, dirname, resolve } from "node:path";
-import { equalBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
-import { ZERO_BYTE } from "../../base/key-range.ts";
-import type { ServiceClient } from "../../client/services/service-client.ts";
 import { namesIn } from "../../member/directory/layout.ts";
 import type { StoppedState } from "../../member/snapshot/backup.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
@@ -13,17 +10,15 @@ import { MANIFEST_NAME } from "../../storage/log/files/manifest.ts";
 import { BackupError } from "../backup/errors.ts";
 import type { PlainTask } from "../backup/flags.ts";
 import type { Work } from "../backup/progress.ts";
-import { oldestRevision } from "../host/copies/cluster.ts";
-import { type Origin, originRevision } from "../host/copies/origin.ts";
+import type { Origin } from "../host/copies/origin.ts";
 import { readCairn } from "../host/data-directory/cairn-contents.ts";
 import { readEtcd } from "../host/data-directory/etcd-contents.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { readOnlyDisk } from "../host/data-directory/read-only-disk.ts";
 import { withStateFile } from "../restore/source.ts";
-import { clusterChanges, HistoryUnknown } from "./changes.ts";
-import { type Verdict, withRestore } from "./part.ts";
-import type { ComparedKey, PastKey } from "./part-keys.ts";
+import { withRestore } from "./part.ts";
 import { withRunningCluster } from "./running-cluster.ts";
+import { sharedKeys } from "./shared-keys.ts";
 
 const ADVICE = "without a selection, the command lists all keys that differ";
 
@@ -36,53 +31,6 @@ export function restoreSetAside(task: PlainTask): Promise<void> {
       await restore.finish(isAll ? { skip: await sharedKeys(client, copy, past, task.work) } : {});
     }),
   );
-}
-
-/**
- * Returns a function that finds the keys which the cluster has had too. Its history shows that, and before its compaction
- * only its id does, which records where a restore has parted from the copy.
- */
-export async function sharedKeys(
-  client: ServiceClient,
-  copy: Origin,
-  past: readonly PastKey[],
-  work: Work,
-): Promise<(key: ComparedKey) => Verdict | undefined> {
-  const { clusterId, revision: current } = (await client.kv.get(ZERO_BYTE, { countOnly: true })).header!;
-  const origin = clusterId === copy.clusterId ? undefined : originRevision(clusterId, copy);
-  const parted = origin ?? Number.POSITIVE_INFINITY;
-  const oldest = await oldestRevision((key, options) => client.kv.get(key, options), 1, current);
-  const byKey = new Map(past.map((each) => [each.key, each]));
-  const deletedAt = new Map<string, number>();
-  const written = new Set<string>();
-  try {
-    for await (const { key, kv, revision, isDeletion } of clusterChanges(
-      client,
-      { after: oldest, until: current },
-      work,
-    )) {
-      const own = byKey.get(key);
-      if (own === undefined) continue;
-      if (isDeletion && revision > Math.min(own.createRevision, parted)) deletedAt.set(key, revision);
-      if (!isDeletion && revision === own.writtenAt && equalBytes(kv.value, own.value())) written.add(key);
-    }
-  } catch (error) {
-    if (!(error instanceof HistoryUnknown)) throw error;
-    throw new BackupError(
-      `nothing was written: the cluster's deletions are not known, because ${error.message}. Run the command again, or select keys with --prefix`,
-    );
-  }
-  const unseen = Math.min(oldest, parted);
-  return ({ key, state, createRevision, writtenAt }) => {
-    if (state === "missing" && deletedAt.has(key))
-      return { outcome: "shared", note: `deleted in the cluster at revision ${deletedAt.get(key)}` };
-    if ((state === "missing" ? createRevision : writtenAt) > unseen && !written.has(key)) return undefined;
-    const isKnown = origin !== undefined || written.has(key);
-    return {
-      outcome: "shared",
-      note: isKnown ? "from before the copies parted" : "older than the cluster's history",
-    };
-  };
 }
 
 /** `paths` are the renamed member directory and, for a member with a --wal-dir, its renamed log. */

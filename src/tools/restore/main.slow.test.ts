@@ -278,7 +278,7 @@ test("an empty or impossible time restores nothing, and a gap in the backup is r
     rig.command("restore", "--data-dir", join(rig.directory, "data"), ...args);
   assert.match(
     (await restore("--time=1970-01-01T11:00:00Z")).text,
-    /gap from \S+T10:00:00Z until \S+T12:00:00Z/,
+    /stopped or behind from \S+T10:00:00Z until \S+T12:00:00Z/,
   );
   for (const wrong of ["", "2026-02-30T00:00:00Z"])
     assert.match((await restore("--time", wrong)).text, /--time needs/);
