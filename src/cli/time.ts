@@ -3,20 +3,16 @@
 
 const MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
-const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?(?: ?(?<half>[ap])m)?`;
-/** Go prints the abbreviation after the offset. */
-const ZONE = String.raw`(?:(?<offset>[+-]\d\d(?::?\d\d)?)(?: [a-z]{3,5})?|(?<zone>[a-z]{1,5}))`;
-const WEEKDAY = "(?:(?:mon|tue|wed|thu|fri|sat|sun),? )?";
-const [YEAR, MONTH, DAY] = [String.raw`(?<year>\d{4})`, "(?<month>[a-z]{3})", String.raw`(?<day>\d\d?)`];
-
-const FORMS = [
-  // RFC 3339, PostgreSQL, git and systemd.
-  String.raw`${YEAR}-(?<month>\d\d)-${DAY}[t ]${CLOCK} ?${ZONE}`,
-  // `date` in the locales C and en_GB, and in en_US or with -R.
-  `${MONTH} ${DAY} ${CLOCK} ${ZONE} ${YEAR}`,
-  `${DAY} ${MONTH} ${CLOCK} ${ZONE} ${YEAR}`,
-  `${DAY} ${MONTH} ${YEAR} ${CLOCK} ${ZONE}`,
-].map((form) => new RegExp(`^${WEEKDAY}${form}$`));
+const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun),? /;
+/** Go prints the zone's abbreviation after the offset. */
+const CLOCK =
+  /(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?)?(?: ?(?<half>[ap])m)? ?(?:(?<offset>[+-]\d\d(?::?\d\d)?)(?: [a-z]{3,5})?|(?<zone>[a-z]{1,5}))/;
+/** What is left without those two. `date` prints the time before or after the year, depending on the locale. */
+const DATES = [
+  /^(?<year>\d{4})-(?<month>\d\d)-(?<day>\d\d)t?$/,
+  /^(?<month>[a-z]{3}) (?<day>\d\d?) {1,3}(?<year>\d{4})$/,
+  /^(?<day>\d\d?) (?<month>[a-z]{3}) {1,3}(?<year>\d{4})$/,
+];
 
 /** Hours east of UTC, for the abbreviations that have one meaning in the time zone database. */
 const ZONES: Readonly<Record<string, number>> = {
@@ -43,8 +39,10 @@ export const TIME_FORMS = "a date, a time and a zone, as date -R prints them, or
 /** Returns the milliseconds since 1970, or undefined if the text is invalid or its zone is not certain. */
 export function parseTime(text: string): number | undefined {
   const plain = text.trim().toLowerCase().replace(/\s+/g, " ");
-  const parts = FORMS.map((form) => form.exec(plain)?.groups).find(Boolean);
-  if (parts === undefined) return undefined;
+  const rest = plain.replace(WEEKDAY, "").replace(CLOCK, " ").trim();
+  const [clock, calendar] = [CLOCK.exec(plain)?.groups, DATES.map((form) => form.exec(rest)?.groups).find(Boolean)];
+  if (clock === undefined || calendar === undefined) return undefined;
+  const parts = { ...clock, ...calendar };
   const { year, month = "", day, hour, minute, second = "0", fraction = "", half, offset, zone = "" } = parts;
   const minutesEast = offset === undefined ? 60 * hoursOf(zone) : minutesOf(offset);
   if (Number.isNaN(minutesEast) || (half !== undefined && (Number(hour) < 1 || Number(hour) > 12)))
