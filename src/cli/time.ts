@@ -40,7 +40,10 @@ export const TIME_FORMS = "a date, a time and a zone, as date -R prints them, or
 export function parseTime(text: string): number | undefined {
   const plain = text.trim().toLowerCase().replace(/\s+/g, " ");
   const rest = plain.replace(WEEKDAY, "").replace(CLOCK, " ").trim();
-  const [clock, calendar] = [CLOCK.exec(plain)?.groups, DATES.map((form) => form.exec(rest)?.groups).find(Boolean)];
+  const [clock, calendar] = [
+    CLOCK.exec(plain)?.groups,
+    DATES.map((form) => form.exec(rest)?.groups).find(Boolean),
+  ];
   if (clock === undefined || calendar === undefined) return undefined;
   const parts = { ...clock, ...calendar };
   const { year, month = "", day, hour, minute, second = "0", fraction = "", half, offset, zone = "" } = parts;

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import {
   alsoOnEtcd,
   type BackupProcess,
+  cairn,
   joinOthers,
   mustRunOn,
   PROMPT,
@@ -216,6 +217,21 @@ async function deletedNamespace(
   equal((await call("GET", `${MAPS}/later`)).data, { v: "stays" }, "the later write");
   await call("PUT", `${maps}/m1`, { metadata: { name: "m1" }, data: { v: "new" } });
   match(await backup.must(restore), /nothing to write/, "the second restore");
+
+  const file = join(backup.dir, "snapshot.db");
+  await etcdctl(cluster.members[0]!.server, "snapshot", "save", file);
+  const { clusterIP } = (await call("GET", `${services}/web`)).spec;
+  const others = "/api/v1/namespaces/default/services";
+  await call("DELETE", `${services}/web`);
+  await call("POST", others, { metadata: { name: "other" }, spec: { clusterIP, ports: [{ port: 80 }] } });
+  const refused = await cairn([...restore, file]);
+  check(
+    refused.code === 1 && refused.stdout.includes(`${clusterIP} belongs to default/other`),
+    refused.stdout,
+  );
+  await call("DELETE", `${others}/other`);
+  match((await cairn([...restore, file])).stdout, /Restored 1 key/, "the restore from a snapshot");
+  equal((await call("GET", `${services}/web`)).spec.clusterIP, clusterIP, "the Service's address");
 }
 
 export const suite: Suite = {

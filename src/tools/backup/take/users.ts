@@ -17,6 +17,8 @@ import { together } from "./together.ts";
 
 /** How long a delta waits for its check. A later response counts for the next delta. */
 const CHECK_MILLIS = 1000;
+/** Without a watch, the member is probably gone, and only a refusal would say anything. */
+const LOST_CHECK_MILLIS = 200;
 /** An idle cluster is asked this often even if its log index suggests no change. */
 const IDLE_MILLIS = 30_000;
 /** Each copy costs a snapshot, so while users keep changing, the pause between two copies doubles up to this. */
@@ -104,17 +106,18 @@ export class UserTracker {
     if (this.#watch.aborted && revision <= seen.revision) return;
     const [time, checkedAt] = [this.#health.wallTime(), this.#checkedAt];
     const isRecent = systemClock.now() - checkedAt < this.#settings.flushMillis + UNUSED_MILLIS;
-    this.#checking ??= this.#ask(
-      { users: seen.users, revision: Math.max(revision, seen.revision), time },
-      isLast,
-    ).finally(() => {
-      this.#checking = undefined;
-    });
-    const checking = this.#checking;
-    await together(new AbortController().signal, [
-      (own) => pause(systemClock, CHECK_MILLIS, own),
-      (own) => settled(checking, own),
-    ]);
+    if (this.#checking === undefined || isLast) {
+      const sighting = { users: seen.users, revision: Math.max(revision, seen.revision), time };
+      const checking = this.#ask(sighting, isLast).finally(() => {
+        this.#checking = undefined;
+      });
+      this.#checking = checking;
+      const millis = this.#watch.aborted && !isLast ? LOST_CHECK_MILLIS : CHECK_MILLIS;
+      await together(new AbortController().signal, [
+        (own) => pause(systemClock, millis, own),
+        (own) => settled(checking, own),
+      ]);
+    }
     // Most clusters have no users. The last seconds before their loss must not make every restore ask a question.
     const isUnused = this.stored !== undefined && authStateOf(this.stored.auth) === UNUSED_AUTH_STATE;
     if (isUnused && isRecent && this.#change === undefined && this.seen === seen && revision > seen.revision)
