@@ -47,13 +47,13 @@ export function ChangeDialog(props: Props) {
   );
 }
 
-/** Focuses the first match when `isReady`. The confirmation button never gets the focus automatically. */
-function useFocus(selector: string, isReady: boolean): void {
-  useLayoutEffect(() => document.querySelector<HTMLElement>(`dialog ${selector}`)?.focus(), [isReady]);
+/** Focuses the first match whenever one of `steps` changes. The confirmation button never gets the focus automatically. */
+function useFocus(selector: string, steps: unknown[]): void {
+  useLayoutEffect(() => document.querySelector<HTMLElement>(`dialog ${selector}`)?.focus(), steps);
 }
 
 function Editor({ change, base, update, discard, review }: Step & { review(): void }) {
-  useFocus(":read-write", true);
+  useFocus(":read-write", []);
   const text = change.text ?? base.value?.text ?? "";
   return (
     <Form
@@ -129,8 +129,11 @@ function useWrite({ change, base, update, discard, done }: Step, lease: string) 
   const { key, reveal, text, source, action } = change;
   const [problem, setProblem] = useState<Problem>();
   const [isSending, setSending] = useState(false);
-  const isConflict = problem?.kind === "conflict";
-  const theirs = useResponse("current", isConflict ? { key, reveal } : undefined);
+  const [theirs, setTheirs] = useState<Current>();
+  const fail = async (failure: Problem): Promise<void> => {
+    if (failure.kind === "conflict") setTheirs(await call("current", { key, reveal }));
+    setProblem(failure);
+  };
   const send = async (): Promise<void> => {
     setSending(true);
     const expected = base.version?.revision ?? 0;
@@ -141,17 +144,20 @@ function useWrite({ change, base, update, discard, done }: Step, lease: string) 
       lease,
       text,
       action: text === undefined ? action : "put",
-    }).then(() => {
-      discard();
-      done(key);
-    }, setProblem);
+    })
+      .then(() => {
+        discard();
+        done(key);
+      }, fail)
+      .catch(setProblem);
     setSending(false);
   };
   const compareAgain = (): void => {
-    update({ base: theirs.response!, wasRebased: true });
+    update({ base: theirs!, wasRebased: true });
+    setTheirs(undefined);
     setProblem(undefined);
   };
-  return { problem, isSending, send, compareAgain, theirs: isConflict ? theirs : undefined };
+  return { problem, isSending, send, compareAgain, theirs };
 }
 
 function Review(props: Step & { back: (() => void) | undefined }) {
@@ -163,10 +169,10 @@ function Review(props: Step & { back: (() => void) | undefined }) {
   const [before, after] = [base.value, text === undefined ? source.response : draftValue(text)];
   const isReady = lease.isReady && (!change.source || after !== undefined);
   const merge = (): void => {
-    if (theirs?.response) compareAgain();
+    if (theirs) compareAgain();
     back!();
   };
-  useFocus(".stack > footer button", isReady && !isSending);
+  useFocus(".stack > footer button", [isReady, isSending, theirs]);
   return (
     <div class="stack">
       <code>{key}</code>
@@ -193,20 +199,16 @@ function Review(props: Step & { back: (() => void) | undefined }) {
         <div class="card">
           <header>
             <h2>
-              {theirs.response?.version === null
-                ? "The key was deleted meanwhile"
-                : "What has changed meanwhile"}
+              {theirs.version === null ? "The key was deleted meanwhile" : "What has changed meanwhile"}
             </h2>
           </header>
-          {theirs.response ? <Diff before={before} after={theirs.response.value} /> : <Pending of={theirs} />}
+          <Diff before={before} after={theirs.value} />
         </div>
       )}
       <footer class="line">
         <Button press={back ? merge : discard}>{back ? "Back" : "Cancel"}</Button>
         {theirs ? (
-          <Button disabled={!theirs.response} press={compareAgain}>
-            Compare again
-          </Button>
+          <Button press={compareAgain}>Compare again</Button>
         ) : (
           <Button
             kind={action === "delete" ? "primary critical" : "primary"}
