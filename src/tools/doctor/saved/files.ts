@@ -4,6 +4,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { errorText } from "../../../base/error-text.ts";
+import { decodeText } from "../../../node/decode-text.ts";
 import { readStream } from "../../../node/guarded/files.ts";
 
 export type SavedFile = { readonly path: string; readonly text: string; readonly savedAt: number };
@@ -12,8 +13,6 @@ export type SavedFile = { readonly path: string; readonly text: string; readonly
 const ENTRIES_MAX = 1000;
 const BYTES_MAX = 256 << 20;
 const GZIP_MAGIC = "1f8b";
-/** PowerShell redirects output as UTF-16. */
-const UTF16_MAGIC = "fffe";
 
 export async function eachFile(
   named: readonly string[],
@@ -53,9 +52,7 @@ export async function textOf(stream: AsyncIterable<Buffer>): Promise<string> {
   }
   let bytes: Buffer = Buffer.concat(chunks);
   if (bytes.toString("hex", 0, 2) === GZIP_MAGIC) bytes = gunzipSync(bytes, { maxOutputLength: BYTES_MAX });
-  const text = new TextDecoder(bytes.toString("hex", 0, 2) === UTF16_MAGIC ? "utf-16le" : "utf-8").decode(
-    bytes,
-  );
+  const text = decodeText(bytes);
   if (text.slice(0, 512).includes("\0"))
     throw new Error("it is not a text file; unpack a tar or zip file first");
   return text;
