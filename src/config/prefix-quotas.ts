@@ -1,7 +1,6 @@
 // Parses --prefix-quota-bytes.
-import { latin1FromBytes, utf8ToBytes } from "../base/bytes.ts";
 import { type Parsed, parsed, unparsed } from "../base/go/values.ts";
-import { unescapeKey } from "../base/key-escape.ts";
+import { typedKey } from "../base/key-escape.ts";
 import { PREFIX_BYTES_MAX } from "../base/key-prefix.ts";
 import type { PrefixQuota } from "../member/options.ts";
 
@@ -30,7 +29,7 @@ export function parsePrefixQuotas(text: string): Parsed<PrefixQuota[]> {
     const mistake = MISTAKES.find(([pattern]) => pattern.test(name));
     if (mistake !== undefined)
       return invalid(`${mistake[1]}. If the keys really have that character, write it as \\xNN`);
-    const prefix = unescapeKey(latin1FromBytes(utf8ToBytes(name)));
+    const prefix = typedKey(name);
     if (prefix.length > PREFIX_BYTES_MAX)
       return invalid(`a prefix may have at most ${PREFIX_BYTES_MAX} bytes`);
     if (quotas.some((quota) => quota.prefix === prefix)) return invalid("this prefix has a quota already");

@@ -199,7 +199,8 @@ export class BackupProcess {
 
   async ranges(): Promise<Status["ranges"]> {
     const { stdout } = await this.run(["backup", "status", "--output=json"]);
-    return stdout === "" ? [] : (JSON.parse(stdout) as Status).ranges;
+    // Before the first snapshot, the result is an error.
+    return (JSON.parse(stdout || "{}") as Partial<Status>).ranges ?? [];
   }
 
   async reaches(revision: number): Promise<void> {

@@ -1,7 +1,8 @@
 // The text that `cairn audit` prints. Clients choose most of it, so nothing reaches the terminal unescaped.
 import { latin1ToBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
-import { goQuote, goQuoteBytes } from "../../base/go/quote.ts";
+import { goQuote } from "../../base/go/quote.ts";
+import { quotedKey } from "../../base/key-escape.ts";
 import { endOfPrefix, NO_END } from "../../base/key-range.ts";
 import { beginningOf, type KeyUse, type RequestLine, UNLISTED } from "../../service/audit/line.ts";
 import { type Found, isPeerStream, type Match } from "./search.ts";
@@ -73,7 +74,7 @@ function resultText({ kind, result, error, undecided, revision, deleted, succeed
 }
 
 function useText({ op, key, end, lease, prevKv, widened }: KeyUse): string {
-  const quoted = (text: string): string => goQuoteBytes(latin1ToBytes(text));
+  const quoted = (text: string): string => quotedKey(latin1ToBytes(text));
   let range = `from ${quoted(key)} ${end === NO_END ? "on" : `to before ${quoted(end ?? "")}`}`;
   if (end === undefined) range = quoted(key);
   else if (end === NO_END && key <= "\0") range = "all keys";

@@ -2,7 +2,7 @@
 // have made. Values are never printed.
 import { latin1ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
-import { goQuoteBytes } from "../../../base/go/quote.ts";
+import { quotedKey } from "../../../base/key-escape.ts";
 import { isLeasePrefix, prefixOf } from "../../../base/key-prefix.ts";
 
 /** The keys of one kind in one namespace. They all begin with `prefix`. */
@@ -44,7 +44,7 @@ export function* summaryLines(keys: readonly string[], allCommand: string): Gene
 export function* fullLines(keys: readonly string[]): Generator<string> {
   for (const group of groupsOf(keys)) {
     yield heading(group);
-    for (const key of group.keys) yield `    ${goQuoteBytes(latin1ToBytes(key))}`;
+    for (const key of group.keys) yield `    ${quotedKey(latin1ToBytes(key))}`;
   }
 }
 
@@ -71,7 +71,6 @@ function heading({ prefix, keys }: Group): string {
 
 function shortened(key: string): string {
   return (
-    goQuoteBytes(latin1ToBytes(key.slice(0, EXAMPLE_BYTES_MAX))) +
-    (key.length > EXAMPLE_BYTES_MAX ? "..." : "")
+    quotedKey(latin1ToBytes(key.slice(0, EXAMPLE_BYTES_MAX))) + (key.length > EXAMPLE_BYTES_MAX ? "..." : "")
   );
 }
