@@ -10,6 +10,7 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { gzipSync } from "node:zlib";
+import { commandTree, execute } from "../../cli/execute.ts";
 import { brokenCommands, HOSTILE, UNESCAPED } from "../../cli/testing/hostile-text.ts";
 import { Client } from "../../client/index.ts";
 import { shown } from "../../client/testing/behaviours.ts";
@@ -24,6 +25,7 @@ import { directoryCopy } from "../host/copies/directory.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import { inspectBeforeChange } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+import { ROOT } from "./main.ts";
 
 const test = testWith(linuxOnly("cairn restore"));
 
@@ -267,7 +269,7 @@ test("a log directory inside the member directory stays with the new data, and o
     assert.match((await restore(wal)).text, /a separate directory/);
 });
 
-test("an empty or impossible time restores nothing, and a gap in the backup is reported", async (context) => {
+test("an empty or impossible time restores nothing, and neither does one in an outage of the backup", async (context) => {
   const rig = new Rig(context);
   const cairn = await rig.cluster();
   for (const hours of [10, 12]) {
@@ -280,6 +282,18 @@ test("an empty or impossible time restores nothing, and a gap in the backup is r
     (await restore("--time=1970-01-01T11:00:00Z")).text,
     /stopped or behind from \S+T10:00:00Z until \S+T12:00:00Z/,
   );
+  const dryRun = [
+    "restore",
+    "--data-dir",
+    join(rig.directory, "data"),
+    "--store",
+    rig.store.url,
+    "-o",
+    "json",
+  ];
+  const parts: unknown[] = [];
+  await execute(commandTree(ROOT), dryRun, { out: (part) => parts.push(part), err: () => {} });
+  assert.equal(JSON.parse(parts.join("")).changed, false, "stdout has only the object");
   for (const wrong of ["", "2026-02-30T00:00:00Z"])
     assert.match((await restore("--time", wrong)).text, /--time needs/);
 });

@@ -113,7 +113,7 @@ async function run(invocation: Invocation): Promise<void> {
     );
   const here = withLocalMember("restore", async (procedure) => {
     const [file] = files;
-    const other = flags.changed("store") ? backupSource(invocation, wish) : OWN_DATA;
+    const other = flags.changed("store") ? backupSource(procedure.invocation, wish) : OWN_DATA;
     const source =
       file === undefined ? other : fileSource(file, flags.bool("skip-hash-check"), procedure.local);
     // The file's own state is another source than the file with the WAL, and so no repetition of that restore.
