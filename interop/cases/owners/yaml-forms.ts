@@ -73,7 +73,7 @@ export function yamlForm(random: SeededRandom): string {
       () =>
         random.once(3)
           ? random.pick([
-              "data-dir:/srv/slip",
+              "data-dir:/srv/tight",
               "\tname: a",
               "name: a: b",
               " name: a",

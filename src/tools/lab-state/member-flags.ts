@@ -50,7 +50,10 @@ function tlsFlags(pki: string, name: string): Flags {
 
 export function flagsText(flags: Flags): string {
   return Object.entries(flags)
-    .map(([name, value]) => `ETCD_${name.toUpperCase().replaceAll("-", "_")}=${value}\n`)
+    .map(
+      ([name, value]) =>
+        `ETCD_${name.toUpperCase().replaceAll("-", "_")}=${value.replace(/\\|^["']/g, "\\$&")}\n`,
+    )
     .join("");
 }
 

@@ -88,7 +88,7 @@ export async function findLocalMember(
     );
   if (settings.isAssumed)
     throw new Refusal(
-      `the member's settings cannot be read: ${settings.defects?.[0]?.text ?? settings.source}`,
+      `the member's settings cannot be read: ${settings.defects?.[0]?.text ?? `${settings.source} names a file that is not readable, so try sudo`}`,
       {
         on: settings.flags["name"] ?? hostname(),
         command: sh`cairn doctor`,
