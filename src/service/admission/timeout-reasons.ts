@@ -9,7 +9,8 @@ import { traitsOf } from "../../wire/rpcs.ts";
 import type { Check, Stage } from "../pipeline.ts";
 import type { Rpc } from "../request.ts";
 
-const INTERVAL_MILLIS = 100;
+/** A request with a very short deadline still gets this long to succeed. */
+const WAIT_MILLIS_MIN = 100;
 /** How long before its deadline a request is failed, so that the response arrives while the client is still waiting. */
 const MARGIN_MILLIS = 400;
 
@@ -20,8 +21,8 @@ type Host = Pick<
 
 export class TimeoutReasons implements Stage {
   readonly #replica: Host;
-  /** Whether each call only reads. */
-  readonly #waiting = new Map<ServerCall, boolean>();
+  /** A request that was held or repeated comes here more than once. */
+  readonly #watched = new WeakSet<ServerCall>();
 
   constructor(replica: Host) {
     this.#replica = replica;
@@ -39,29 +40,19 @@ export class TimeoutReasons implements Stage {
   }
 
   #watch(call: ServerCall, isRead: boolean): void {
-    if (this.#waiting.has(call) || call.deadline === Number.POSITIVE_INFINITY) return;
-    this.#waiting.set(call, isRead);
-    if (this.#waiting.size === 1) this.#scheduleCheck();
+    if (this.#watched.has(call) || call.deadline === Number.POSITIVE_INFINITY) return;
+    this.#watched.add(call);
+    const { clock } = this.#replica;
+    const delayMillis = Math.max(WAIT_MILLIS_MIN, call.deadline - MARGIN_MILLIS - clock.now());
+    const timer = clock.after(delayMillis, () => this.#explain(call, isRead));
+    call.cancellation.listen(() => timer.cancel());
   }
 
-  #scheduleCheck(): void {
-    this.#replica.clock.after(INTERVAL_MILLIS, () => {
-      if (this.#replica.stopped) return;
-      this.#check();
-      if (this.#waiting.size > 0) this.#scheduleCheck();
-    });
-  }
-
-  #check(): void {
-    const reason = timeoutReason(this.#replica);
-    const due = this.#replica.clock.now() + MARGIN_MILLIS;
-    for (const [call, isRead] of this.#waiting) {
-      if (!call.done && call.deadline > due) continue;
-      this.#waiting.delete(call);
-      // Clients take "no leader" as proof that a write was not applied, but a leader may have received it meanwhile.
-      if (reason === errors.noLeader && !isRead) continue;
-      // A response that has started is not interrupted.
-      if (!call.done && call.bufferedBytes === 0 && reason !== undefined) call.fail(reason);
-    }
+  #explain(call: ServerCall, isRead: boolean): void {
+    const reason = this.#replica.stopped ? undefined : timeoutReason(this.#replica);
+    // Clients take "no leader" as proof that a write was not applied, but a leader may have received it meanwhile.
+    if (reason === undefined || (reason === errors.noLeader && !isRead)) return;
+    // A response that has started is not interrupted.
+    if (!call.done && call.bufferedBytes === 0) call.fail(reason);
   }
 }
