@@ -24,6 +24,10 @@ export class Lanes<T extends Work> {
     this.#factor = factor;
   }
 
+  get hasQueue(): boolean {
+    return [...this.#lanes.values()].some(({ waiting }) => !waiting.isEmpty);
+  }
+
   /** Returns true if the work may begin. Otherwise it waits until `leave` returns it. */
   enter(work: T): boolean {
     const lane = this.#laneOf(work);

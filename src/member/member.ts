@@ -44,7 +44,7 @@ import { CorruptionCheck } from "./upkeep/corruption-check.ts";
 import { GrowthTracker } from "./upkeep/growth-tracker.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
-import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
+import { LeaseKeeper, type LeaseTime, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
 import { PrefixQuotas } from "./upkeep/prefix-quotas.ts";
 import { WatchPacer } from "./watch/watch-pacer.ts";
 
@@ -58,6 +58,7 @@ export type MemberParts = ReplicaParts & {
   readonly cpu: Cpu | undefined;
   readonly clientMemory: HeldMemory;
   readonly auditExpiries: ((replica: Replica) => ObserveExpiry) | undefined;
+  readonly leaseTime?: LeaseTime | undefined;
   readonly repairHistory: RepairHistory;
   readonly digest: Digest;
   readonly random: (bound: number) => number;
@@ -143,7 +144,12 @@ export class Member implements EngineEvents {
       quotas.compacted();
       this.alarms.clearNoSpace();
     });
-    this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
+    this.leases = new LeaseKeeper(
+      replica,
+      parts.clientMemory,
+      parts.auditExpiries?.(replica),
+      parts.leaseTime,
+    );
     const reports = new PeerReports(replica);
     const { cpu, recovery } = parts;
     this.health = new Health(replica, { alarms: this.alarms, leases: this.leases, reports, cpu, recovery });

@@ -2,6 +2,7 @@
 
 import type { ProcessMemory } from "../core/apply/memory-quota.ts";
 import type { InitialCluster } from "./membership/initial-cluster.ts";
+import type { Rules } from "./rules.ts";
 
 /** The most that the keys with this prefix may take, with their history. The prefix is in Latin-1. */
 export type PrefixQuota = { readonly prefix: string; readonly quotaBytes: number };
@@ -86,8 +87,8 @@ export type MemberOptions = {
   readonly authentication: AuthenticationOptions;
   /** The version that this member reports to others, such as 3.7.4. */
   readonly serverVersion: string;
-  /** Switches off the rules of docs/design/replication.md. Only the simulation sets it; see src/sim/etcd-member.ts. */
-  readonly imitatesEtcd?: boolean;
+  /** By default all rules are on. */
+  readonly rules?: Rules;
 };
 
 type EntryLimits = Pick<MemberOptions, "checkpointEntries" | "catchUpEntries">;

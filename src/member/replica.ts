@@ -194,7 +194,7 @@ export function isBacklogged(
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
   // Without a leader nothing is applied, and a write must reach the gate to learn why.
-  if (kind === "others" && proposals.isSlow && engine.leader !== 0n) return true;
+  if (kind === "others" && proposals.fill >= 1 && engine.leader !== 0n) return true;
   const backlog = kind === "locks" ? proposals.lockBacklog : proposals.backlog - proposals.lockBacklog;
   return backlog >= BACKLOG_MAX[kind] || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

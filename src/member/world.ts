@@ -13,10 +13,18 @@ import type { Metronome } from "../ports/metronome.ts";
 import type { Random } from "../ports/random.ts";
 import type { DatabaseLock } from "../storage/etcdfile/import.ts";
 import type { LogLimits } from "../storage/log/disk-budget.ts";
+import type { ReplacedRaftParts } from "./consensus/replaced-parts.ts";
+import type { Probe } from "./membership/reconfiguration.ts";
 import type { Connect } from "./network/network.ts";
 import type { PeerClient } from "./network/transport.ts";
 import type { Replica } from "./replica.ts";
-import type { ObserveExpiry } from "./upkeep/lease-keeper.ts";
+import type { LeaseTime, ObserveExpiry } from "./upkeep/lease-keeper.ts";
+
+/** The parts that the simulation replaces in a member that behaves like etcd. */
+export type ReplacedParts = ReplacedRaftParts & {
+  readonly newLeaseTime: (clock: Clock) => LeaseTime;
+  readonly newWriteProbe: (replica: Replica) => Probe;
+};
 
 export type World = {
   readonly disk: Disk;
@@ -55,4 +63,5 @@ export type World = {
   readonly onFatal: (error: Error) => void;
   /** Used to query other members before this member is open. If undefined, histories are not compared. */
   readonly peers?: PeerClient;
+  readonly replaced?: ReplacedParts;
 };

@@ -3,6 +3,7 @@
 // run in the next turn.
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../ports/clock.ts";
+import { busyMeter } from "./host/cpu.ts";
 
 /**
  * The longest delay that setTimeout supports. A timer with a longer delay fires early, so the caller must check the
@@ -31,6 +32,7 @@ export function nodeClock(onTurnEnded?: () => void): Clock {
   return {
     now: () => performance.now(),
     wall: () => Date.now(),
+    busyMillis: busyMeter(),
     after(delay: number, callback: () => void): Timer {
       const timer = setTimeout(callback, Math.min(Math.max(delay, 0), DELAY_MAX));
       timer.unref();

@@ -142,7 +142,7 @@ export interface ServerCall {
    */
   readonly inner?: "request" | "cleanup" | undefined;
   /** When the headers arrived, in monotonic milliseconds, if the request may have come much later. */
-  readonly started?: number;
+  readonly started?: number | undefined;
   /** The call's deadline in monotonic milliseconds (Clock.now), or Infinity. */
   readonly deadline: number;
   /** True after cancellation, deadline, reset or loss of the connection. Later sends are ignored. */
@@ -182,10 +182,10 @@ export interface ServerCall {
    */
   keep(bytes: number): boolean;
   /**
-   * Rejects the calls of this method on this connection that started before `time` and still wait for their request, so
-   * that the client need not send it. Returns their number.
+   * Rejects the calls of this method on this connection that started before `time`, are due by `deadline` and still
+   * wait for their request, so that the client need not send it. Returns their number.
    */
-  rejectUnread?(time: number): number;
+  rejectUnread?(time: number, deadline: number): number;
   /** Clears the stream's busy state, so that queued requests are delivered. */
   proceed(): void;
 

@@ -18,6 +18,11 @@ export interface Clock {
    * depend on them.
    */
   wall(): number;
+  /**
+   * The total time for which the thread has run or has waited for a CPU, in milliseconds. It may cost a system call.
+   * Without it, the thread never counts as overloaded.
+   */
+  busyMillis?(): number;
   /** Runs `callback` once, at least `delayMillis` from now. The timer does not keep the process alive. */
   after(delayMillis: number, callback: () => void): Timer;
   /**

@@ -1,4 +1,4 @@
-// Goal: a WaitQueue keeps the four rules of docs/limits.md, "Where work waits". Method: generated operations on a queue
+// Goal: a WaitQueue keeps the four rules of docs/design/waiting-work.md. Method: generated operations on a queue
 // with a slice of items and on one with a slice of time, against an array; and a count of the slots that V8 would scan.
 import assert from "node:assert/strict";
 import { test } from "node:test";

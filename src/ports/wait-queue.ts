@@ -1,4 +1,4 @@
-// A queue for work that waits, which keeps the rules of docs/limits.md ("Where work waits") for its owner. An item
+// A queue for work that waits, which keeps the rules of docs/design/waiting-work.md for its owner. An item
 // leaves exactly once: its owner takes it, or the queue calls `ready` or `failed`. No operation but `fail` visits an
 // item that goes on waiting. The queue sets no timers, so an item is never rejected unless its owner calls `expire`.
 import type { Cancellation } from "../base/cancellation.ts";
@@ -61,6 +61,11 @@ export class WaitQueue<T> {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Whether items wait for nothing but their slice. */
+  get hasDue(): boolean {
+    return this.#nodes.first !== this.#next;
   }
 
   /** The oldest item that still waits. */
@@ -151,7 +156,7 @@ export class WaitQueue<T> {
   /** Fails all items before it returns, because a member that stops may get no further turn. */
   stop(): void {
     this.fail(errors.stopped);
-    while (this.#nodes.first !== this.#next) this.#end(this.#nodes.first!);
+    while (this.hasDue) this.#end(this.#nodes.first!);
   }
 
   /** Continues at the end of this turn, once for any number of calls. */
@@ -184,7 +189,7 @@ export class WaitQueue<T> {
       }
     } finally {
       this.#isEnding = false;
-      if (this.#nodes.first !== this.#next) this.wake();
+      if (this.hasDue) this.wake();
     }
   }
 

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CANNOT_KEEP_UP, errors, isEtcdError } from "../base/errors.ts";
-import type { UnaryMethod } from "../ports/call.ts";
 import { compare, deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -23,10 +22,6 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { LOAD_PATH } from "../wire/load.ts";
 import { FairQueue } from "./admission/fair-queue.ts";
-import { FlowLoad } from "./admission/flow-load.ts";
-import { HealthService } from "./health.ts";
-import { LocalCall } from "./local-call.ts";
-import { methodTable } from "./methods.ts";
 import { AuthenticatedMember } from "./testing/authenticated-member.ts";
 
 const txn = (success: RequestOp[], failure: RequestOp[] = []): Uint8Array =>
@@ -329,37 +324,6 @@ test("writes wait for a backlog or near the quota, locks only for their own back
     );
     await serving.until(Promise.all(calls.map(({ ended }) => ended)));
   }
-});
-
-test("overload is judged by the progress of a call's kind, and not at all without a leader", async (t) => {
-  const serving = await Serving.start();
-  const { member } = serving.machine;
-  const { engine, clock, applyContext } = member.replica;
-  const methods = methodTable(member, new HealthService());
-  const { mock } = t.mock.method(FlowLoad.prototype, "arrived");
-  t.mock.method(FlowLoad.prototype, "admits", () => false);
-  applyContext.counts.ranges = 1000;
-  member.replica.pacedWork.turns = 20;
-  const send = (name: string): unknown => {
-    const call = Object.assign(new LocalCall(), { started: clock.now() - 200 });
-    (methods.get(`/etcdserverpb.KV/${name}`) as UnaryMethod).handle(
-      call,
-      encodeRangeRequest(rangeRequest("a")),
-    );
-    assert.equal(call.error, errors.tooManyRequests);
-    return mock.calls.at(-1)!.arguments.slice(1);
-  };
-  assert.deepEqual(send("Put"), [1020, engine.term]);
-  serving.begin("KV/Put", encodePutRequest(putRequest("a", "")));
-  assert.deepEqual(
-    [send("Put"), send("Range")],
-    [
-      [engine.appliedIndex, engine.term],
-      [1020, engine.term],
-    ],
-  );
-  t.mock.getter(engine, "leader", () => 0n);
-  assert.deepEqual(send("Range"), [1020, 0]);
 });
 
 test("only root sees the load, and a member that may lag denies a costly transaction only after a read index", async (t) => {

@@ -38,6 +38,7 @@ export type LocalCallOptions = {
   readonly onChunk?: () => void;
   /** The client, if the call came over a network. */
   readonly relay?: Relay;
+  readonly started?: number;
   readonly deadline?: number;
   /** Each unread byte counts this many times, so that a short simulation can reach large buffer limits. */
   readonly weight?: number;
@@ -89,6 +90,7 @@ export class LocalCall implements ServerCall {
   caller: Caller | undefined;
   observer: CallObserver | undefined;
   ticket: Ticket | undefined;
+  readonly started: number | undefined;
   readonly deadline: number;
   readonly inner: ServerCall["inner"];
   readonly cancellation = new Cancellation();
@@ -138,6 +140,7 @@ export class LocalCall implements ServerCall {
     this.#onProceed = options.onProceed;
     this.#onUnread = options.onUnread;
     this.#memory = options.memory;
+    this.started = options.started;
     this.deadline = options.deadline ?? Number.POSITIVE_INFINITY;
     this.#weight = options.weight ?? 1;
     this.reading = options.reading ?? true;

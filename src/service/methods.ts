@@ -11,6 +11,7 @@ import { CostlyWrites } from "./admission/costly-writes.ts";
 import { Divert } from "./admission/divert.ts";
 import { FairQueue, type FairQueueOptions } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
+import { gaugesOf } from "./admission/gauges.ts";
 import { LoadCounter } from "./admission/load.ts";
 import { Overload } from "./admission/overload.ts";
 import { FLOWS } from "./admission/request-flow.ts";
@@ -37,13 +38,14 @@ export type ServedParts = AuthParts &
   MaintenanceParts &
   WatchParts & { readonly alarms: Pick<AlarmRaiser, "growth"> };
 
-/** `memory` tracks the memory that the gRPC server holds for its clients. */
+/** `memory` tracks the memory that the gRPC server holds for its clients. The `given` stages replace the usual ones. */
 export function methodTable(
   parts: ServedParts,
   health: HealthService,
   memory: HeldMemory = new HeldMemory(),
-  { trace, audit }: Pick<Stages, "trace" | "audit"> = {},
+  given: Stages = {},
 ): MethodTable {
+  const { trace, audit } = given;
   const { replica } = parts;
   const headers = new Headers(replica);
   const table = new Map<string, Method>();
@@ -62,9 +64,9 @@ export function methodTable(
     holdsNextWrite: () => mayOvershoot(replica),
     onLimit: memory.onLimit,
   };
-  const queue = new FairQueue(sharing);
+  const [queue, reads] = [new FairQueue(sharing), new FairQueue(sharing)];
   const handlers: [string, Handler][] = [
-    ...new KvService(parts, headers, { writes, reads: new FairQueue(sharing) }, memory).methods(),
+    ...new KvService(parts, headers, { writes, reads }, memory).methods(),
     ...watchMethods(parts, headers),
     ...new LeaseService(parts, headers, writes).methods(),
     ...new ClusterService(parts, headers).methods(),
@@ -96,19 +98,9 @@ export function methodTable(
   const gate = new Gate(replica);
   const explain = new TimeoutReasons(replica);
   const settle = settling(replica, explain);
-  const overload = new Overload({
-    clock,
-    // A transaction counts as a write, but may only read.
-    progress: (writes) =>
-      writes && replica.proposals.size > 0
-        ? replica.engine.appliedIndex
-        : replica.applyContext.counts.ranges + replica.pacedWork.turns,
-    term: () => (replica.engine.leader === 0n ? 0 : replica.engine.term),
-    onLimit: memory.onLimit,
-  });
+  const gauges = gaugesOf(replica, memory, { requests: queue, reads, writes });
+  const overload = new Overload({ clock, gauges, onLimit: memory.onLimit });
   add(table, handlers, {
-    trace,
-    audit,
     divert,
     settle,
     overload,
@@ -118,6 +110,7 @@ export function methodTable(
     gate,
     explain,
     count: load,
+    ...given,
   });
   // An internal request is traced and audited as a part of the call that has caused it.
   add(inner, handlers, { divert, queue: innerQueue, identify, gate, explain, count: load });

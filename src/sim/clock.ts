@@ -75,11 +75,14 @@ export class SimClock implements Clock {
     const present = (): number => Math.max(this.#now, process.busyUntil);
     const push = (delay: number, callback: () => void): Timer =>
       this.#push(present() + Math.max(0, delay) / rate, process, callback);
+    let spentMillis = 0;
     return {
       now: () => present() * rate,
+      busyMillis: () => spentMillis * rate,
       wall: () => Math.floor(this.wall() + present() * rate - this.#now + clockDrift.wallSkewMillis),
       spend: (millis) => {
         process.busyUntil = present() + millis;
+        spentMillis += millis;
       },
       after: push,
       endOfTurn: (callback) => void push(0, callback),

@@ -1,5 +1,5 @@
 // A member that behaves like etcd 3.7 towards its peers: Cairn's code without the rules of docs/design/replication.md.
-// `imitatesEtcd` switches off those inside the member. This file removes what etcd neither sends, reads nor serves.
+// This file switches them off, with etcd-parts.ts, and removes what etcd neither sends, reads nor serves.
 import { EMPTY } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";
 import { type Message, MessageType } from "../core/raft/message.ts";
@@ -7,12 +7,25 @@ import type { Connect } from "../member/network/network.ts";
 import type { PeerService, TransportReceiver } from "../member/network/transport.ts";
 import type { MemberOptions } from "../member/options.ts";
 import { EtcdFault } from "../member/requests/fault.ts";
+import type { Rules } from "../member/rules.ts";
+import { overriding } from "./overriding.ts";
 import { SeededRandom } from "./random.ts";
 
 /** Mixed into the seed, so that this draw does not change its other choices. */
 const ETCD_SALT = 0x0e7cd000;
 /** Unless it is told otherwise, one cluster in this many is mixed. */
 const MIXED_EVERY = 3;
+
+export const ETCD_RULES: Rules = {
+  flushesInBackground: false,
+  holdsForwardedProposals: false,
+  guardsMembershipChanges: false,
+  holdsHeartbeatResponses: false,
+  mergesAcknowledgements: false,
+  watchesHealth: false,
+  handsOver: false,
+  keepsLeaseOverlap: false,
+};
 
 /** Whether a cluster has members that behave like etcd. "drawn" leaves that to the seed. */
 export type Mixed = boolean | "drawn";
@@ -22,11 +35,11 @@ export function isMixed(seed: number, mixed: Mixed): boolean {
 }
 
 export function isLikeEtcd({ memberOptions }: { readonly memberOptions: MemberOptions }): boolean {
-  return memberOptions.imitatesEtcd === true;
+  return memberOptions.rules === ETCD_RULES;
 }
 
 export function likeEtcd({ memory: _, ...options }: MemberOptions): MemberOptions {
-  return { ...options, imitatesEtcd: true, scrubMillis: 0 };
+  return { ...options, rules: ETCD_RULES, scrubMillis: 0 };
 }
 
 /**
@@ -104,17 +117,5 @@ function etcdService(service: PeerService): PeerService {
   return overriding(service, {
     traits: undefined,
     holdings: () => Promise.reject(new EtcdFault(errors.notCapable)),
-  });
-}
-
-/** Unlike a spread, this keeps the getters and methods of a class with private fields working. */
-export function overriding<T extends object>(target: T, changes: Partial<T>): T {
-  return new Proxy(target, {
-    get: (_, name) => {
-      if (name in changes) return changes[name as keyof T];
-      const value = target[name as keyof T];
-      return typeof value === "function" ? value.bind(target) : value;
-    },
-    set: (_, name, value) => Reflect.set(name in changes ? changes : target, name, value),
   });
 }

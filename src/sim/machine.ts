@@ -23,14 +23,17 @@ import { Auditor } from "../service/audit/auditor.ts";
 import { HealthService } from "../service/health.ts";
 import { LocalCall, type LocalCallOptions } from "../service/local-call.ts";
 import { methodTable } from "../service/methods.ts";
+import type { Stages } from "../service/pipeline.ts";
 import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
 import type { SimAuditLog } from "./audit-log.ts";
 import type { ClockDrift, ProcessClock, SimClock } from "./clock.ts";
 import { type DiskCounts, type Fault, type OperationKind, SimDisk } from "./disk.ts";
-import { connectLikeEtcd, isLikeEtcd, overriding } from "./etcd-member.ts";
+import { connectLikeEtcd, isLikeEtcd } from "./etcd-member.ts";
+import { ETCD_PARTS } from "./etcd-parts.ts";
 import type { SimDatabase } from "./journal/database.ts";
 import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
+import { overriding } from "./overriding.ts";
 import { simPasswords } from "./passwords.ts";
 import type { SeededRandom } from "./random.ts";
 import { ThreadWaits } from "./thread-waits.ts";
@@ -110,6 +113,8 @@ export type MachineOptions = {
   /** Undefined for a member without an audit log. */
   readonly audit?: SimAuditLog | undefined;
   readonly observer?: MachineObserver | undefined;
+  /** Replace stages of the pipeline. */
+  readonly stages?: Stages;
 };
 
 /** Sees what leaves a machine, at the moment when it leaves. */
@@ -146,6 +151,7 @@ export class Machine {
   #process: Process | undefined;
   #running: Running | undefined;
   #paused = false;
+  #syncedBytes = 0;
   readonly #undelivered: (() => void)[] = [];
   readonly #whenOff: (() => void)[] = [];
   /** Injects faults into disk operations. */
@@ -153,9 +159,18 @@ export class Machine {
   /**
    * The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache.
    * A CPU limit can also delay the next synchronous read of a cached page, and each read of the thread pool.
-   * `flushMin` is the fsync of the healthy disk, which faults leave as it is.
+   * `flushMin` is the fsync of the healthy disk, which faults leave as it is. An fsync takes `perByte` longer for each
+   * byte that the log has appended since the last one.
    */
-  readonly diskMillis = { flush: 0, flushMin: 0, other: 0, coldRead: 0, nextCachedRead: 0, poolRead: 0 };
+  readonly diskMillis = {
+    flush: 0,
+    flushMin: 0,
+    other: 0,
+    coldRead: 0,
+    nextCachedRead: 0,
+    poolRead: 0,
+    perByte: 0,
+  };
   readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
@@ -293,7 +308,7 @@ export class Machine {
       const audit = log && new Auditor(member.replica, log.policy, log.sink);
       this.#running = {
         member,
-        methods: methodTable(member, new HealthService(), memory, { audit }),
+        methods: methodTable(member, new HealthService(), memory, { audit, ...this.#options.stages }),
       };
       settle(member.replica);
       member.departure.announced.add(() => {
@@ -410,6 +425,7 @@ export class Machine {
       logger: this.#options.logger ?? silentLogger,
       logLimits: this.#options.logLimits ?? SIM_LOG_LIMITS,
       ...this.#networkFor(process),
+      ...(isLikeEtcd(this) && { replaced: ETCD_PARTS }),
       ...(this.#options.hasLineage && { peers: LONE_NETWORK.peers }),
       ...this.#journalFor(process),
       lockDatabase: async () => ({ unlock: async () => {} }),
@@ -506,9 +522,12 @@ export class Machine {
 
   #delay(kind: OperationKind): number {
     if (kind === "read") return this.diskMillis.other + this.diskMillis.poolRead;
-    return kind === "sync"
-      ? Math.max(this.diskMillis.flushMin, this.diskMillis.flush)
-      : this.diskMillis.other;
+    if (kind !== "sync") return this.diskMillis.other;
+    const { flushMin, flush, perByte } = this.diskMillis;
+    const appendedBytes = this.memberIfAny?.replica.log.writer.appendedBytes ?? 0;
+    const bytes = Math.max(0, appendedBytes - this.#syncedBytes);
+    this.#syncedBytes = appendedBytes;
+    return Math.max(flushMin, flush) + perByte * bytes;
   }
 }
 

@@ -243,11 +243,11 @@ export class Lessor {
   /**
    * Called when this member becomes the leader. Every lease gets its full remaining TTL plus `extendMillis`, because
    * the old leader may have renewed it without this member's knowledge. Leases that would expire in the same second are
-   * spread out. With `imitatesEtcd`, the first renewal drops the added time.
+   * spread out. A renewal keeps the added time for the next `overlapMillis`.
    */
-  promote(now: number, extendMillis: number, imitatesEtcd = false): void {
+  promote(now: number, extendMillis: number, overlapMillis: number = extendMillis): void {
     this.#primary = true;
-    this.#overlapsUntil = imitatesEtcd ? now : now + extendMillis;
+    this.#overlapsUntil = now + overlapMillis;
     this.#due.clear();
     for (const lease of this.#leases.values()) {
       this.#refresh(lease, now, extendMillis);

@@ -43,10 +43,8 @@ export type ElectionTiming = {
   /** Whether a restarted member campaigns as soon as two others have connected. */
   readonly initialTickAdvance?: boolean;
   readonly random: (bound: number) => number;
-  /** If true, this class leaves the timing to raft, and ignores late votes. */
-  readonly imitatesEtcd?: boolean;
 };
-type OwnDisk = Pick<LogThread, "isStoringVote">;
+export type OwnDisk = Pick<LogThread, "isStoringVote">;
 
 /** Keeps a member from starting or supporting a new election while the votes of the last one wait for a disk. */
 export class ElectionTimer {
@@ -88,10 +86,6 @@ export class ElectionTimer {
   /** Call before raft handles `message`. Returns false if it must be dropped. */
   admits(message: Message): boolean {
     const { type, term } = message;
-    if (this.#timing.imitatesEtcd)
-      return (
-        type !== MessageType.MsgVoteResp || message.reject || this.#node.state !== StateType.PreCandidate
-      );
     const isTransfer =
       type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
     if (isTransfer && term >= this.#node.term) this.transferBegun();
@@ -166,8 +160,7 @@ export class ElectionTimer {
   tick(): void {
     const node = this.#node;
     if (this.#etcdTicks > 0) this.#etcdTicks--;
-    const mayWait = node.lead === NONE && !this.#timing.imitatesEtcd;
-    if (mayWait && (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown)) {
+    if (node.lead === NONE && (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown)) {
       node.log.retryUnreadable();
       return;
     }

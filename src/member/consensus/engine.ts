@@ -115,6 +115,8 @@ export interface Engine {
    * Calls `failed` if that cannot be confirmed.
    */
   barrier(ready: () => void, failed: (error: EtcdError) => void): void;
+  /** Whether reads have passed their barrier, and wait for the thread. */
+  readonly hasReadyReads: boolean;
   readonly leader: MemberId;
   readonly isLeader: boolean;
   /** Whether a proposal would first have to wait for a leader that takes it. */

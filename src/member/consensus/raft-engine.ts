@@ -33,6 +33,7 @@ import type { Transport } from "../network/transport.ts";
 import type { Counters } from "../observe/counters.ts";
 import type { Replica } from "../replica.ts";
 import { writesKeys } from "../requests/request.ts";
+import type { Rules } from "../rules.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { ApplyQueue } from "./apply-queue.ts";
@@ -57,9 +58,10 @@ import { removes } from "./own-removal.ts";
 import { ProposalBatch } from "./proposal-batch.ts";
 import { ReadRounds } from "./read-rounds.ts";
 import { RepeatedProbes } from "./repeated-probes.ts";
+import type { ReplacedRaftParts } from "./replaced-parts.ts";
 import { Responses } from "./responses.ts";
 import { StaleProgress } from "./stale-progress.ts";
-import { Ticker } from "./ticker.ts";
+import { Ticker, type TickerOptions, type Ticks } from "./ticker.ts";
 
 /** The maximum size of the entries in one MsgApp and in one apply batch. */
 const BATCH_BYTES_MAX = 1 << 20;
@@ -95,8 +97,8 @@ export type RaftEngineOptions = ElectionTiming & {
     | undefined;
   readonly history: HistoryGuardOptions;
   readonly earlyCommit: boolean;
-  /** See MemberOptions. */
-  readonly imitatesEtcd?: boolean;
+  readonly rules: Rules;
+  readonly replaced?: ReplacedRaftParts | undefined;
   /** The timeout for reads that get no read index and for proposals that find no leader. */
   readonly requestTimeoutMillis: number;
   /** Returns an id that is unique among the members of the cluster. */
@@ -106,15 +108,6 @@ export type RaftEngineOptions = ElectionTiming & {
   /** Reports the duration of a log sync in milliseconds: in total, and for the writes alone. */
   readonly onFlushed: (millis: number, writtenMillis: number) => void;
 };
-
-/** Turns off the options of the Raft core that etcd lacks. */
-const ETCD_CONFIG = {
-  electionDelay: undefined,
-  aheadBytesMax: () => 0,
-  readIndexCountsAsAck: false,
-  earlyCommit: undefined,
-  maxInflightBytes: 0,
-} as const;
 
 /** etcd returns this raft error message to clients unchanged. */
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
@@ -133,7 +126,7 @@ export class RaftEngine implements Engine, RaftState {
   readonly #acknowledgements: Acknowledgements;
   readonly #probes = new RepeatedProbes();
   readonly #leaderLog: LeaderLog;
-  readonly #ticker: Ticker;
+  readonly #ticker: Ticks;
   readonly #electionTimer: ElectionTimer;
   readonly #responses: Responses;
   readonly #history: HistoryGuard;
@@ -159,7 +152,7 @@ export class RaftEngine implements Engine, RaftState {
     this.#options = options;
     this.#events = events;
     this.#confState = options.confState;
-    const { storage, hardState, confState, clock, counters, conditions, imitatesEtcd = false } = options;
+    const { storage, hardState, confState, clock, counters, conditions, rules, replaced } = options;
     const onLimit: OnLimit = (limit) => counters.onLimit(limit);
     this.#applying = new ApplyQueue(options, {
       log: () => this.#node.log,
@@ -202,13 +195,11 @@ export class RaftEngine implements Engine, RaftState {
       if (conditions.refusal !== undefined) this.#reads.failAll(conditions.refusal);
     });
     this.#leaderLog = new LeaderLog(options.id, options.logger);
-    this.#ticker = new Ticker({
+    const ticking: TickerOptions = {
       clock,
       logger: options.logger,
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: options.electionTicks,
-      imitatesEtcd,
-      isBlocked: () => this.#waitsForDisk,
       isLeader: () => this.isLeader,
       isSoleVoter: () => this.#isSoleVoter,
       onTick: (ticks) => this.#ticked(ticks),
@@ -220,14 +211,15 @@ export class RaftEngine implements Engine, RaftState {
         counters.heartbeatsLate += voters.length + learners.length - 1;
       },
       extendElectionTimeout: (ticks) => this.#node.extendElectionTimeout(ticks),
-    });
+    };
+    this.#ticker = replaced?.newTicker(ticking, () => this.#log.busy) ?? new Ticker(ticking);
     this.#acknowledgements = new Acknowledgements(clock, (message) => {
       if (!this.#stopped) this.#transport?.send([message]);
     });
     this.#responses = new Responses(options.id, clock);
     this.#outdated = new OutdatedChanges(options.logger);
     const take = (proposals: readonly Entry[]): boolean => {
-      const entries = imitatesEtcd ? proposals : this.#outdated.filter(proposals);
+      const entries = rules.guardsMembershipChanges ? this.#outdated.filter(proposals) : proposals;
       return (
         entries.length === 0 || (this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined)
       );
@@ -267,9 +259,11 @@ export class RaftEngine implements Engine, RaftState {
       maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,
       maxInflightMsgs: INFLIGHT_MESSAGES_MAX,
       maxInflightBytes: INFLIGHT_BYTES_MAX,
-      ...(imitatesEtcd && ETCD_CONFIG),
+      ...replaced?.raftConfig,
     });
-    this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
+    this.#electionTimer =
+      replaced?.newElectionTimer(this.#node, this.#log, options) ??
+      new ElectionTimer(this.#node, this.#log, options);
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
     this.inbox = new Inbox({
@@ -348,7 +342,7 @@ export class RaftEngine implements Engine, RaftState {
     this.#staleProgress?.received(message);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
     // until there is a leader. A membership change always takes that way, which checks it.
-    const mayHold = message.type === MessageType.MsgProp && this.#options.imitatesEtcd !== true;
+    const mayHold = message.type === MessageType.MsgProp && this.#options.rules.holdsForwardedProposals;
     if (mayHold && !(this.#takesProposals && message.entries.every(isNormal)))
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
     else if (this.isLeader && message.term === this.term)
@@ -386,6 +380,10 @@ export class RaftEngine implements Engine, RaftState {
 
   get canReadNow(): boolean {
     return this.#readableTerm === this.#node.term && this.isLeader && this.#isSoleVoter;
+  }
+
+  get hasReadyReads(): boolean {
+    return this.#reads.hasReadyReads;
   }
 
   barrier(ready: () => void, failed: (error: EtcdError) => void): void {
@@ -472,13 +470,8 @@ export class RaftEngine implements Engine, RaftState {
     return voters.length === 1 && votersOutgoing.length === 0 && voters[0] === this.#options.id;
   }
 
-  /** etcd takes neither a tick nor a Ready while it flushes its log (server/etcdserver/raft.go, 3.7). */
-  get #waitsForDisk(): boolean {
-    return this.#options.imitatesEtcd === true && this.#log.busy;
-  }
-
   get #hasReady(): boolean {
-    return !this.#waitsForDisk && this.#node.hasReady();
+    return (this.#options.rules.flushesInBackground || !this.#log.busy) && this.#node.hasReady();
   }
 
   /** See Ticker. */
@@ -502,7 +495,7 @@ export class RaftEngine implements Engine, RaftState {
   /** Returns false if the entries must be held. A leader begins to transfer its leadership if they would remove it. */
   #mayPropose(entries: readonly Entry[]): boolean {
     if (!this.#takesProposals) return false;
-    if (entries.every(isNormal) || this.#options.imitatesEtcd === true) return true;
+    if (entries.every(isNormal) || !this.#options.rules.guardsMembershipChanges) return true;
     // A new leader turns a membership change into an empty entry until it has applied all entries of earlier terms.
     const { log } = this.#node;
     if (log.term(log.applied) !== this.term) return false;
@@ -565,7 +558,7 @@ export class RaftEngine implements Engine, RaftState {
    * entries.
    */
   #dispatch(messages: readonly Message[], mustSync: boolean): void {
-    const isWriting = (mustSync || this.#log.busy) && this.#options.imitatesEtcd !== true;
+    const mayHold = (mustSync || this.#log.busy) && this.#options.rules.holdsHeartbeatResponses;
     let append: Message | undefined;
     let apply: Message | undefined;
     for (let i = 0; i < messages.length; i++) {
@@ -580,8 +573,7 @@ export class RaftEngine implements Engine, RaftState {
       else if (message.to === LOCAL_APPLY_THREAD) apply = message;
       else if (message.type === MessageType.MsgSnap) this.#snapshots?.send(this.#history.outgoing(message));
       else if (message.type === MessageType.MsgHeartbeatResp && this.#options.memory.isCutOff) continue;
-      else if (!isWriting || !this.#probes.holds(message))
-        this.#outgoing.push(this.#history.outgoing(message));
+      else if (!mayHold || !this.#probes.holds(message)) this.#outgoing.push(this.#history.outgoing(message));
     }
     this.#send();
     if (append !== undefined) {
@@ -602,7 +594,7 @@ export class RaftEngine implements Engine, RaftState {
     for (let i = 0; i < responses.length; i++) {
       const response = responses[i]!;
       if (response.to === this.#options.id) this.#node.step(response);
-      else if (this.#options.imitatesEtcd === true || this.#acknowledgements.shouldSendNow(response))
+      else if (!this.#options.rules.mergesAcknowledgements || this.#acknowledgements.shouldSendNow(response))
         this.#outgoing.push(this.#history.outgoing(response));
       const held = this.#probes.releasedBy(response);
       if (held !== undefined) this.#outgoing.push(held);

@@ -119,6 +119,10 @@ export class ReadRounds {
     return this.#confirmed.length < before;
   }
 
+  get hasReadyReads(): boolean {
+    return this.#readers.hasDue;
+  }
+
   /** For how long the oldest read with a read index has been waiting for that index to be applied; 0 if there is none. */
   get lagMillis(): number {
     const oldest = this.#confirmed[0];

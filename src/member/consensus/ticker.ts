@@ -17,17 +17,12 @@ const HEARTBEATS_APART_MAX = 2;
  * same entries: their hosts may be slower, and only some members encode events for watchers.
  */
 const APPLY_TIME_RATIO_MAX = 3;
-/** etcd renews leases without a quorum for this many intervals after a tick (isActive in server/etcdserver/server.go, 3.7). */
-const ETCD_ACTIVE_TICKS = 3;
 
 export type TickerOptions = {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
-  /** If true, a tick is only a tick, and none passes while `isBlocked`. */
-  readonly imitatesEtcd?: boolean;
-  readonly isBlocked?: () => boolean;
   readonly isLeader: () => boolean;
   /** True when no other member could lead. */
   readonly isSoleVoter: () => boolean;
@@ -42,6 +37,8 @@ export type TickerOptions = {
   /** See RawNode. */
   readonly extendElectionTimeout: (ticks: number) => void;
 };
+
+export type Ticks = Pick<Ticker, keyof Ticker>;
 
 export class Ticker {
   readonly #options: TickerOptions;
@@ -60,7 +57,6 @@ export class Ticker {
   /** The total time for which ticks were held up, up to the tick that was due at #countedDue. */
   #pausedMillis = 0;
   #countedDue = 0;
-  #etcdTickedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: TickerOptions) {
     this.#options = options;
@@ -68,10 +64,7 @@ export class Ticker {
   }
 
   start(metronome: Metronome): void {
-    const { heartbeatMillis, imitatesEtcd } = this.#options;
-    this.#timer = metronome.every(heartbeatMillis, () =>
-      imitatesEtcd ? this.#tickLikeEtcd() : this.#tick(),
-    );
+    this.#timer = metronome.every(this.#options.heartbeatMillis, () => this.#tick());
   }
 
   stop(): void {
@@ -83,14 +76,12 @@ export class Ticker {
    * contacting other members: a later leader is elected after that heartbeat, and adds an election timeout to every lease.
    */
   get isActive(): boolean {
-    const { clock, confirmedAt, heartbeatMillis, imitatesEtcd } = this.#options;
-    if (imitatesEtcd) return clock.now() - this.#etcdTickedAt < ETCD_ACTIVE_TICKS * heartbeatMillis;
+    const { clock, confirmedAt } = this.#options;
     return clock.now() - confirmedAt() < ACTIVE_SHARE * this.#electionMillis;
   }
 
   /** True on a leader from a pause until a quorum has responded to a later heartbeat. Sockets are read before the tick. */
   get isInDoubt(): boolean {
-    if (this.#options.imitatesEtcd) return false;
     return (this.#isUnconfirmed || this.#late > this.#electionMillis / 2) && this.#leadsOthers;
   }
 
@@ -110,8 +101,8 @@ export class Ticker {
   /** Call after each applied batch, with the time that the batch blocked the event loop. */
   applied(millis: number): void {
     this.#applyingMillis += millis;
-    const { heartbeatMillis, extendElectionTimeout, imitatesEtcd } = this.#options;
-    if (millis <= heartbeatMillis || imitatesEtcd) return;
+    const { heartbeatMillis, extendElectionTimeout } = this.#options;
+    if (millis <= heartbeatMillis) return;
     const ticks = Math.ceil((APPLY_TIME_RATIO_MAX * millis) / heartbeatMillis);
     extendElectionTimeout(ticks);
     this.#extension = { ticks, repeats: 2 };
@@ -134,13 +125,6 @@ export class Ticker {
 
   get #leadsOthers(): boolean {
     return this.#options.isLeader() && !this.#options.isSoleVoter();
-  }
-
-  #tickLikeEtcd(): void {
-    const { clock, isBlocked, onTick } = this.#options;
-    if (isBlocked?.()) return;
-    this.#etcdTickedAt = clock.now();
-    onTick(1);
   }
 
   #tick(): void {

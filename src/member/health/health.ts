@@ -8,6 +8,7 @@ import type { Job } from "../job.ts";
 import type { PeerReports } from "../network/peer-reports.ts";
 import type { CairnTraits } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { rulesOf } from "../rules.ts";
 import type { AlarmRaiser } from "../upkeep/alarm-raiser.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 import { type Perform, perform } from "./actions.ts";
@@ -46,7 +47,7 @@ export class Health implements Job {
     this.succession = succession;
     this.disk = new DiskPressure(replica, shared);
     this.stalls = new Stalls(replica, act);
-    if (recovery === undefined || replica.options.imitatesEtcd) return;
+    if (recovery === undefined || !rulesOf(replica.options).watchesHealth) return;
     this.degradation = new Degradation(replica, { ...shared, cpu });
     if (replica.options.memory !== undefined)
       this.memory = new FullMemory(replica, { ...shared, succession, recovery });
@@ -60,7 +61,7 @@ export class Health implements Job {
       this.degradation?.tick(timer.due);
     };
     this.disk.changed(replica.log.full);
-    if (replica.options.imitatesEtcd) return;
+    if (!rulesOf(replica.options).watchesHealth) return;
     const timer = metronome.every(replica.options.heartbeatMillis, tick, (error) => replica.fatal(error));
     this.#timer = timer;
   }

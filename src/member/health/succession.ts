@@ -8,6 +8,7 @@ import { rankSuccessors } from "../../core/cluster/successor.ts";
 import type { MemberProgress } from "../consensus/engine.ts";
 import { conditionsOf, type PeerReports, type Report } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
+import { rulesOf } from "../rules.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 import { leadershipWith } from "./conditions.ts";
 
@@ -74,7 +75,7 @@ export class Succession {
   /** On a leader, transfers leadership to the best candidate. Call it again to retry a failed attempt. */
   handOver(candidates: readonly ClusterMember[], why: string): void {
     const { engine, logger, membership, localId, options } = this.#replica;
-    const to = engine.isLeader && !options.imitatesEtcd ? this.best(candidates) : undefined;
+    const to = engine.isLeader && rulesOf(options).handsOver ? this.best(candidates) : undefined;
     if (to === undefined) return;
     logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(to) });
     if (membership.members().every(({ id }) => id === localId || this.#runsThisRelease(id)))

@@ -29,7 +29,6 @@ export class WriteProbe implements Probe {
 
   async write(): Promise<MemberTest> {
     const host = this.#host;
-    if (host.options.imitatesEtcd) return async ({ id }) => (this.#isConnected(id) ? "healthy" : "failed");
     const started = host.clock.now();
     await new Promise<void>((resolve, reject) => {
       host.proposer.propose(RequestField.Alarm, LIST_ALARMS, {
@@ -70,10 +69,6 @@ export class WriteProbe implements Probe {
       // The member is down or silent, or cannot be reached from here.
     }
     return hasStored || this.#hasAcknowledged(id, index) ? "impaired" : "failed";
-  }
-
-  #isConnected(id: MemberId): boolean {
-    return id === this.#host.localId || this.#host.network.transport.activeSince(id) !== undefined;
   }
 
   #hasAcknowledged(id: MemberId, index: number): boolean {

@@ -229,6 +229,10 @@ export class JournalEngine implements Engine {
     return this.#enqueue({ type: EntryType.ConfChange, data }, false);
   }
 
+  get hasReadyReads(): boolean {
+    return this.#reads.hasReadyReads;
+  }
+
   barrier(ready: () => void, failed: (error: EtcdError) => void): void {
     const refusal = this.#refusal;
     if (refusal === undefined) this.#reads.add(ready, failed);

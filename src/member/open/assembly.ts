@@ -130,6 +130,7 @@ export function newMember(state: RecoveredState, world: World, given: GivenParts
     signedTokens,
     clientMemory: world.clientMemory ?? new HeldMemory(),
     auditExpiries: world.auditExpiries,
+    leaseTime: world.replaced?.newLeaseTime(clock),
     cpu: world.cpu,
     hasJournal: world.journal !== undefined,
     hub: new WatchHub(state.store, eventEncoder(state.store, given.log.values), newSlotList()),

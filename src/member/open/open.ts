@@ -47,6 +47,7 @@ import { LONE_NETWORK } from "../network/network.ts";
 import { electionTicks, type MemberOptions, requestTimeoutMillis } from "../options.ts";
 import { rootToken } from "../requests/grant-token.ts";
 import { etcdRequestId } from "../requests/request.ts";
+import { rulesOf } from "../rules.ts";
 import { claimFromEtcd } from "../snapshot/etcd-claim.ts";
 import { importEtcdDirectory } from "../snapshot/import-etcd.ts";
 import { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
@@ -225,7 +226,7 @@ async function startMember(
   const requests = new Reconfiguration(
     replica,
     (change, waiter, isChecked) => proposeMemberChange(replica, change, waiter, isChecked),
-    new WriteProbe(replica, () => member.health.report),
+    world.replaced?.newWriteProbe(replica) ?? new WriteProbe(replica, () => member.health.report),
     () => rootToken(member),
   );
   member.start({
@@ -336,7 +337,8 @@ function newEngine(
       preVote: options.preVote,
       initialTickAdvance: options.initialElectionTickAdvance,
       earlyCommit: options.earlyCommit,
-      imitatesEtcd: options.imitatesEtcd === true,
+      rules: rulesOf(options),
+      replaced: world.replaced,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.proposer.nextRequestId(),
       onPaused: (millis) => member.leases.paused(millis),

@@ -61,8 +61,6 @@ type Job = Work & {
 export class PacedWork {
   /** The step budget for the calculations that are passed to `run`. */
   readonly pace: Pace = { left: 0 };
-  /** The turns in which calculations have advanced. */
-  turns = 0;
   readonly #clock: QueueClock;
   readonly #timeBudget: TimeBudget;
   readonly #ownDamage: Pick<OwnDamage, "retryLater">;
@@ -83,6 +81,11 @@ export class PacedWork {
         fail(job, error);
       },
     });
+  }
+
+  /** Whether calculations wait for their next slice. */
+  get hasQueue(): boolean {
+    return this.#scheduled;
   }
 
   /** If the calculation throws because of damaged or cold data, `start` is called again later. */
@@ -136,7 +139,6 @@ export class PacedWork {
     this.#scheduled = true;
     this.#timeBudget.schedule("calculation", () => {
       this.#scheduled = false;
-      this.turns++;
       this.#serve(this.#old);
       this.#serve(this.#young);
       if (!this.#young.isEmpty || !this.#old.isEmpty) this.#schedule();

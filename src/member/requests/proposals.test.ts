@@ -117,7 +117,7 @@ test("the backlog is slow beyond what was applied recently, and large proposals 
   /** Returns how many proposals it takes, and applies them. */
   const fill = (bytes: number): number => {
     const first = id + 1;
-    while (!proposals.isSlow) proposals.add(pending(++id, bytes));
+    while (proposals.fill < 1) proposals.add(pending(++id, bytes));
     for (let each = first; each <= id; each++) proposals.take(BigInt(each));
     return id + 1 - first;
   };

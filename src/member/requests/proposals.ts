@@ -82,9 +82,9 @@ export class Proposals {
     return this.#lockBacklog;
   }
 
-  /** Whether the backlog, apart from that of locks, would take long to commit and apply. */
-  get isSlow(): boolean {
-    return this.#work >= Math.max(WORK_MIN, this.#recentWork);
+  /** The work of the backlog, apart from that of locks, as a share of what may be pending. */
+  get fill(): number {
+    return this.#work / Math.max(WORK_MIN, this.#recentWork);
   }
 
   /**

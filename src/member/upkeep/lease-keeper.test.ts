@@ -8,6 +8,7 @@ import { errors } from "../../base/errors.ts";
 import { Lessor } from "../../core/lease/lessor.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { silentLogger } from "../../ports/logger.ts";
+import { ETCD_RULES } from "../../sim/etcd-member.ts";
 import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
@@ -303,9 +304,9 @@ for (const meanwhile of ["nothing", "a grant", "a new leader"] as const)
     assert.deepEqual(outcomes, [meanwhile === "nothing" ? -1 : errors.leaderChanged]);
   });
 
-for (const imitatesEtcd of [false, true])
-  test(`a new leader's renewal ${imitatesEtcd ? "drops, as in etcd," : "keeps"} the time that covers its predecessor's`, () => {
-    const leader = new Leader({ imitatesEtcd });
+for (const isEtcd of [false, true])
+  test(`a new leader's renewal ${isEtcd ? "drops, as in etcd," : "keeps"} the time that covers its predecessor's`, () => {
+    const leader = new Leader(isEtcd ? { rules: ETCD_RULES } : {});
     const granted = 2n as LeaseId;
     const renewed = (id: LeaseId): number => {
       assert.deepEqual(leader.renew(id), [5]);
@@ -315,7 +316,7 @@ for (const imitatesEtcd of [false, true])
     leader.keeper.promote();
     leader.grant(granted, 5);
     leader.pass(heartbeatMillis);
-    assert.equal(renewed(LEASE), 5000 + (imitatesEtcd ? 0 : electionMillis - heartbeatMillis));
+    assert.equal(renewed(LEASE), 5000 + (isEtcd ? 0 : electionMillis - heartbeatMillis));
     assert.equal(renewed(granted), 5000, "the predecessor does not know this lease");
     leader.pass(electionMillis);
     assert.equal(renewed(LEASE), 5000);

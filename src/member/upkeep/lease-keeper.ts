@@ -21,6 +21,7 @@ import type { ReadWaiter } from "../requests/applied-waits.ts";
 import { EtcdFault } from "../requests/fault.ts";
 import type { Waiter } from "../requests/proposals.ts";
 import { RequestField } from "../requests/request.ts";
+import { rulesOf } from "../rules.ts";
 import { ExpiryTime } from "./expiry-time.ts";
 import { LeaseCheckpoints } from "./lease-checkpoints.ts";
 
@@ -45,13 +46,14 @@ const NO_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] };
 
 /** Returns the observer of the write that revokes an expired lease. */
 export type ObserveExpiry = (id: LeaseId) => WriteObserver;
+export type LeaseTime = Pick<ExpiryTime, "tick" | "now">;
 type ClientInput = Readonly<Pick<HeldMemory, "inputWaitsSince">>;
 
 export class LeaseKeeper implements Job {
   readonly #input: ClientInput;
   readonly #observeExpiry: ObserveExpiry | undefined;
   readonly #replica: Replica;
-  readonly #time: Pick<ExpiryTime, "tick" | "now">;
+  readonly #time: LeaseTime;
   readonly #checkpoints: LeaseCheckpoints;
   readonly #forwarder: LeaseForwarder;
   #timer: Timer | undefined;
@@ -63,7 +65,12 @@ export class LeaseKeeper implements Job {
   readonly #delayed = new Set<Pick<RenewWaiter, "notPrimary">>();
 
   /** `input` tells how long the clients' input, which may contain renewals, has been waiting to be read. */
-  constructor(replica: Replica, input: ClientInput, observeExpiry: ObserveExpiry | undefined) {
+  constructor(
+    replica: Replica,
+    input: ClientInput,
+    observeExpiry: ObserveExpiry | undefined,
+    time: LeaseTime = new ExpiryTime(replica.clock, replica.options.heartbeatMillis),
+  ) {
     this.#input = input;
     this.#observeExpiry = observeExpiry;
     this.#replica = replica;
@@ -73,10 +80,7 @@ export class LeaseKeeper implements Job {
       renewAll: (ids) => this.renewedAll(ids),
       timeToLive: (id, withKeys) => this.foundHere(id, withKeys),
     });
-    const { clock, options } = replica;
-    this.#time = options.imitatesEtcd
-      ? { tick: () => {}, now: () => clock.now() }
-      : new ExpiryTime(clock, options.heartbeatMillis);
+    this.#time = time;
   }
 
   /** Call once per heartbeat interval. */
@@ -112,7 +116,8 @@ export class LeaseKeeper implements Job {
   /** Call when this leader has applied all entries of earlier terms. */
   promote(): void {
     const { lessor, clock, options } = this.#replica;
-    lessor.promote(clock.now(), options.electionMillis, options.imitatesEtcd);
+    const { electionMillis } = options;
+    lessor.promote(clock.now(), electionMillis, rulesOf(options).keepsLeaseOverlap ? electionMillis : 0);
     this.#checkpoints.promoted();
   }
 

@@ -5,9 +5,11 @@ import type { Cpu } from "../../ports/cpu.ts";
 import { Cgroup } from "./cgroup.ts";
 import { unlessRefused } from "./unless-refused.ts";
 
-const SCHEDULER_STATISTICS = "/proc/self/schedstat";
+const SCHEDULER_STATISTICS = "/proc/thread-self/schedstat";
 /** A limit can change at any time, but anybody who reaches the peer port can ask for it. */
 const LIMIT_MILLIS = 1000;
+
+const NOT_COUNTED = { ranMillis: 0, waitedMillis: 0 };
 
 const buffer = Buffer.alloc(96);
 /** Stays open, so that a reading costs one system call. It is -1 if the file does not exist. */
@@ -19,7 +21,7 @@ export function nodeCpu(): Cpu {
   return {
     times: () => {
       used = unlessRefused(process.cpuUsage) ?? used;
-      return { ranMillis: (used.user + used.system) / 1000, waitedMillis: waitedNanos() / 1e6 };
+      return { ranMillis: (used.user + used.system) / 1000, waitedMillis: scheduled().waitedMillis };
     },
     cores: () => {
       const now = performance.now();
@@ -32,14 +34,31 @@ export function nodeCpu(): Cpu {
   };
 }
 
-function waitedNanos(): number {
+/**
+ * Returns the `busyMillis` of a Clock. The event loop counts it as idle time when a CPU quota delays its wake-up, and the
+ * scheduler does not count a blocking fsync, so each reading takes the larger step of the two.
+ */
+export function busyMeter(): () => number {
+  let [total, loop, scheduler] = [0, 0, 0];
+  return () => {
+    const { ranMillis, waitedMillis } = scheduled();
+    const active = performance.now() - performance.nodeTiming.idleTime;
+    total += Math.max(active - loop, ranMillis + waitedMillis - scheduler);
+    [loop, scheduler] = [active, Math.max(scheduler, ranMillis + waitedMillis)];
+    return total;
+  };
+}
+
+/** The times of the calling thread. */
+function scheduled(): ReturnType<Cpu["times"]> {
   try {
     descriptor ??= openSync(SCHEDULER_STATISTICS, "r");
-    if (descriptor < 0) return 0;
+    if (descriptor < 0) return NOT_COUNTED;
     const length = readSync(descriptor, buffer, 0, buffer.length, 0);
-    return Number(buffer.toString("latin1", 0, length).split(" ")[1]) || 0;
+    const [ran, waited] = buffer.toString("latin1", 0, length).split(" ");
+    return { ranMillis: Number(ran) / 1e6 || 0, waitedMillis: Number(waited) / 1e6 || 0 };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") descriptor ??= -1;
-    return 0;
+    return NOT_COUNTED;
   }
 }

@@ -41,8 +41,9 @@ test("unread calls are rejected only if they are old, and of the same method", (
     frame(FrameType.Data, Flag.EndStream, 1, message(BYTES)),
   );
   const call = session.calls[0]!;
-  assert.equal(call.rejectUnread!(call.started!), 0);
-  assert.equal(call.rejectUnread!(call.started! + 1), 1);
+  assert.equal(call.rejectUnread!(call.started!, call.deadline), 0);
+  assert.equal(call.rejectUnread!(call.started! + 1, call.started! + 5000), 0, "it has more time");
+  assert.equal(call.rejectUnread!(call.started! + 1, call.deadline), 1);
   session.exchange(frame(FrameType.Data, Flag.EndStream, 3, message(BYTES)));
   assert.deepEqual([session.calls.length, call.done], [1, false], "a message that was under way is ignored");
 });

@@ -335,11 +335,11 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     if (unfinished && since < time) this.#refuse(TOO_MANY_REQUESTS);
   }
 
-  rejectUnread(time: number): number {
+  rejectUnread(time: number, deadline: number): number {
     let count = 0;
     for (const { owner } of this.connection.streams()) {
       if (!(owner instanceof GrpcCall) || owner.route !== this.route) continue;
-      if (owner.#dispatched || owner.started >= time) continue;
+      if (owner.#dispatched || owner.started >= time || owner.deadline > deadline) continue;
       owner.#refuse(errors.tooManyRequests);
       count++;
     }

@@ -47,6 +47,10 @@ export class CostlyWrites {
     });
   }
 
+  get hasQueue(): boolean {
+    return this.#lanes.hasQueue;
+  }
+
   /** Proposes with the request's caller and observer. `steps` is the estimated cost of applying the write. */
   propose(request: Request, write: Write, steps = 0): void {
     const { call } = request;

@@ -102,6 +102,14 @@ export class FairQueue implements Stage {
     return () => (this.hasTime && (!writes || (admitsWrites() && !holdsNextWrite?.())) ? undefined : wait);
   }
 
+  get isEmpty(): boolean {
+    return this.#bytes === 0;
+  }
+
+  get holdsWrites(): boolean {
+    return [...this.#shares.values()].some(({ writes }) => writes);
+  }
+
   /** Whether a request may run at once. */
   get hasTime(): boolean {
     return this.#bytes === 0 && this.#turn.hasLeft();

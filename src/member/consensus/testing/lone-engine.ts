@@ -21,6 +21,7 @@ import type { LogWriter, RaftStorage } from "../../../storage/log/contract.ts";
 import { Conditions } from "../../health/conditions.ts";
 import type { Transport } from "../../network/transport.ts";
 import { Counters } from "../../observe/counters.ts";
+import { rulesOf } from "../../rules.ts";
 import type { ApplyControl } from "../engine.ts";
 import { RaftEngine, type RaftEngineOptions } from "../raft-engine.ts";
 import { ampleMemory, entry, manualClock, message, RecordingLogger } from "./fixtures.ts";
@@ -91,6 +92,7 @@ export class LoneEngine {
         electionTicks: 10,
         preVote: false,
         earlyCommit: true,
+        rules: rulesOf({}),
         requestTimeoutMillis: 700,
         nextId: () => ++lastId,
         onPaused: () => events.push("paused"),

@@ -1,0 +1,89 @@
+// Measures the two resources that a rejection can save: the serving thread, and the log that writes and replicates. Time
+// that calls spend on the network, in a shared fsync or without a leader must never count as saturation.
+
+/** The resources are measured, and the flows judged, at most this often. */
+export const PERIOD_MILLIS = 100;
+/** A queue stands once it has lasted this long. One that is left by a pause or a garbage collection is gone sooner. */
+export const STANDING_MILLIS = 2000;
+/** A wait of this length is no harm, and a rest of the resource no relief. */
+export const SHORT_MILLIS = 500;
+/** A thread is busy if it sleeps for less than a tenth of a period. */
+const BUSY_SHARE = 0.9;
+
+export type Gauges = {
+  /** See Clock. */
+  busyMillis(): number;
+  /** Whether input, requests, calculations, committed writes or responses wait for the thread. */
+  hasQueue(): boolean;
+  /** The pending proposals as a share of those that the log takes at a time. From 1 on, further writes wait. */
+  logFill(): number;
+  appliedIndex(): number;
+  /** The leader's term, or 0 without a leader. Calls must then fail with an error that clients retry on another member. */
+  term(): number;
+};
+
+export class Resource {
+  #restMillis = Number.POSITIVE_INFINITY;
+  #queuedMillis = 0;
+
+  /** Whether it had time to spare in the last period. */
+  get hasRested(): boolean {
+    return this.#restMillis > 0;
+  }
+
+  get isBusy(): boolean {
+    return this.#restMillis < SHORT_MILLIS;
+  }
+
+  /** Whether work has been waiting for it in most periods of `STANDING_MILLIS`. */
+  get isSaturated(): boolean {
+    return this.isBusy && this.#queuedMillis >= STANDING_MILLIS;
+  }
+
+  /** A long period may have been a pause of the process, so it never makes a queue stand by itself. */
+  observe(millis: number, isBusy: boolean, hasQueue: boolean): void {
+    this.#restMillis = isBusy ? 0 : this.#restMillis + millis;
+    const change = isBusy && hasQueue ? Math.min(millis, SHORT_MILLIS) : -2 * millis;
+    this.#queuedMillis = Math.min(Math.max(0, this.#queuedMillis + change), 2 * STANDING_MILLIS);
+  }
+}
+
+export class Saturation {
+  /** What reads need. */
+  readonly thread = new Resource();
+  /** What writes need. */
+  readonly threadOrLog = new Resource();
+  readonly #gauges: Gauges;
+  #measuredAt = Number.NEGATIVE_INFINITY;
+  #busyMillis = 0;
+  #term = 0;
+  #appliedIndex = 0;
+  #appliedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(gauges: Gauges) {
+    this.#gauges = gauges;
+  }
+
+  /** Returns false if the period has not ended yet. */
+  measure(now: number): boolean {
+    if (now - this.#measuredAt < PERIOD_MILLIS) return false;
+    const gauges = this.#gauges;
+    const [busyMillis, term, appliedIndex] = [gauges.busyMillis(), gauges.term(), gauges.appliedIndex()];
+    // Under a new leader, no call waits behind those that were lost with the old one.
+    const millis = term !== 0 && term === this.#term ? now - this.#measuredAt : Number.POSITIVE_INFINITY;
+    if (appliedIndex !== this.#appliedIndex) this.#appliedAt = now;
+    // A log that commits nothing has an outage, however many writes wait for it.
+    const fill = now - this.#appliedAt < STANDING_MILLIS && Number.isFinite(millis) ? gauges.logFill() : 0;
+    const isBusy = busyMillis - this.#busyMillis >= BUSY_SHARE * millis;
+    // Half of the proposals keep the log in use, and they are a queue for the thread that applies them.
+    const isLogBusy = fill >= 1 / 2;
+    const hasQueue = isBusy && (isLogBusy || gauges.hasQueue());
+    this.thread.observe(millis, isBusy, hasQueue);
+    this.threadOrLog.observe(millis, isBusy || isLogBusy, hasQueue || fill >= 1);
+    this.#measuredAt = now;
+    this.#busyMillis = busyMillis;
+    this.#term = term;
+    this.#appliedIndex = appliedIndex;
+    return true;
+  }
+}

@@ -1,0 +1,101 @@
+// A machine of a twin run. It runs a real member, and charges its thread for each request that is read, each read that is
+// answered and each write that is applied. Where calls queue is left to the member.
+import { HeldMemory } from "../../base/held-memory.ts";
+import type { LocalCall } from "../../service/local-call.ts";
+import type { ProcessClock } from "../clock.ts";
+import { Machine, type MachineOptions } from "../machine.ts";
+import { CALL_MILLIS } from "./plan.ts";
+
+/** Reading a request costs this share of serving it, also if it is then rejected. */
+const READ_SHARE = 0.05;
+
+export type CallOptions = {
+  readonly address: string;
+  /** The time since the headers arrived. */
+  readonly ageMillis: number;
+  readonly timeoutMillis: number;
+  readonly isRead: boolean;
+  /** Sends the response over a slow link. */
+  readonly transfer: ((arrived: () => void) => void) | undefined;
+  readonly onEnd: (call: LocalCall) => void;
+  readonly lost: () => void;
+};
+
+export class Host {
+  readonly machine: Machine;
+  /** How many times slower than usual the thread runs. */
+  slowdown = 1;
+  /** The time at which the history began. */
+  began = 0;
+  #memory = new HeldMemory();
+  #socket: (() => void)[] = [];
+
+  constructor(options: MachineOptions) {
+    this.machine = new Machine({ ...options, newClientMemory: () => this.#memory });
+  }
+
+  /** The time since the history began, including what the thread has spent in this turn. */
+  get now(): number {
+    return this.#clock.now() - this.began;
+  }
+
+  get #clock(): ProcessClock {
+    return this.machine.member.replica.clock as ProcessClock;
+  }
+
+  async start(): Promise<void> {
+    this.#memory = new HeldMemory();
+    if (!(await this.machine.start())) return;
+    this.#socket = [];
+    const { hub } = this.machine.member.replica;
+    const notify = hub.notify.bind(hub);
+    hub.notify = (slots) => {
+      this.#spend(1 - READ_SHARE);
+      notify(slots);
+    };
+  }
+
+  /** Runs `read` as soon as the thread is free. Returns false if no member listens. */
+  deliver(read: () => void): boolean {
+    if (this.machine.memberIfAny === undefined) return false;
+    if (this.#socket.push(read) === 1)
+      this.#clock.after(0, () => {
+        for (const each of this.#socket.splice(0)) each();
+      });
+    return true;
+  }
+
+  call(path: string, message: Uint8Array, options: CallOptions): LocalCall {
+    const { address, ageMillis, timeoutMillis, isRead, transfer } = options;
+    this.#spend(READ_SHARE);
+    const started = this.#clock.now() - ageMillis;
+    const memory = this.#memory;
+    let call: LocalCall | undefined;
+    let unreadBytes = 0;
+    const queued = (bytes: number): void => {
+      memory.responses += bytes - unreadBytes;
+      if (unreadBytes === 0 && bytes > 0) {
+        this.#spend(1 - READ_SHARE);
+        transfer!(() => this.deliver(() => call!.read()));
+      }
+      unreadBytes = bytes;
+    };
+    const sent = (): void => this.#spend(isRead ? 1 - READ_SHARE : 0);
+    call = this.machine.call(path, message, options.lost, {
+      started,
+      deadline: started + timeoutMillis,
+      relay: { via: "gateway", address, commonName: undefined, userAgent: "" },
+      ...(transfer === undefined ? { inspect: sent } : { reading: false, onUnread: queued }),
+      onEnd: () => {
+        queued(0);
+        if (call !== undefined) options.onEnd(call);
+      },
+    })!;
+    if (call.done) options.onEnd(call);
+    return call;
+  }
+
+  #spend(calls: number): void {
+    this.#clock.spend(calls * CALL_MILLIS * this.slowdown);
+  }
+}
