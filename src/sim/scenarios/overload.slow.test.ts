@@ -16,7 +16,9 @@ import type { ProcessClock } from "../clock.ts";
 import { type Cluster, started } from "../testing/cluster.ts";
 
 const WRITE_MILLIS = 2;
-const [STEP_MILLIS, TIMEOUT_MILLIS] = [20, 5000];
+const STEP_MILLIS = 20;
+/** Rejections begin with the first timeouts. The log of such slow members then still holds seconds of abandoned writes. */
+const TIMEOUT_MILLIS = 1500;
 const PREFIX = "/registry/events/";
 
 type Write = { readonly key: string; readonly call: LocalCall };
@@ -115,7 +117,7 @@ test("a member without a leader rejects no call, although it still serves serial
     return call;
   };
   const calls: LocalCall[] = [];
-  for (let millis = 0; millis < 2 * TIMEOUT_MILLIS; millis += STEP_MILLIS) {
+  for (let millis = 0; millis < 6 * TIMEOUT_MILLIS; millis += STEP_MILLIS) {
     calls.push(read(`${PREFIX}a`, false), read("/other/a", true));
     await cluster.pass(STEP_MILLIS);
   }
