@@ -8,6 +8,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { packageRoot } from "../../src/node/process/package-root.ts";
+import { fuzzRuns } from "../../src/node/testing/fuzz-runs.ts";
+import { withPremises } from "../../src/tools/doctor/advice/premises.ts";
 import { type Finding, type Occurrence, SEVERITIES } from "../../src/tools/doctor/finding.ts";
 import { allFindings } from "../../src/tools/doctor/findings/all.ts";
 import type { MetricsView, Observation } from "../../src/tools/doctor/observation.ts";
@@ -15,6 +17,7 @@ import { sentence, warningOf } from "../../src/tools/doctor/report/text.ts";
 import { checkReports } from "../../src/tools/doctor/testing/attempts.ts";
 import type { Examples, PrintedCommand } from "../../src/tools/doctor/testing/examples.ts";
 import { hostileReports } from "../../src/tools/doctor/testing/hostile-reports.ts";
+import { asRealMembers, claimsWithLessEvidence } from "../../src/tools/doctor/testing/less-evidence.ts";
 
 const RUNBOOK = join(packageRoot(), "docs/runbook.md");
 const FINDINGS = new URL("../../src/tools/doctor/findings/", import.meta.url);
@@ -69,9 +72,14 @@ function record(finding: Finding): void {
     if (!isRecording) return verdict;
     recordSeries(observation.members, memberSeries);
     recordSeries(observation.kubernetes?.replicas ?? [], apiSeries);
-    for (const occurrence of verdict.occurrences) {
+    for (const whole of verdict.occurrences) {
       incidents.add(observation);
-      for (const { command, ...step } of [...occurrence.fix, { text: "", command: occurrence.verify }])
+      const occurrence = withPremises(observation, whole);
+      for (const { command, ...step } of [
+        ...whole.fix,
+        ...occurrence.fix,
+        { text: "", command: occurrence.verify },
+      ])
         if (command !== undefined)
           commands.set(`${finding.id} ${command}`, { ...step, command, id: finding.id });
       const known = examples.get(finding.id);
@@ -156,6 +164,10 @@ process.once("exit", () => {
     memberSeries: [...memberSeries],
     apiSeries: [...apiSeries],
     reports: checkReports(path === undefined ? [] : seen),
+    claims: claimsWithLessEvidence(
+      path === undefined ? [] : seen.map((one, at) => [`incident ${at}`, asRealMembers(one)]),
+      fuzzRuns({ short: 2, long: 40 }),
+    ),
     ...(process.argv.includes("--hostile") && { hostile: hostileReports(seen) }),
   };
   if (path !== undefined) writeFileSync(path, JSON.stringify(shown));

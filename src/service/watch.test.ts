@@ -381,9 +381,9 @@ test("an event suppresses only the next periodic progress notification of its wa
     assert.deepEqual(stream.news(), expected);
   }
   const { counters } = serving.machine.member.replica;
-  assert.equal(counters.watchStreams, 1);
+  assert.equal(counters.watchStreams.size, 1);
   stream.call.cancel();
-  assert.equal(counters.watchStreams, 0);
+  assert.equal(counters.watchStreams.size, 0);
 });
 
 test("a response is split from the maximum size on", async () => {

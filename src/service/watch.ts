@@ -114,8 +114,16 @@ class WatchStream implements RequestStream, WatchSink {
     this.#call = call;
     this.#requests = new WatchRequests(replica, call, (bytes, revision) => this.#timed(bytes, revision));
     call.onDrain = () => watchPacer.wake();
-    replica.counters.watchStreams++;
+    replica.counters.watchStreams.add(this);
     call.cancellation.listen(() => this.#close());
+  }
+
+  get call(): ServerCall {
+    return this.#call;
+  }
+
+  get watchCount(): number {
+    return this.#watchers.size;
   }
 
   get full(): boolean {
@@ -521,7 +529,7 @@ class WatchStream implements RequestStream, WatchSink {
     this.#doubtful.length = 0;
     this.#progressTimer?.cancel();
     this.#progressTimer = undefined;
-    this.#replica.counters.watchStreams--;
+    this.#replica.counters.watchStreams.delete(this);
   }
 }
 

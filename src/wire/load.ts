@@ -15,6 +15,8 @@ export type LoadReport = {
   callers: LoadRow[];
   sizes?: SizeRow[] | undefined;
   growth?: Growth | undefined;
+  /** The callers with the most watches. */
+  watches?: { name: string; count: number }[] | undefined;
 };
 
 /** The largest prefixes, with their history. They are absent until the member has counted them after a start. */

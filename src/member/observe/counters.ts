@@ -1,11 +1,13 @@
 // A member's counters, as plain numbers: counting costs one addition, and the metrics read them on request.
 // Operations on keys are counted in core/apply/op-counts.ts.
+
 import type { OnLimit } from "../../base/limits.ts";
+import type { ServerCall } from "../../ports/call.ts";
 
 export class Counters {
   /** Set by the server, which logs and counts each limit that is reached. */
   onLimit: OnLimit = () => {};
-  watchStreams = 0;
+  readonly watchStreams: Set<{ readonly call: ServerCall; readonly watchCount: number }> = new Set();
   /** Counts client messages on watch streams that could not be decoded. */
   watchReceiveFailures = 0;
   keepAliveReceiveFailures = 0;

@@ -148,7 +148,7 @@ function registerStore(member: Member, gauge: Observe, counter: Observe): void {
 }
 
 function registerWatches({ counters, hub }: Replica, gauge: Observe, counter: Observe): void {
-  gauge("etcd_debugging_mvcc_watch_stream_total", () => counters.watchStreams);
+  gauge("etcd_debugging_mvcc_watch_stream_total", () => counters.watchStreams.size);
   gauge("etcd_debugging_mvcc_watcher_total", () => hub.watcherCount);
   gauge("etcd_debugging_mvcc_slow_watcher_total", () => hub.slowWatcherCount);
   counter("etcd_debugging_mvcc_events_total", () => hub.eventsTotal);

@@ -7,7 +7,7 @@ import type { ServerCall, UnaryMethod } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { createPutRequest, encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { pipelineOf } from "../testing/requests.ts";
-import { LoadCounter } from "./load.ts";
+import { LoadCounter, watchesByCaller } from "./load.ts";
 
 function start() {
   const time = { now: 0, handled: 0, sampled: 0 };
@@ -56,4 +56,16 @@ test("of a million requests few are sampled, and callers that take turns get the
   // A flood lowers the sampling rate, but the few requests that follow the flood must still be counted.
   sender("c/1", "10.0.0.3")();
   assert.equal(counter.report().prefixes[2]!.name, "c");
+});
+
+test("the watches of all streams of a caller are summed, and the caller with the most comes first", () => {
+  const stream = (remoteAddress: string, watchCount: number) => ({
+    call: { peer: { remoteAddress } } as ServerCall,
+    watchCount,
+  });
+  const streams = [stream("10.0.0.1:1", 5), stream("10.0.0.2:1", 4), stream("10.0.0.2:2", 3)];
+  assert.deepEqual(watchesByCaller(new Set(streams)), [
+    { name: "10.0.0.2", count: 7 },
+    { name: "10.0.0.1", count: 5 },
+  ]);
 });

@@ -56,7 +56,7 @@ export class LoadCounter implements Stage {
 
   method(
     callers: Pick<Callers, "mayAdminister">,
-    replica: Pick<Replica, "store">,
+    replica: Pick<Replica, "store" | "counters">,
     growth: Pick<GrowthTracker, "report">,
   ): Handler {
     const handle = ({ call }: Request): void => {
@@ -68,7 +68,8 @@ export class LoadCounter implements Stage {
       const { prefixes } = replica.store;
       const sizes =
         prefixes.catchUp(UNCOUNTED_ROWS_MAX) || prefixes.isKnown ? prefixes.largest(ROWS_MAX) : undefined;
-      call.send(utf8ToBytes(JSON.stringify({ ...this.report(), sizes, growth: growth.report() })));
+      const watches = watchesByCaller(replica.counters.watchStreams);
+      call.send(utf8ToBytes(JSON.stringify({ ...this.report(), sizes, growth: growth.report(), watches })));
       call.end();
     };
     return { kind: "unary", handle };
@@ -107,12 +108,9 @@ export class LoadCounter implements Stage {
     return (random & (this.#weight - 1)) === 0;
   }
 
-  #add({ caller, peer }: ServerCall, flow: string, bytes: number): void {
+  #add(call: ServerCall, flow: string, bytes: number): void {
     const window = this.#windows.at(-1)!;
-    const client = clientOf({
-      remoteAddress: peer.remoteAddress,
-      commonName: caller?.name || peer.commonName,
-    }).slice(0, CALLER_LENGTH_MAX);
+    const client = callerOf(call);
     const name = `${flow.length} ${flow}${client}`;
     const total = window.totals.get(name) ?? { flow, caller: client, bytes: 0, requests: 0 };
     window.totals.set(name, total);
@@ -124,6 +122,23 @@ export class LoadCounter implements Stage {
   #expire(now: number): void {
     this.#windows = this.#windows.filter(({ start }) => start + WINDOW_MILLIS > now - REPORT_MILLIS);
   }
+}
+
+function callerOf({ caller, peer }: ServerCall): string {
+  const commonName = caller?.name || peer.commonName;
+  return clientOf({ remoteAddress: peer.remoteAddress, commonName }).slice(0, CALLER_LENGTH_MAX);
+}
+
+export function watchesByCaller(streams: Replica["counters"]["watchStreams"]): LoadReport["watches"] {
+  const counts = new Map<string, number>();
+  for (const { call, watchCount } of streams) {
+    const name = callerOf(call);
+    counts.set(name, (counts.get(name) ?? 0) + watchCount);
+  }
+  return [...counts]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, ROWS_MAX)
+    .map(([name, count]) => ({ name, count }));
 }
 
 /** A request that cannot be decoded has an empty flow, and counts as a read. */

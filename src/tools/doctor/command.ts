@@ -101,10 +101,15 @@ function looksOf(observation: Observation): Look[] {
     .concat(status !== "healthy" && (observation.node ?? observation.processes) ? USUAL_LOOKS : []);
 }
 
-/** A program that cannot parse the user's input quotes it. Other errors may too, and JSON and Markdown get stored. */
+/**
+ * A program that cannot parse the user's input quotes it. Other errors may too, and JSON gets stored. Markdown is passed
+ * on like an archive, and a webhook's denial may quote a whole object.
+ */
 function forReport(observation: Observation, flags: Flags): Observation {
   const { attempt } = observation;
-  if (attempt === undefined || flags.bool("keep-text")) return observation;
+  if (flags.bool("keep-text")) return observation;
+  if (formatOf(flags) === "markdown") return withKnownText(observation);
+  if (attempt === undefined) return observation;
   const { row } = knownErrorOf(attempt) ?? {};
   const isDoubtful = formatOf(flags) !== "text" && (row === undefined || row.hop === "command");
   const mayQuoteInput = isDoubtful || PARSER.test(attempt.error ?? "");

@@ -8,6 +8,7 @@ import { type FindingId, TRAITS } from "../host/finding-ids.ts";
 import { withCheckedSteps } from "./advice/checked-steps.ts";
 import { forThisMachine } from "./advice/control-plane-steps.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
+import { withPremises } from "./advice/premises.ts";
 import { type Chains, chainsOf, type Problem } from "./causes/chains.ts";
 import { complaintOf } from "./complaint.ts";
 import { type Conclusion, decide } from "./decision.ts";
@@ -15,7 +16,8 @@ import { evidence, secondsText } from "./evidence.ts";
 import { nameOf, namesIn } from "./facts/cluster-facts.ts";
 import { appliesTo } from "./facts/journal-facts.ts";
 import { nodeOf, nodesOf } from "./facts/node-facts.ts";
-import { type Finding, type Found, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
+import { isUnknown, linesOf } from "./facts/observed.ts";
+import { type Finding, type Found, type Occurrence, type Verdict, worstFirst } from "./finding.ts";
 import { releaseOf } from "./judge.ts";
 import { checkWithLogs } from "./logs/log-verdict.ts";
 import type { Gap, Observation } from "./observation.ts";
@@ -140,20 +142,17 @@ function seenHere({ hostname = "this machine" }: Observation, what: string): str
 
 /** Replaces each step that the doctor has already run itself with its result. */
 function withLooks(observation: Observation, occurrence: Occurrence): Occurrence {
-  const { seen = [], node } = observation;
-  const seenBy = ({ look, on = node?.memberName }: Step) =>
-    seen.find(({ at, of }) => on === node?.memberName && at === look?.at && of === (look.of ?? ""));
-  const results = [...new Set(occurrence.fix.flatMap((step) => seenBy(step) ?? []))];
-  return {
-    ...occurrence,
-    evidence: [
-      ...occurrence.evidence,
-      ...results.map(({ at, lines }) => evidence(seenHere(observation, at), lines.join("; ") || "none")),
-    ],
-    fix: occurrence.fix.filter(
-      (step) => !seenBy(step) || (step.actsOnLook && seenBy(step)!.lines.length > 0),
-    ),
-  };
+  const results = new Map<string, readonly string[]>();
+  const fix = occurrence.fix.filter(({ look, on, text }, at, all) => {
+    const lines = look && linesOf(observation, look, on);
+    if (lines === undefined) return true;
+    // One command may take several looks.
+    if (isUnknown(lines)) return at === 0 || all[at - 1]!.text !== text;
+    results.set(seenHere(observation, look!.at), lines);
+    return false;
+  });
+  const rows = [...results].map(([what, lines]) => evidence(what, lines.join("; ") || "none"));
+  return { ...occurrence, evidence: [...occurrence.evidence, ...rows], fix };
 }
 
 /** Even with a whole CPU, the doctor's own work stalls it, but for less than this. */
@@ -201,6 +200,16 @@ function judge(finding: Finding, observation: Observation): Verdict {
   };
 }
 
+/** Every step passes through these, in this order. */
+const ADVICE_FILTERS = [
+  withPremises,
+  forThisMachine,
+  withoutControlPlane,
+  withLooks,
+  withProvenSteps,
+  withCheckedSteps,
+];
+
 /** Members can return unexpected data. An error in one finding must not hide the results of the others. */
 function checked(finding: Finding, observation: Observation): Verdict {
   const { needsSurvey } = TRAITS[finding.id];
@@ -218,11 +227,10 @@ function checked(finding: Finding, observation: Observation): Verdict {
     return { occurrences: [], missing: ["not all members were asked"] };
   try {
     const verdict = checkWithLogs(finding, observation);
-    const occurrences = verdict.occurrences.map((one) =>
-      withLooks(observation, withoutControlPlane(observation, forThisMachine(observation, one))),
+    const occurrences = verdict.occurrences.map((found) =>
+      ADVICE_FILTERS.reduce((one, filter) => filter(observation, one), found),
     );
-    const proven = occurrences.map((one) => withProvenSteps(observation, one));
-    return { ...verdict, occurrences: proven.map((one) => withCheckedSteps(observation, one)) };
+    return { ...verdict, occurrences };
   } catch (error) {
     return { occurrences: [], missing: [`this check failed: ${errorText(error)}`] };
   }

@@ -21,11 +21,11 @@ import { healthy } from "./testing/observe.ts";
  */
 const USUAL_PROGRAMS = [
   "aws cairn crictl etcdctl etcdutl kubeadm kubectl",
-  "awk bash cat chmod chown cp curl cut date df dirname dmesg du find findmnt getent grep head ip journalctl ls mkdir mv openssl",
+  "awk basename bash cat chmod chown cp curl cut date df dirname dmesg du find findmnt getent grep head ip journalctl ls mkdir mv openssl",
   "mktemp ps sed seq sort ss systemctl tail timedatectl timeout top tr uniq vmstat wc xargs",
 ].flatMap((line) => line.split(" "));
 
-const { status, stderr, fired, commands, memberSeries, apiSeries, reports, hostile } =
+const { status, stderr, fired, commands, memberSeries, apiSeries, reports, claims, hostile } =
   recordExamples("--hostile");
 const calls = callsOf(commands.map(({ command }) => command));
 
@@ -36,6 +36,10 @@ test("the runbook is up to date: npm run generate:docs writes it", () => {
 test("no report of an incident contradicts itself or exceeds 40 lines, however the user's request ends", () => {
   assert.deepEqual(reports.broken, []);
   assert.ok(reports.lengths.length > 2000, `${reports.lengths.length} reports`);
+});
+
+test("with less evidence of an incident, the doctor names no new fault and no new step that loses data", () => {
+  assert.deepEqual(claims, []);
 });
 
 test("the median report has at most 20 lines", (t) => {

@@ -115,6 +115,16 @@ export type Question = {
   readonly machines?: readonly string[];
 };
 
+export type Premise =
+  /** On the volumes of these members. `isCompacted`: an earlier step removes old revisions. */
+  | { readonly of: "room for a copy"; readonly members: readonly string[]; readonly isCompacted: boolean }
+  | { readonly of: "old revisions" }
+  /** The objects whose list has failed with `error` are encrypted. */
+  | { readonly of: "encryption"; readonly error: string | undefined }
+  | { readonly of: "custom resource"; readonly resource: string }
+  /** The look has found something on the step's machine. `text` and `command` ask the operator to take it. */
+  | { readonly of: "seen"; readonly look: Look; readonly text: string; readonly command: Shell };
+
 export type Step = {
   /** An imperative sentence. */
   readonly text: string;
@@ -154,8 +164,13 @@ export type Step = {
    * step.
    */
   readonly look?: Look;
-  /** The step acts on what `look` finds, so it is dropped only if `look` finds nothing. */
-  readonly actsOnLook?: boolean;
+  /** What must have been observed for the step to be printed (advice/premises.ts). */
+  readonly premises?: readonly Premise[];
+  /** It saves a copy of the member's data. */
+  readonly savesData?: boolean;
+  /** The members that `command` names in --gone, and the one that it removes. */
+  readonly gone?: readonly string[] | undefined;
+  readonly removes?: string;
   /** Marks a bypass, which switches a protection off instead of repairing the fault. A sentence that says what is lost. */
   readonly caution?: string;
 };

@@ -3,7 +3,7 @@
 import { posix } from "node:path";
 import { releaseIn } from "../host/cluster/versions.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
-import { gauge } from "./facts/metrics-view.ts";
+import { gauge, metricNames } from "./facts/metrics-view.ts";
 import {
   type Evidence,
   type Finding,
@@ -108,7 +108,7 @@ export function grade(value: number, limits: Limits): Severity | undefined {
  */
 export function isCairn({ metrics, http }: MemberView): boolean {
   return (
-    Object.keys(metrics?.last ?? {}).some((series) => series.startsWith("cairn_")) ||
+    metricNames(metrics).some((name) => name.startsWith("cairn_")) ||
     (http?.["/readyz?verbose"]?.body.includes("disk_space") ?? false)
   );
 }

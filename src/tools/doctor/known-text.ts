@@ -25,7 +25,7 @@ const NAMED = new Set(
   filesystem details lastSeen last caller role unit manifest memoryLimit datastore server context kubectl priorityLevel
   clients service failurePolicy address pod serverName matches configuration resource webhook verb controlPlane
   etcdUrls failedAt user groups tokenExpiry notBefore notAfter lookup proxy by region keys load history decided best
-  memberIds lastRow active uid created nodeNames distrust notCompared livenessPath misdirected flag deletedFile command what advice remedy extendedFor backupStore source program outcome meaning fields`.split(
+  memberIds lastRow active uid created nodeNames distrust notCompared livenessPath misdirected flag deletedFile movedFile ownHosts command what advice remedy extendedFor backupStore source program outcome meaning fields`.split(
     /\s+/,
   ),
 );

@@ -21,6 +21,7 @@ import type { CollectedRoute } from "./collect/kubernetes/route.ts";
 import { withLoad } from "./collect/load-sample.ts";
 import { type CollectedMembers, collectMembers, type Leads } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
+import { ownHostsOf } from "./collect/own-addresses.ts";
 import { peerTlsOf, withPaths } from "./collect/paths.ts";
 import { peerConnectionsSince, readSockets } from "./collect/peer-connections.ts";
 import { Processes } from "./collect/processes.ts";
@@ -150,7 +151,14 @@ async function observe(found: Found, scope: Scope, options: LookOptions, cutoff:
     seen = (await cutoff.run("details", what, step)) ?? seen;
   };
   // The paths come first, because they explain most in an outage.
-  if (connection) await add("the network paths", () => withPaths(seen, connection, rest(), root));
+  if (connection)
+    await add("the network paths", async () => {
+      const [probed, ownHosts] = await Promise.all([
+        withPaths(seen, connection, rest(), root),
+        ownHostsOf(survey),
+      ]);
+      return { ...probed, ownHosts };
+    });
   if (seen.kubernetes !== undefined || apiServer !== undefined) {
     const { withDirectRequests } = await import("./collect/kubernetes/direct.ts");
     await add("each API server", () => withDirectRequests(seen, apiServer, api?.access?.tls));

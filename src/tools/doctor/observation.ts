@@ -52,7 +52,8 @@ export type Look = {
   readonly at:
     | "firewall rules that drop packets" | "top disk users" | "top CPU users" | "suspended processes"
     | "largest paths" | "directories with the most files" | "processes that have these files open"
-    | "deleted files that are still open" | "processes at its ports" | "kernel errors in the last hour";
+    | "deleted files that are still open" | "deleted member data that is still open"
+    | "processes at its ports" | "kernel errors in the last hour";
   readonly of?: string;
 };
 export type Seen = Required<Look> & { readonly lines: readonly string[] };
@@ -78,6 +79,8 @@ export type Observation = {
   readonly otherNodes?: readonly NodeView[];
   /** The connections that were tried from the doctor's machine. */
   readonly paths?: readonly PathView[];
+  /** The hosts of peer URLs that lead to the doctor's machine, so that no probe of them reaches another. */
+  readonly ownHosts?: readonly string[];
   /** The name of the doctor's machine. */
   readonly hostname?: string;
   /** Absent if the doctor's machine runs no member, or has no `ss`. */
@@ -422,7 +425,11 @@ export type NodeView = Usage & {
   readonly apiServerLog?: LogView;
   /** Not searched for while the member serves a store that is not new. */
   readonly spareCopies?: readonly Candidate[];
+  /** An open file of the running member that has no name any more, or that is not in its data directory. */
   readonly deletedFile?: string;
+  readonly movedFile?: string;
+  /** With one of those: the data directory has other data, as after a restore. */
+  readonly isReplaced?: boolean;
   readonly snapshots?: readonly SnapshotFile[];
   /** The places that may have further copies. */
   readonly unsearched?: readonly Skipped[];
@@ -634,6 +641,8 @@ export type TestedList = {
   readonly error?: string;
   /** Set if the error is that of a conversion webhook: its namespace/name, or "" if it has a URL. */
   readonly webhook?: string;
+  /** Absent if the definitions of custom resources could not be read. */
+  readonly isCustom?: boolean;
 };
 
 export type ApiRequest = Timed & { readonly verb: "GET" | "LIST" | "POST"; readonly resource: string };
@@ -700,9 +709,11 @@ export type KeysView = {
 
 /** The key prefixes and the clients with the largest shares of the load. */
 export type LoadView = Readonly<
-  Partial<Record<"written" | "listed" | "writers" | "readers", LoadShare | undefined>> & {
+  Partial<Record<"written" | "listed" | "writers" | "readers" | "watchers", LoadShare | undefined>> & {
     /** What a member of Cairn has seen growing. Its names are text. */
     growth?: Growth | undefined;
+    /** The clients of the local member, most connections first. etcd does not say which of them has which watches. */
+    connected?: readonly { readonly name: string; readonly connections: number }[] | undefined;
   }
 >;
 export type LoadShare = { readonly name: string; readonly share: number };

@@ -34,7 +34,7 @@ const GROUPS = [
     "db.full-soon", "db.hot-key", "db.nospace", "db.prefix-quota", "db.quota", "db.quota-default", "db.who",
   ] },
   { about: "member", ids: [
-    "member.cannot-start", "member.cluster-id", "member.degraded", "member.program-at-risk", "net.asymmetric",
+    "member.cannot-start", "member.cluster-id", "member.degraded", "member.program-at-risk", "net.address-taken", "net.asymmetric",
     "net.client-path", "net.clock", "net.dns", "net.link-down", "net.loss", "net.mtu", "net.peer-path", "net.port",
     "net.rtt", "net.timeouts", "tls.ca-expiring", "tls.ca-not-loaded", "tls.client-cert", "tls.expired", "tls.open",
     "tls.peer", "tls.san", "tls.untrusted",
@@ -74,7 +74,7 @@ const GROUPS = [
     "load.grpc-errors", "load.heartbeat-late", "load.proposals-failed", "load.shedding", "log.repeated-error",
     "mem.oom", "mem.out", "mem.quota", "probe.kills", "process.down", "process.limit", "process.waits", "read.big",
     "read.index-slow", "req.too-large", "ver.advisory", "ver.downgrade-open", "ver.known-bad", "ver.node-internals",
-    "ver.support", "watch.slow", "writes.flood",
+    "ver.support", "watch.many", "watch.slow", "writes.flood",
   ] },
 ] as const;
 

@@ -1,28 +1,37 @@
-// Tests the commands of every finding against the same precondition checks that those commands run. It has no rule of
-// its own, and never tests a command after an earlier step may have changed the state.
+// Tests the commands of every finding against the same precondition checks that those commands run. It never
+// tests a command after an earlier step may have changed the state.
 
 import { type Shell, sh } from "../../../base/shell.ts";
 import { clusterOf } from "../../host/cluster/rules.ts";
-import type { Caller } from "../../host/procedure/caller.ts";
-import { checkRestart, checkStop } from "../../host/procedure/checks.ts";
+import { type Caller, isLocal } from "../../host/procedure/caller.ts";
+import {
+  checkNoSplit,
+  checkOthersAreKnown,
+  checkRemoval,
+  checkReplacement,
+  checkRestart,
+  checkStop,
+} from "../../host/procedure/checks.ts";
 import { startsMember, type Unmet, unmetFor, type Way } from "../../host/procedure/preconditions.ts";
-import { cluster } from "../facts/cluster-facts.ts";
+import { cluster, nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
-import { cairnCommand } from "./member-commands.ts";
+import { cairnCommand, lostFilesError, saveBeforeStopStep } from "./member-commands.ts";
 
 export function withCheckedSteps(observation: Observation, occurrence: Occurrence): Occurrence {
-  const fix = occurrence.fix.flatMap((step, at, all): Step[] => {
+  const fix = withSavedData(observation, occurrence.fix).flatMap((step, at, all): Step[] => {
     const { on, verb, stopsOnFailure } = step;
     if (on === undefined || verb === undefined) return [step];
-    const earlier = all.slice(0, at).flatMap((one) => ((one.on ?? on) === on ? [one.verb] : []));
+    const earlier = all
+      .slice(0, at)
+      .flatMap((one) => ((one.on ?? on) === on && !one.savesData ? [one.verb] : []));
     if (earlier.some(startsMember)) return [step];
     const unmet =
       unmetOnNode(observation, on, verb) ??
-      (at === 0 && !step.command?.includes(" --accept-outage")
-        ? unmetInCluster(observation, on, verb)
+      (all.slice(0, at).every(({ savesData }) => savesData) && !step.command?.includes(" --accept-outage")
+        ? unmetInCluster(observation, on, step)
         : undefined);
     if (unmet?.instead !== undefined)
       return switchSteps(observation, on, unmet.instead).map((one) => ({
@@ -35,6 +44,19 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
   });
   const at = fix.findIndex(({ needsSpare }) => needsSpare);
   return { ...occurrence, fix: at < 0 ? fix : fix.toSpliced(at, 0, ...spareSteps(observation, fix[at]!.on)) };
+}
+
+/** A member that runs on deleted files has the only copy of them, whichever program is to interrupt it. */
+function withSavedData(observation: Observation, fix: readonly Step[]): readonly Step[] {
+  return observation.members.reduce((steps, member) => {
+    const name = nameOf(member);
+    if (!member.reachable || (lostFilesError(member) ?? nodeOf(observation, name)?.deletedFile) === undefined)
+      return steps;
+    const at = steps.findIndex(({ on, destructive, savesData }) => on === name && (destructive || savesData));
+    return at < 0 || steps[at]!.savesData
+      ? steps
+      : steps.toSpliced(at, 0, saveBeforeStopStep(observation, member));
+  }, fix);
 }
 
 /** Brings back the other members, if the quorum needs every one that is left. */
@@ -69,15 +91,54 @@ function unmetOnNode(observation: Observation, name: string, verb: string): Unme
   return unmetFor(verb, { name, flags, source: settings?.path ?? "its flags", blockers, installation });
 }
 
-function unmetInCluster(observation: Observation, on: string, verb: string): Unmet | undefined {
-  const { survey = [] } = observation;
-  const own = survey.find(({ name, state }) => name === on && state === "serving");
-  if (own === undefined || isJournal(observation)) return undefined;
+function unmetInCluster(
+  observation: Observation,
+  on: string,
+  { verb, gone = [], removes }: Step,
+): Unmet | undefined {
+  const { survey = [], members } = observation;
+  const peer = survey.find(({ name }) => name === on);
+  if (peer === undefined || isJournal(observation)) return undefined;
+  const node = nodeOf(observation, on);
   // Only the message of a refusal is used, and not its commands.
   const line = (): { on: string; command: Shell } => ({ on, command: sh`` });
-  const local = { ...own, dataDirectory: "" };
-  const caller: Caller = { local, endpoints: [], gone: [], again: line, here: line, there: line };
-  const found = { own, others: survey.filter((peer) => peer !== own) };
-  if (verb === "restart") return checkRestart(caller, found, clusterOf(survey), []);
-  return verb === "stop" ? checkStop(caller, found) : undefined;
+  const local = { ...peer, dataDirectory: node?.dataDirectory ?? "" };
+  const caller: Caller = { local, endpoints: [], gone, again: line, here: line, there: line };
+  const others = survey.filter((one) => one !== peer);
+  const found = { own: peer.status && peer, others };
+  const serving = clusterOf(survey);
+  const corrupt = members.flatMap(({ alarms = [] }) =>
+    alarms.flatMap(({ alarm, memberId }) => (alarm === "CORRUPT" ? memberId : [])),
+  );
+  if (peer.state === "serving") {
+    if (verb === "restart") return checkRestart(caller, found, serving, corrupt);
+    if (verb === "stop") return checkStop(caller, found);
+    const member = serving?.members.find(({ id, name }) => id === removes || name === removes);
+    if (member)
+      return checkRemoval(
+        caller,
+        member,
+        others.find(({ id }) => id === member.id),
+        serving!,
+        [],
+      );
+  }
+  // These checks depend on what the command's own machine reaches, so the survey must have been made there.
+  if (node === undefined || node !== observation.node) return undefined;
+  if (verb === "start" && node.isRunning === false && node.directory !== undefined) {
+    const { condition, problem, revision, canRebuild = false, hasDamagedValues = false } = node.directory;
+    const facts = { name: on, condition, problem, revision, canRebuild, hasDamagedValues };
+    return checkNoSplit(caller, others, facts) ?? checkOthersAreKnown(caller, others);
+  }
+  const host = clusterOf(others);
+  if (verb !== "join" || host === undefined || peer.isLearner) return undefined;
+  const entries = host.members.filter((member) => isLocal(member, local));
+  // The program's version and --max-learners are left to the command.
+  return checkReplacement(caller, found, host, {
+    entries,
+    isRunning: node.isRunning !== false,
+    corrupt,
+    learnersMax: Infinity,
+    version: "",
+  });
 }

@@ -2,6 +2,7 @@
 
 import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
+import { EFFECTS } from "../../../member/health/conditions.ts";
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
 import type { MemberFlagName } from "../../host/settings/member-settings.ts";
@@ -146,7 +147,10 @@ export function startStep(
   gone = observation.decided?.gone ?? [],
 ): Step {
   const others = gone.filter((one) => one !== name);
-  return superviseStep(observation, "start", name, text, goneFlag(others));
+  return {
+    ...superviseStep(observation, "start", name, text, goneFlag(others)),
+    ...(others.length > 0 && { gone: others }),
+  };
 }
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
@@ -177,7 +181,17 @@ function isNeeded(observation: Observation, name: string): boolean {
 
 /** `save` writes a snapshot to the file that is appended to it. */
 export function saveStep(observation: Observation, on: string, text: string, save: Shell): Step {
-  return { text, command: saveCommand(save, rescueFile(observation.takenAt)), on };
+  return { text, command: saveCommand(save, rescueFile(observation.takenAt)), on, savesData: true };
+}
+
+/** The error with which a member of Cairn reports that its files were deleted, moved or replaced. */
+export function lostFilesError({ status }: MemberView): string | undefined {
+  return status?.errors.find((text) => text.includes(EFFECTS.filesLost.summary));
+}
+
+export function saveBeforeStopStep(observation: Observation, member: MemberView): Step {
+  const save = etcdctl(observation, sh`snapshot save`, member);
+  return saveStep(observation, nameOf(member), "save the data before any restart.", save);
 }
 
 /** Saves the data of a member that cannot flush. Its newest writes are lost when it stops, unless another member has them. */

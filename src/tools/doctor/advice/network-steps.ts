@@ -26,13 +26,17 @@ export function reachStep(observation: Observation, from: MemberView, to: Member
 /** The second grep leaves out the chains that drop nothing, of which kube-proxy makes one for each service. */
 const NFT_DROPS = sh`nft -a list ruleset | grep -wE 'table|chain|drop|reject' | grep -B1 -wE 'table|drop|reject'`;
 
-/** `on` defaults to the doctor's machine. The command only lists the rules, because most of them must stay. */
+/** `on` defaults to the doctor's machine. No command deletes the rule, because most rules must stay. */
 export function firewallStep(traffic: string, on?: string): Step {
-  return {
-    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}, and if so, delete it with \`iptables -D RULE\` or \`nft delete rule FAMILY TABLE CHAIN handle N\`.`,
-    command: sh`${[NFT_DROPS]}; iptables -S 2>/dev/null | grep -E 'DROP|REJECT'`,
+  const check = {
     look: { at: "firewall rules that drop packets" },
-    actsOnLook: true,
+    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}.`,
+    command: sh`${[NFT_DROPS]}; iptables -S 2>/dev/null | grep -E 'DROP|REJECT'`,
+  } as const;
+  return {
+    text: `check which firewall rule on ${on ?? "this machine"} blocks ${traffic}, if any, and delete it with \`iptables -D RULE\` or \`nft delete rule FAMILY TABLE CHAIN handle N\`.`,
+    command: check.command,
+    premises: [{ of: "seen", ...check }],
     ...(on && { on }),
   };
 }

@@ -115,7 +115,10 @@ test("of any two faults, both are in the default report, the lower one first", (
     const observation = high.add(low.add(WELL));
     const ids = diagnose(observation, FINDINGS).problems.map(({ finding }): string => finding.id);
     const screen = printed(observation);
-    const isInOrder = low.at === high.at || ids.indexOf(low.id) < ids.indexOf(high.id);
+    // These do not cause the alarm, which stops all writes.
+    const waits =
+      high.id === "db.nospace" && ["config.differs", "tls.expired", "member.advertise"].includes(low.id);
+    const isInOrder = low.at === high.at || ids.indexOf(low.id) < ids.indexOf(high.id) !== waits;
     // A learner and a member that is down leave no quorum, and that finding names the member.
     const isShown = (id: string): boolean =>
       screen.includes(id) || (id === "member.down" && screen.includes("quorum.lost"));

@@ -9,7 +9,7 @@ import { API_SERVER } from "../symptoms/api-symptoms.ts";
 import { type Delay, fitsComplaint, isOut, type Scene } from "../symptoms/effects.ts";
 import type { Aspect, Symptom } from "../symptoms/symptom.ts";
 import { covers, explains, isCertain, isFault, type Link, linksOf, shareMember } from "./links.ts";
-import { ROLES, type Role } from "./roles.ts";
+import { ROLES, type Role, STOPS_WRITES } from "./roles.ts";
 import { isShownBy } from "./user-errors.ts";
 
 export type Problem = Found & {
@@ -50,7 +50,7 @@ export function chainsOf(found: readonly Found[], scene: Scene): Chains {
   const all = linksOf(found, scene);
   const hasHappened = (id: FindingId | undefined): boolean =>
     all.some((one) => one.finding.id === id && !one.occurrence.isPast);
-  const links = all.filter(({ role }) => !hasHappened(role.warnsOf)).sort(byRepairOrder);
+  const links = stoppageFirst(all.filter(({ role }) => !hasHappened(role.warnsOf)).sort(byRepairOrder));
   const roots = rootsOf(links);
   const sourcesOf = (one: Link): Link[] => roots.filter((other) => explains(other, one));
   const isCovered = (one: Link): boolean =>
@@ -198,6 +198,24 @@ function strengthOf({ occurrence: { basis } }: Pick<Found, "occurrence">): numbe
 
 function groupOf(link: Link, isEffect: boolean): number {
   return !isFault(link) ? 3 : link.role.stage === "risk" ? 2 : Number(isEffect);
+}
+
+/**
+ * Puts what stops all writes, and what can cause that, before the other faults. Only data that is in danger does not
+ * wait, because the repair of a stoppage may restart its member.
+ */
+function stoppageFirst(links: readonly Link[]): Link[] {
+  const isCritical = ({ occurrence }: Link): boolean =>
+    occurrence.severity === "critical" && !occurrence.isPast;
+  const stoppages = links.filter((one) => isCritical(one) && STOPS_WRITES[one.finding.id] !== undefined);
+  const isUrgent = (one: Link): boolean =>
+    stoppages.some(
+      (stoppage) =>
+        one === stoppage ||
+        one.reach.has(STOPS_WRITES[stoppage.finding.id]!) ||
+        (isCritical(one) && one.role.stage === "data"),
+    );
+  return [...links.filter(isUrgent), ...links.filter((one) => !isUrgent(one))];
 }
 
 /** Within a stage, a repeated error comes before a measurement, and slowness is ordered by the delay that it causes. */

@@ -20,6 +20,15 @@ export type Role = Causality & {
   readonly warnsOf?: FindingId;
 };
 
+/** While one of these is critical, no client can write. The effect is what its causes have in common. */
+export const STOPS_WRITES: Readonly<Partial<Record<FindingId, Effect>>> = {
+  "db.nospace": "full",
+  "db.alarm-stale": "full",
+  "eks.db-read-only": "full",
+  "quorum.lost": "no quorum",
+  "data.corrupt-alarm": "corruption",
+};
+
 /** The effects that stay on one member. All others concern the whole cluster. */
 export const OF_ONE_MEMBER: readonly Effect[] = ["down", "cut off", "behind", "slow", "busy", "slow disk"];
 
@@ -46,7 +55,7 @@ export const ROLES: readonly Role[] = [
   { stage: "host", ids: ["member.cluster-id", "member.advertise", "member.peer-url", "probe.kills", "journal.refused", "journal.unreachable", "journal.no-standby"], causes: ["down"] },
   { stage: "host", ids: ["tls.ca-not-loaded", "tls.ca-expiring", "tls.expired", "tls.untrusted", "tls.san"], onlyCritical: true, causes: ["down", "certificate"] },
   { stage: "host", ids: ["tls.ca-not-loaded", "tls.ca-expiring", "tls.expired", "tls.untrusted", "tls.san"], causes: ["cut off"] },
-  { stage: "host", ids: ["member.cannot-start", "disk.lock", "net.port", "net.dns", "tls.peer"], causes: ["down"] },
+  { stage: "host", ids: ["member.cannot-start", "disk.lock", "net.address-taken", "net.port", "net.dns", "tls.peer"], causes: ["down"] },
   { stage: "host", ids: ["net.mtu", "net.loss"], onlyCritical: true, shows: "behind", causes: ["down"], delays: ["network"] },
   { stage: "host", ids: ["net.asymmetric", "net.partition"], shows: "cut off", causes: ["down"], covers: ["net.link-down"] },
   { stage: "host", ids: ["net.peer-path", "net.client-path", "journal.cut-off"], causes: ["down"] },
@@ -91,6 +100,7 @@ export const ROLES: readonly Role[] = [
   { stage: "slowness", ids: ["events.flood", "writes.flood"], kind: "load", causes: ["slow", "busy"], delays: [...IN_ETCD, "fsync"] },
   { stage: "slowness", ids: ["read.big", "lease.storm"], kind: "load", causes: ["slow", "busy"], delays: IN_ETCD },
   { stage: "slowness", ids: ["auth.tokens"], kind: "load", causes: ["slow", "busy"], delays: ["cpu"] },
+  { stage: "slowness", ids: ["watch.many"], kind: "load", causes: ["slow", "busy"], delays: ["apply", "cpu"] },
   { stage: "slowness", ids: ["db.defrag-running"], kind: "resource", causes: ["slow"], delays: ["waiting", "apply"] },
   { stage: "slowness", ids: ["disk.fsync-stall", "disk.fsync-slow", "journal.slow"], kind: "resource", shows: "slow disk", causes: ["slow"], delays: ["fsync"], covers: ["disk.fsync-stall", "disk.fsync-slow"] },
   { stage: "slowness", ids: ["net.mtu", "net.loss", "net.rtt"], kind: "resource", causes: ["slow"], delays: ["network"] },

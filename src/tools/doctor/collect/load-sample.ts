@@ -12,6 +12,7 @@ import type { SeriesName } from "../facts/metric-catalog.ts";
 import { rate } from "../facts/metrics-view.ts";
 import { loadFindings, SENT, WRITTEN } from "../findings/bottlenecks.ts";
 import { quotaFindings } from "../findings/db/quota.ts";
+import { manyWatches } from "../findings/load/clients.ts";
 import { isCairn } from "../judge.ts";
 import type { LoadShare, LoadView, MemberView, Observation } from "../observation.ts";
 import { type Connection, clientAt } from "./connection.ts";
@@ -22,13 +23,14 @@ const WATCH = { millis: 2000, events: 1000, bytes: 8 << 20 };
 /** The member is overloaded, so its report may wait behind the load that it describes. */
 const REPORT_MILLIS = 6000;
 const PREFIX_SHARE_MIN = 0.35;
+const CONNECTED_MAX = 5;
 const CLIENTS_MILLIS = 1000;
 const FILLING = quotaFindings.filter(
   ({ id }) => id === "db.nospace" || id === "db.quota" || id === "db.full-soon",
 );
 
 export async function withLoad(observation: Observation, connection: Connection): Promise<Observation> {
-  const isLoaded = [...loadFindings, ...FILLING].some(
+  const isLoaded = [...loadFindings, ...FILLING, manyWatches].some(
     ({ check }) => check(observation).occurrences.length > 0,
   );
   const members = observation.members.filter(({ reachable }) => reachable);
@@ -51,6 +53,11 @@ export async function withLoad(observation: Observation, connection: Connection)
     listed: ifNotable(counted.listed),
     writers: counted.writers ?? local.writers,
     readers: local.readers ?? counted.readers,
+    watchers: largest(
+      reported.flatMap((report) => report?.watches?.map(({ name, count }) => [name, count] as const) ?? []),
+      { shareMin: 0.5 },
+    ),
+    connected: local.connected,
     growth: growthIn(reported, String),
   };
   return { ...observation, load };
@@ -99,18 +106,34 @@ export function busiestClients(first: string, last: string, members: readonly Me
   const bytesOf = (metric: SeriesName): number =>
     (Math.max(...members.map(({ metrics }) => rate(metrics, metric) ?? 0)) * CLIENTS_MILLIS) / 1000;
   const [before, after] = [socketsIn(first), socketsIn(last)];
+  const clients = [...after].flatMap(([ends, info]) => {
+    const [local = "", remote = ""] = ends.split(" ");
+    if (!ports.includes(portOf(local))) return [];
+    const other = after.get(`${remote} ${local}`);
+    const [name, pid] = processIn(other);
+    const isMember = pid !== undefined && pid === processIn(info)[1];
+    return Number(pid) === process.pid
+      ? []
+      : [{ ends, info, isMember, name: name === undefined ? hostOfAddress(remote) : `${name} (PID ${pid})` }];
+  });
   const by = (counter: RegExp, metric: SeriesName): LoadShare | undefined =>
     largest(
-      [...after].flatMap(([ends, info]): [string, number][] => {
-        const [local = "", remote = ""] = ends.split(" ");
-        if (!ports.includes(portOf(local))) return [];
-        const [, name, pid] =
-          /users:\(\("([^"]{1,64})",pid=(\d+)/.exec(after.get(`${remote} ${local}`) ?? "") ?? [];
-        if (Number(pid) === process.pid) return [];
-        const grown = socketField(info, counter) - socketField(before.get(ends), counter);
-        return [[name === undefined ? hostOfAddress(remote) : `${name} (PID ${pid})`, grown]];
-      }),
+      clients.map(({ name, ends, info }) => [
+        name,
+        socketField(info, counter) - socketField(before.get(ends), counter),
+      ]),
       { total: bytesOf(metric), shareMin: 0.1 },
     );
-  return { writers: by(/ bytes_received:(\d+)/, WRITTEN), readers: by(/ bytes_sent:(\d+)/, SENT) };
+  // etcd connects to itself for its JSON gateway.
+  const counts = new Map<string, number>();
+  for (const { name, isMember } of clients) if (!isMember) counts.set(name, (counts.get(name) ?? 0) + 1);
+  const connected = [...counts]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, CONNECTED_MAX)
+    .map(([name, connections]) => ({ name, connections }));
+  return { writers: by(/ bytes_received:(\d+)/, WRITTEN), readers: by(/ bytes_sent:(\d+)/, SENT), connected };
+}
+
+function processIn(info = ""): (string | undefined)[] {
+  return /users:\(\("([^"]{1,64})",pid=(\d+)/.exec(info)?.slice(1) ?? [];
 }

@@ -16,6 +16,9 @@ const LINES_MAX = 4;
 /** Smaller values are not reported. The units are bytes per second, percent of a CPU, and bytes of a file. */
 const NOTABLE = { io: 100_000, stat: 10, file: 1_000_000 };
 
+/** The deleted files of etcd and Cairn, also in a --wal-dir, and SQLite's database of k3s. */
+const MEMBER_DATA = /\/member\/(snap|wal|cairn)\/|(\.(wal|segment|run)|\/state\.db) \(deleted\)$/;
+
 /** Each look returns lines, the most significant first, or undefined if it is not possible on this machine. */
 const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | undefined>>> = {
   "firewall rules that drop packets": async () => {
@@ -42,7 +45,8 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     processes()
       .filter((pid) => openFiles(pid).some((file) => file.path.startsWith(`${path}/`)))
       .map(nameOf),
-  "deleted files that are still open": deletedFiles,
+  "deleted files that are still open": (path) => deletedFiles(path, false),
+  "deleted member data that is still open": (path) => deletedFiles(path, true),
   "processes at its ports": async (ports) =>
     (await output("ss", "-Hltnp"))?.filter((line) =>
       ports.split("|").some((port) => line.includes(`:${port} `)),
@@ -94,16 +98,22 @@ async function largest(path: string, unit: string, format: (size: number) => str
     .map(([size, directory]) => `${directory} ${format(size)}`);
 }
 
-/** Deleted files that are still open take space on the volume of `directory`, but du cannot see them. */
-async function deletedFiles(directory: string): Promise<string[] | undefined> {
+/**
+ * Deleted files that are still open take space on the volume of `directory`, but du cannot see them. A process that has
+ * a member's deleted data open may have its only copy, so all files of such a process are listed apart.
+ */
+async function deletedFiles(directory: string, isOfData: boolean): Promise<string[] | undefined> {
   const volume = await stat(directory).catch(() => undefined);
   const sizes = new Map<string, number>();
-  for (const pid of processes())
-    for (const { path, link } of openFiles(pid).filter((file) => file.path.endsWith(" (deleted)"))) {
+  for (const pid of processes()) {
+    const deleted = openFiles(pid).filter((file) => file.path.endsWith(" (deleted)"));
+    if (deleted.some(({ path }) => MEMBER_DATA.test(path)) !== isOfData) continue;
+    for (const { path, link } of deleted) {
       const { dev, blocks = 0 } = (await stat(link).catch(() => undefined)) ?? {};
-      if (dev === volume?.dev && 512 * blocks >= NOTABLE.file)
+      if (dev === volume?.dev && (512 * blocks >= NOTABLE.file || MEMBER_DATA.test(path)))
         sizes.set(`${path.replace(/\p{Cc}| \(deleted\)$/gu, "")}, held by ${nameOf(pid)}`, 512 * blocks);
     }
+  }
   return volume && [...sizes].sort(([, a], [, b]) => b - a).map(([file, n]) => `${bytesText(n)} in ${file}`);
 }
 

@@ -5,7 +5,6 @@
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { connect, type Socket } from "node:net";
-import { networkInterfaces } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { httpGet, responseTo } from "../../../client/transport/http-get.ts";
 import { connectSecurely, type TlsOptions } from "../../../client/transport/secure-context.ts";
@@ -14,8 +13,9 @@ import { firstAddress } from "../../../node/dns/resolver.ts";
 import { dial } from "../../host/cluster/dial.ts";
 import { failureOf } from "../../host/cluster/failure.ts";
 import { afterPolling } from "../../host/path-probe.ts";
-import { hostOf, isLoopback, portOf } from "../addresses.ts";
+import { hostOf, portOf } from "../addresses.ts";
 import type { NetworkView } from "../observation.ts";
+import { isOwnAddress } from "./own-addresses.ts";
 import { ownClock } from "./own-delay.ts";
 
 /**
@@ -80,7 +80,7 @@ export class NetworkProbe {
   async measure(millis: number): Promise<NetworkView | undefined> {
     const end = performance.now() + millis;
     this.#host = await firstAddress(hostOf(this.#url)).catch(() => "");
-    if (this.#host === "" || isOwnAddress(this.#host)) return undefined;
+    if (this.#host === "" || (await isOwnAddress(this.#host))) return undefined;
     const [view, large, isResponseLost] = await Promise.all([
       this.#roundTrips(end),
       this.#arriving([LARGE_BYTES, LARGE_BYTES, LARGE_BYTES]),
@@ -259,9 +259,4 @@ function unfinishedRequest(bytes: number, isSecure: boolean): Buffer {
   const record = Buffer.alloc(bytes);
   record.set([22, 3, 1, (bytes - 5) >> 8, (bytes - 5) & 0xff, 1, 0, 0x3f, 0]);
   return record;
-}
-
-function isOwnAddress(address: string): boolean {
-  const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  return isLoopback(address) || own.some((one) => one.address === address);
 }

@@ -15,7 +15,7 @@ import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { isNewStore } from "../../host/copies/emptied.ts";
 import { SEARCH_MILLIS, searchCopies } from "../../host/copies/inventory.ts";
 import type { SnapshotFile } from "../../host/copies/search.ts";
-import { deletedFileOf } from "../../host/data-directory/use.ts";
+import type { MemberDirectories } from "../../host/data-directory/facts.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { merged } from "../../host/settings/discovery.ts";
@@ -43,6 +43,7 @@ import {
   viewOf,
 } from "./local-members.ts";
 import { logCommand, supervisorOf } from "./local-target.ts";
+import { lostFilesOf } from "./open-files.ts";
 import { ownClock } from "./own-delay.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./process-logs.ts";
 import { containerOf } from "./static-pods.ts";
@@ -282,7 +283,7 @@ export class Nodes {
       stuckConnections: stuckConnections(clientPorts(members)),
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
-      deletedFile: pid === undefined ? undefined : deletedFileOf(pid),
+      ...(pid !== undefined && (await lostFiles(member, pid, directories))),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
     });
     // This comes last, so that the search is not measured as load.
@@ -315,6 +316,18 @@ function readOrGap<T>(what: string, gaps: Gap[], read: () => T): T | undefined {
     gaps.push({ ...gapOf(what, error), advice });
     return undefined;
   }
+}
+
+/** Only settings prove where the files belong. Those of a bare process are paths of its own mount namespace. */
+async function lostFiles({ kind, isAssumed, flags }: LocalMember, pid: number, onHost: MemberDirectories) {
+  const [dataDirectory = "", walDirectory = ""] = [flags["data-dir"], flags["wal-dir"]].map(
+    (path) => path && pathInside(pid, path),
+  );
+  const found = await lostFilesOf(
+    pid,
+    kind === "process" && dataDirectory ? { dataDirectory, walDirectory } : onHost,
+  );
+  return found.movedFile !== undefined && (isAssumed || dataDirectory === "") ? {} : found;
 }
 
 function lastChanges(

@@ -7,7 +7,7 @@ import { countsForQuorumWith } from "../../../member/health/conditions.ts";
 import { type Failure, failureOf } from "../../host/cluster/failure.ts";
 import { conditionsIn, faultTolerance } from "../../host/cluster/health.ts";
 import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
-import { countingMembers } from "../../host/cluster/readings.ts";
+import { countingMembers, roleOf } from "../../host/cluster/readings.ts";
 import { votersOf } from "../../host/cluster/rules.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { nodesOf } from "./node-facts.ts";
@@ -23,7 +23,7 @@ export type ClusterFacts = {
   readonly counting: readonly MemberView[];
   readonly spare: number;
   readonly quorum: number;
-  /** Members answer, but none of them knows a leader. */
+  /** Some member has said that it knows no leader, and none that it knows one. */
   readonly leaderless: boolean;
   readonly leader: MemberView | undefined;
 };
@@ -42,6 +42,7 @@ function factsOf(members: Observation["members"]): ClusterFacts {
   const learners = list.filter(({ isLearner }) => isLearner);
   const up = members.filter(({ id, reachable }) => reachable && voters.some((voter) => voter.id === id));
   const leaderId = up.map(({ status }) => status?.leader ?? "0").find((id) => id !== "0");
+  const roles = up.map(roleOf);
   const counting = countingMembers(up);
   return {
     voters,
@@ -51,8 +52,11 @@ function factsOf(members: Observation["members"]): ClusterFacts {
     listed: [...voters, ...learners],
     up,
     quorum: quorumOf(voters.length),
-    leaderless: up.length > 0 && leaderId === undefined,
-    leader: up.find(({ id }) => id === leaderId),
+    leaderless:
+      leaderId === undefined &&
+      roles.includes("no leader") &&
+      roles.every((role) => role === "no leader" || role === "unknown"),
+    leader: leaderId === undefined ? up[roles.indexOf("leader")] : up.find(({ id }) => id === leaderId),
   };
 }
 
@@ -73,11 +77,14 @@ function commonList(lists: readonly (readonly Listed[])[]): readonly Listed[] {
 }
 
 /** The server that runs at a listed member's peer URL under another id, as after a wipe or a separate restore. */
-export function standInOf({ members }: Observation, { id, peerUrls }: Listed): MemberView | undefined {
-  return members.find(
+export function standInOf(observation: Observation, { id, peerUrls }: Listed): MemberView | undefined {
+  return observation.members.find(
     (view) =>
+      view.reachable &&
       view.id !== id &&
-      view.memberList?.some((one) => one.id === view.id && sharesUrl(one.peerUrls, peerUrls)),
+      (view.memberList ?? cluster(observation).listed).some(
+        (one) => one.id === view.id && sharesUrl(one.peerUrls, peerUrls),
+      ),
   );
 }
 

@@ -1,9 +1,11 @@
 // The cluster that serves a new store in place of its earlier data, for the finding and for the planner.
+
 import type { Candidate } from "../../host/copies/choice.ts";
 import { type Emptied, emptiedOf, emptiedText, isNewStore } from "../../host/copies/emptied.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import { candidatesOf, nodesOf } from "./node-facts.ts";
+import { isUnknown, ofMember } from "./observed.ts";
 
 export type Placed = Candidate & { readonly on: string };
 
@@ -16,7 +18,7 @@ export type EmptiedCluster = Emptied<Placed> & {
   readonly summary: string;
   /** The copies on all machines that were seen. */
   readonly copies: readonly Placed[];
-  /** True if some member has other data, which then comes before any copy. */
+  /** True if some member has, or may have, other data, which then comes before any copy. */
   readonly hasRival: boolean;
 };
 
@@ -24,7 +26,11 @@ export function emptiedCluster(observation: Observation): EmptiedCluster | undef
   const nodes = nodesOf(observation).toSorted((a, b) => a.memberName.localeCompare(b.memberName));
   const copies = nodes.flatMap((node) => candidatesOf(node).map((one) => ({ ...one, on: node.memberName })));
   for (const member of observation.members.filter(speaksForCluster)) {
-    const { status, store = { revision: status!.revision }, memberList: members = [] } = member;
+    const { status, memberList: members = [] } = member;
+    // Only a store without any write is known to have no keys without having been read.
+    const store =
+      status!.revision === 1 ? (member.store ?? { revision: 1 }) : ofMember(observation, member, "store");
+    if (isUnknown(store)) continue;
     const cluster = { store, isNew: isNewStore(status), members };
     const emptied = emptiedOf(cluster, copies, Date.parse(observation.takenAt));
     if (emptied === undefined) continue;
@@ -37,7 +43,8 @@ export function emptiedCluster(observation: Observation): EmptiedCluster | undef
     );
     const hasRival =
       observation.members.some(
-        (one) => one.store?.hasKubeadmObjects ?? (!own.includes(one) && (one.status?.revision ?? 0) > 1),
+        (one) =>
+          one.store?.hasKubeadmObjects ?? (one.reachable && !own.includes(one) && one.status?.revision !== 1),
       ) ||
       nodes.some(
         ({ directory: { clusterId, memberId, revision = 0 } = {} }) =>

@@ -36,7 +36,7 @@ test("counters survive a reset, and what was not read is never 0", () => {
   );
   assert.deepEqual(figures(read({ [PUTS]: 10 }, { [PUTS]: 5 })), [5, 5, 1, 5]);
   assert.deepEqual(figures(read({ [PUTS]: 10 }, { [PUTS]: 10 })), [10, 0, 0, 10]);
-  assert.deepEqual(figures(read({}, { [PUTS]: 5 }, 0)), [5, undefined, undefined, 0]);
+  assert.deepEqual(figures(read({}, { [PUTS]: 5 }, 0)), [5, undefined, undefined, undefined]);
   assert.deepEqual(figures(read({ [PUTS]: 5 }, {})), Array(4).fill(undefined));
   assert.equal(
     meanOf(read({ [`${FSYNC}_sum`]: 1 }, { [`${FSYNC}_sum`]: 7, [`${FSYNC}_count`]: 3 }), FSYNC),

@@ -2,6 +2,7 @@
 // settings, directory and log of one that does not answer.
 
 import { JOURNAL_FAILURES } from "../../../ports/journal.ts";
+import { roleOf } from "../../host/cluster/readings.ts";
 import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { nameOf } from "./cluster-facts.ts";
@@ -12,7 +13,13 @@ import { answers } from "./path-facts.ts";
 
 const PREFIX = "journal: ";
 /** "stopped" is the alarm; the others are those of `cairn_journal_failing`. */
-export type Trouble = { readonly name: string; readonly reason: string; readonly text: string };
+export type Trouble = {
+  readonly name: string;
+  readonly reason: string;
+  readonly text: string;
+  /** Only the metrics have the reason, and they were not read. */
+  readonly isGuess?: boolean;
+};
 
 export function isJournal(observation: Observation): boolean {
   return (
@@ -40,10 +47,12 @@ export function appliesTo(id: FindingId, observation: Observation): boolean {
 /** True if the leader can commit. Another replica's failure is then local to it, and no reason to change the database. */
 export function isDatabaseWell({ members }: Observation): boolean {
   return members.some(
-    ({ metrics, readError }) =>
-      gauge(metrics, "etcd_server_is_leader") === 1 &&
-      gauge(metrics, "cairn_journal_available") === 1 &&
-      readError === undefined,
+    (member) =>
+      member.readError === undefined &&
+      (member.metrics === undefined
+        ? roleOf(member) === "leader" && member.readMillis !== undefined && errorOf(member) === undefined
+        : gauge(member.metrics, "etcd_server_is_leader") === 1 &&
+          gauge(member.metrics, "cairn_journal_available") === 1),
   );
 }
 
@@ -67,7 +76,8 @@ export function troubleOf(member: MemberView): Trouble | undefined {
       : gauge(member.metrics, "cairn_journal_stopped") === 1
         ? "stopped"
         : labelOf(member, "cairn_journal_failing", "reason", JOURNAL_FAILURES);
-  return reason ? { name: nameOf(member), reason, text: text ?? reason } : undefined;
+  const isGuess = member.metrics === undefined && reason === "unreachable";
+  return reason ? { name: nameOf(member), reason, text: text ?? reason, isGuess } : undefined;
 }
 
 /** The troubles of the running replicas, and of the local replicas that do not start. */

@@ -59,6 +59,7 @@ const CATALOG = {
   etcd_debugging_mvcc_db_compaction_total_duration_milliseconds: { isHistogram: true },
   etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds: { isHistogram: true },
   etcd_debugging_mvcc_watcher_total: {},
+  etcd_debugging_mvcc_watch_stream_total: {},
   etcd_debugging_mvcc_slow_watcher_total: {},
   etcd_debugging_mvcc_pending_events_total: {},
   etcd_debugging_lease_granted_total: {},

@@ -36,20 +36,29 @@ type Row = { readonly series: string; readonly value: number };
  */
 const indexes = new WeakMap<Series, ReadonlyMap<string, readonly Row[]>>();
 
-function rowsOf(reading: Series, name: string, labels: Labels): readonly Row[] {
-  let index = indexes.get(reading);
-  if (index === undefined) {
+function indexOf(reading: Series): ReadonlyMap<string, readonly Row[]> {
+  if (!indexes.has(reading)) {
     const rows = new Map<string, Row[]>();
     for (const [series, value] of Object.entries(reading)) {
       const key = series.split("{", 1)[0]!;
       if (!rows.has(key)) rows.set(key, []);
       rows.get(key)!.push({ series, value });
     }
-    index = rows;
-    indexes.set(reading, index);
+    indexes.set(reading, rows);
   }
+  return indexes.get(reading)!;
+}
+
+/** The names of the metrics at the second reading. */
+export function metricNames(metrics: MetricsView | undefined): string[] {
+  return metrics === undefined ? [] : [...indexOf(metrics.last).keys()];
+}
+
+function rowsOf(reading: Series, name: string, labels: Labels): readonly Row[] {
   const wanted = Object.entries(labels).map(([label, value]) => `${label}="${value}"`);
-  return (index.get(name) ?? []).filter(({ series }) => wanted.every((text) => series.includes(text)));
+  return (indexOf(reading).get(name) ?? []).filter(({ series }) =>
+    wanted.every((text) => series.includes(text)),
+  );
 }
 
 /** The sum of all matching series at the second reading. */
@@ -69,6 +78,7 @@ export function gaugeBefore(metrics: MetricsView, name: SeriesName, labels: Labe
 /** The smaller value of the two readings, because a short burst appears in only one reading. */
 export function lasting(metrics: MetricsView | undefined, name: SeriesName): number | undefined {
   const last = gauge(metrics, name);
+  if (last && metrics!.seconds <= 0 && !metrics!.isSaved) return undefined;
   return last && Math.min(last, gaugeBefore(metrics!, name) ?? 0);
 }
 

@@ -1,4 +1,5 @@
 // What the doctor's probes and the kernel say about the network to each member, and which machine is at fault.
+import type { Peer } from "../../host/cluster/peer.ts";
 import { hostOf } from "../addresses.ts";
 import type { MemberView, Observation, PeerConnections } from "../observation.ts";
 import { cluster, failureAt, nameOf } from "./cluster-facts.ts";
@@ -128,8 +129,32 @@ export function isIsolated(observation: Observation): boolean {
   return hasQuorum && areOthersSilent(observation);
 }
 
+/**
+ * The members that do not answer, whose address this machine has although they are not set up here. The doctor's probes
+ * end on its own machine, and say nothing about them.
+ */
+export function shadowedPeers(observation: Observation): Peer[] {
+  const { node, ownHosts = [], survey = [], decided } = observation;
+  const hostsOf = ({ peerUrls }: Peer): string[] => peerUrls.map(hostOf);
+  const here = [
+    ...nodesOf(observation).map(({ memberName }) => memberName),
+    ...(node?.neighbours ?? []).map(({ name }) => name),
+  ];
+  // Members that share one address are on one machine.
+  const shared = survey.filter(({ name }) => here.includes(name)).flatMap(hostsOf);
+  return survey.filter(
+    (peer) =>
+      shared.length > 0 &&
+      peer.name !== "" &&
+      peer.status === undefined &&
+      !decided?.gone.includes(peer.name) &&
+      hostsOf(peer).every((host) => ownHosts.includes(host) && !shared.includes(host)),
+  );
+}
+
 /** True if the member with this id does not respond, but the network path to it is bad, so that it may still be healthy. */
 export function isBehindBadPath(observation: Observation, id: string): boolean {
+  if (shadowedPeers(observation).some((peer) => peer.id === id)) return true;
   const member = observation.members.find((one) => one.id === id);
   if (member === undefined || member.reachable || failureAt(member)?.kind === "refused") return false;
   return (

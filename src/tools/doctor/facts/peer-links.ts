@@ -19,15 +19,31 @@ export type Link = Pair & {
 };
 
 /** All pairs of members that answer calls or serve metrics. Other findings report members that are down. */
-export function links({ members }: Observation): Link[] {
-  const up = members
+export function links(observation: Observation): Link[] {
+  const up = observation.members
     .map(identified)
     .filter(({ reachable, metrics, id }) => (reachable || metrics !== undefined) && id !== "");
-  const linkOf = (a: MemberView, b: MemberView): Link =>
-    isSilent(a, b) || isSilent(b, a) || missEachOther(a, b, up)
+  const linkOf = (a: MemberView, b: MemberView): Link => {
+    if ([a, b].some((one) => isStarting(observation, one)))
+      return { a, b, fromA: "unknown", fromB: "unknown" };
+    return isSilent(a, b) || isSilent(b, a) || missEachOther(a, b, up)
       ? { a, b, fromA: "down", fromB: "down" }
       : { a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) };
+  };
   return up.flatMap((a, at) => up.slice(at + 1).map((b) => linkOf(a, b)));
+}
+
+/** A member serves its metrics before it has read its log and opened its streams. */
+const START_SECONDS = 30;
+
+/** True if the member has just started, and had not yet seen a leader at the first reading. */
+function isStarting({ takenAt }: Observation, { metrics }: MemberView): boolean {
+  const started = gauge(metrics, "process_start_time_seconds");
+  if (started === undefined || Date.parse(takenAt) / 1000 - started > START_SECONDS) return false;
+  return (
+    gaugeBefore(metrics!, "process_start_time_seconds") !== started ||
+    !gaugeBefore(metrics!, "etcd_server_leader_changes_seen_total")
+  );
 }
 
 /** With this many interruptions between the readings, a connection counts as down, even if it is up at times. */
@@ -225,6 +241,8 @@ const PENDING_MAX = 20;
 
 /** A slow disk, a queue of writes and a lack of CPU time delay reads too, but a read waits for at most three fsyncs. */
 function isHeldUp({ metrics }: MemberView, readSeconds: number): boolean {
+  // Only two readings rule these out.
+  if (!metrics?.seconds) return true;
   const fsyncs = "etcd_disk_wal_fsync_duration_seconds";
   return (
     (slowTimes(metrics, fsyncs)?.median ?? 0) > Math.max(FSYNC_SECONDS_MAX, readSeconds / 3) ||

@@ -1,12 +1,13 @@
 // Functions for findings about the database's size: use of the quota, length of the history, and the commands
 // that free space, for etcd and for Cairn.
-import { type Shell, sh } from "../../../base/shell.ts";
 
+import { type Shell, sh } from "../../../base/shell.ts";
 import type { Step } from "../finding.ts";
 import { isCairn } from "../judge.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
 import { gauge } from "./metrics-view.ts";
+import type { Observed } from "./observed.ts";
 
 export const MEMORY_QUOTA_USED = "cairn_memory_quota_used_ratio";
 export const MEMORY_NEEDED = "cairn_memory_needed_bytes";
@@ -45,6 +46,13 @@ export function quotaOf({ status, metrics }: MemberView): number | undefined {
 /** A member that is out of memory serves no clients, and its data may be arbitrarily old. */
 export function isOutOfMemory({ metrics }: MemberView): boolean {
   return (gauge(metrics, MEMORY_NEEDED) ?? 0) > 0;
+}
+
+export function isFullDevice({ metrics, status }: MemberView): boolean {
+  return (
+    gauge(metrics, "cairn_device_full") === 1 ||
+    (status?.errors.some((text) => text.includes("no space left on the device")) ?? false)
+  );
 }
 
 export function spaceOf(member: MemberView): Space | undefined {
@@ -93,12 +101,19 @@ export function isAllCairn({ members }: Observation): boolean {
   return up.length > 0 && up.every(isCairn);
 }
 
-/** Steps that remove old revisions. Empty if there are none. */
+/** The size of the present values, as estimated from a sample. */
+export function liveBytesOf({ keys }: Observation): Observed<number> {
+  const sizes = keys?.prefixes.flatMap(({ liveBytes }) => liveBytes ?? []) ?? [];
+  return sizes.length === 0 ? { unknown: "the sizes of the keys" } : sizes.reduce((sum, size) => sum + size);
+}
+
+/** Steps that remove old revisions. */
 export function compactSteps(observation: Observation): Step[] {
   const history = historyOf(observation);
   const revision =
     history?.revision ?? Math.max(0, ...observation.members.map(({ status }) => status?.revision ?? 0));
-  if (revision < 2 || history?.kept === 0) return [];
+  if (revision < 2) return [];
+  const premises = [{ of: "old revisions" }] as const;
   // Without --physical, etcd responds before the space is free, and the following defragmentation gains
   // little.
   const compact = (at: Shell): Shell =>
@@ -107,23 +122,25 @@ export function compactSteps(observation: Observation): Step[] {
       sh`--command-timeout=10m compact ${[isAllCairn(observation) ? sh`` : sh`--physical `]}${[at]}`,
     );
   if (history === undefined || history.kept <= COMPACT_AT_ONCE_MAX)
-    return [{ text: "remove old revisions.", command: compact(sh`${revision}`) }];
+    return [{ text: "remove old revisions.", command: compact(sh`${revision}`), premises }];
   const from = history.compacted + COMPACT_STEP;
   return [
     {
       text: "remove old revisions a million at a time, so that the members' memory stays flat.",
       command: sh`for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${revision}; do ${[compact(sh`$r`)]}; done`,
+      premises,
     },
   ];
 }
 
 /**
  * Steps that return free pages to the file system, one member at a time and the leader last. Cairn does not
- * need them.
+ * need them. `isCompacted`: they follow a compaction.
  */
 export function defragSteps(
   observation: Observation,
   which: (member: MemberView) => boolean = () => true,
+  isCompacted = false,
 ): Step[] {
   const { leader } = cluster(observation);
   const members = observation.members.filter(
@@ -133,6 +150,7 @@ export function defragSteps(
   return ordered.map((member) => ({
     text: `defragment ${nameOf(member)}; it does not respond meanwhile${member === leader ? " (the leader, so last)" : ""}.`,
     command: etcdctl(observation, sh`--command-timeout=10m defrag`, member),
+    premises: [{ of: "room for a copy", members: ordered.map(nameOf), isCompacted }],
     needsSpare: true,
     destructive: true,
   }));

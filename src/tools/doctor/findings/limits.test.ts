@@ -139,7 +139,7 @@ testLimits("members", [
   ["member.cluster-id", (n) => withStatus(withStatus(WELL, "all", { revision: n }), "c", { clusterId: "1", revision: 9 }), "a critical + b critical, 2 c critical"],
   ["member.removed-runs", () => withNode(withMember(WELL, "c", { id: "" })), "fine"],
   ["member.cannot-start", () => obstacle("mount"), "a critical", /\na: cairn member stop.*\na: .*\na: cairn member start.*$/],
-  ["member.cannot-start", (n) => obstacle(n ? "manifest-twice" : "file"), "fine, 1 a warning"],
+  ["member.cannot-start", (n) => obstacle(n ? "manifest-twice" : "file"), "fine, 1 a warning forecast"],
   ["member.cannot-start", () => obstacle("file", withDown(WELL, "a")), "a critical", /\na: run the doctor again\.$/],
   ["learner.behind", (n) => learner(n), "c info, 590000 fine"],
   ["learner.behind", (n) => withStatus(learner(n), "b", { raftIndex: 1001 }), "c info, 901 fine"],

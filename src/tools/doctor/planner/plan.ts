@@ -16,7 +16,7 @@ export type Copy = Contents &
     /** The first three are intact; "waiting" runs without a leader. "gone" is known never to run again. */
     readonly state: "serving" | "waiting" | "stopped" | "damaged" | "wiped" | "unseen" | "gone";
     /**
-     * Only for an unseen copy. "runs": its member responds at its peer port. "cut-off": its machine does not respond at
+     * Only for an unseen copy. "runs": its member responds, but not with its status. "cut-off": its machine does not respond at
      * all.
      */
     readonly reach?: "runs" | "cut-off" | undefined;
@@ -273,7 +273,9 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
   const { backup, copies, keep } = situation;
   // A member that was not seen may have the newest data, or be serving behind a broken network.
   if (unseen.length > 0) {
-    if (own.length === 0 || !isQuorum([...whole, ...unseen], voters)) return askFor(unseen);
+    // With authentication, a member without a quorum shows nothing of its data. A start checks that by itself.
+    const isWaiting = bad.length === 0 && unseen.some(({ reach }) => reach === "runs");
+    if ((own.length === 0 && !isWaiting) || !isQuorum([...whole, ...unseen], voters)) return askFor(unseen);
     if (lookAt(unseen).length > 0) return aroundCutOff(parts, situation);
     return [...stop(foreign.filter(isRunning)), ...start(tried, situation), ...askFor(unseen)];
   }
@@ -339,7 +341,11 @@ function revisionOf({ revision = 0 }: Copy): number {
 }
 
 function askFor(unseen: readonly Copy[]): Action[] {
-  return [...collect(unseen), { do: "offer-rebuild", names: names(unseen) }];
+  const silent = unseen.filter(({ reach }) => reach !== "runs");
+  return [
+    ...collect(unseen),
+    ...(silent.length === 0 ? [] : [{ do: "offer-rebuild", names: names(silent) } as const]),
+  ];
 }
 
 function collect(unseen: readonly Copy[]): Action[] {

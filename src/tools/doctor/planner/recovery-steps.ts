@@ -17,7 +17,7 @@ import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf, nodesOf } from "../facts/node-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import type { MemberView, Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
 import { FIND_BACKUP, fileOf, NOT_PROPOSED, render, tableOf } from "./render.ts";
 import { machinesOf, situationOf } from "./situation.ts";
@@ -139,6 +139,11 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
       name === member || listed.some(({ id }) => id === member) || (node && node.memberName === member),
   );
   if (machines.length === 0 || (member !== undefined && subject === undefined)) return [LOOK_THERE];
+  // A server that responds, and has not said which member it is or which others there are, may have the newest data.
+  const hasList = machines.some(({ listed }) => listed.length > 0);
+  const isUnplaced = (view: MemberView): boolean =>
+    view.reachable && (!hasList || (view.status === undefined && !machines.some((one) => one.view === view)));
+  if (observation.members.some(isUnplaced)) return [LOOK_THERE];
   // The log proves that there are other members with more data, although the member's own list names none.
   if (machines.length === 1 && subject?.node?.log?.counts["member-wiped"]) return [LOOK_THERE];
   const situation = situationOf(observation, machines, concern.kind === "unusable" ? [subject!.name] : []);

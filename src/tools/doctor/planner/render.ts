@@ -100,6 +100,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
     text: loss === undefined ? text : `${text} ${loss.text} ${loss.isChosen ? DRY_RUN : MAY_REFUSE}.`,
     command: cairnCommand(observation, on, loss?.isChosen ? words : sh`${[words]} --apply`, endpoint),
     verb: action.do,
+    ...("gone" in action && action.gone?.length ? { gone: action.gone } : {}),
     ...(loss?.isChosen && { isDryRun: true }),
     on,
     destructive: true,
@@ -120,7 +121,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
     case "remove": {
       const { member } = action;
       const entry = machine(on).view?.memberList?.find((one) => machine(member).listed.includes(one));
-      return step(`remove ${member} from the cluster.`, sh`member remove ${entry?.name || member}`);
+      const removes = entry?.name || member;
+      return { ...step(`remove ${member} from the cluster.`, sh`member remove ${removes}`), removes };
     }
     case "join": {
       const words = sh`member join${[goneFlag(action.gone)]}`;

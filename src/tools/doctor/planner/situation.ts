@@ -7,6 +7,7 @@ import { compareKnownParts } from "../../host/copies/compare.ts";
 import { areAtOneIndex } from "../corrupt-member.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
+import { shadowedPeers } from "../facts/network-facts.ts";
 import { candidatesOf, nodesOf } from "../facts/node-facts.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 import { bestFirst, type Copy, isRunning, type Situation } from "./plan.ts";
@@ -71,7 +72,9 @@ export function situationOf(
       listed.every((one) => one.name === "") &&
       machines.some(({ view }) => view?.memberList?.includes(listed[0]!));
     // A member that responds is not gone, whatever the operator says.
-    const runs = runsAtPeerPort(peer) || (node?.isRunning === true && node.directory?.condition === "busy");
+    const responds = view?.reachable === true || (view?.metrics !== undefined && !view.metrics.isSaved);
+    const runs =
+      responds || runsAtPeerPort(peer) || (node?.isRunning === true && node.directory?.condition === "busy");
     if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
       return { ...copy, state: "gone" };
     const isUnusable = unusable.includes(name) && copy.state !== "wiped";
@@ -80,6 +83,7 @@ export function situationOf(
       copy.hasDatabase || copy.state === "stopped" || (name === keep && copy.condition === "whole");
     if (isUnusable) return { ...copy, state: "damaged", hasDatabase };
     if (copy.state !== "unseen") return copy;
+    if (peer !== undefined && shadowedPeers(observation).includes(peer)) return { ...copy, reach: "cut-off" };
     // A firewall may hide the peer port from the doctor, and not from the members.
     const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
     return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };

@@ -32,6 +32,7 @@ export function merge(all: readonly Observation[]): Observation {
   return {
     ...Object.assign({}, ...oldestFirst),
     target: first.target,
+    ownHosts: first.ownHosts ?? [],
     members,
     survey: mergedSurvey(oldestFirst),
     ...(node === undefined ? {} : { node, otherNodes }),

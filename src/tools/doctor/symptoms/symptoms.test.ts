@@ -239,8 +239,10 @@ test("the busiest client is named by its process or its address, unless the load
     ].join("\n");
   const named = ({ members }: Observation) => busiestClients(output(10, 10), output(5e6, 9e6), members);
   const flooded = withMetrics(healthy(), "b", { [WRITTEN]: [0, 9e9], [SENT]: [0, 9e9] });
-  assert.deepEqual(named(flooded), { writers: undefined, readers: undefined });
+  const connected = ["kube-apiserver (PID 1)", "10.0.0.7"].map((name) => ({ name, connections: 1 }));
+  assert.deepEqual(named(flooded), { writers: undefined, readers: undefined, connected });
   assert.deepEqual(named(healthy()), {
+    connected,
     writers: { name: "kube-apiserver (PID 1)", share: 1 },
     readers: { name: "10.0.0.7", share: 1 },
   });

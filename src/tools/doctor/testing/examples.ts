@@ -19,6 +19,8 @@ export type Examples = {
   readonly apiSeries: readonly string[];
   /** The lines of each report of these incidents, the shortest first, and the rules that they break. */
   readonly reports: { readonly lengths: readonly number[]; readonly broken: readonly string[] };
+  /** What the doctor says only when parts of these incidents are not observed. */
+  readonly claims: readonly string[];
   /** What the doctor prints if the strings of these incidents are hostile. */
   readonly hostile?: {
     readonly count: number;

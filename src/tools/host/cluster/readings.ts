@@ -12,7 +12,8 @@ export type Reading = {
   /** Two readings of /metrics, and the time between them. */
   readonly metrics?: Readonly<{ first: Series; last: Series; seconds: number }>;
   readonly conditions?: readonly string[];
-  /** The error of a linearizable read. */
+  /** The time of a linearizable read that has succeeded, and the error of one that has failed. */
+  readonly readMillis?: number;
   readonly readError?: string;
 };
 
@@ -27,7 +28,10 @@ export function countingMembers<T extends Reading>(members: readonly T[]): T[] {
   return members.filter((member) => {
     const { metrics, conditions = conditionsIn(metrics?.last), readError = "" } = member;
     const role = roleOf(member);
-    const hasLeader = ["leader", "follower", "learner"].includes(role);
+    // A linearizable read needs a leader, too.
+    const hasLeader =
+      ["leader", "follower", "learner"].includes(role) ||
+      (role === "unknown" && member.readMillis !== undefined);
     return countsForQuorum({
       state: hasLeader && failureOf(readError).kind !== "silent" ? "serving" : "waiting",
       isLearner: role === "learner",

@@ -82,11 +82,12 @@ function mayBeOf({ memberIds, peerUrls, isDirectory }: Candidate, members: reado
 /** True if the copy has writes that the store never had, and the store has not taken its place. */
 function hasMore(copy: Candidate, store: ServedStore, nowMillis: number): boolean {
   const relation = relationOf(copy, store);
-  const share = (store.keys ?? 0) / (copy.keys ?? 0);
+  const share = store.keys === undefined || copy.keys === undefined ? undefined : store.keys / copy.keys;
+  const isBelow = (limit: number): boolean => share !== undefined && share < limit;
   // Once the store has overtaken the copy's revision and is compacted, only its size is left to go by.
-  const isApart = relation === "other" || (relation === "unknown" && share < UNRELATED_SHARE);
+  const isApart = relation === "other" || (relation === "unknown" && isBelow(UNRELATED_SHARE));
   if ((copy.revision ?? 0) <= store.revision && !isApart) return false;
-  if (nowMillis - Date.parse(copy.active ?? copy.modified) >= ADOPTED_MILLIS) return share < 0.5;
+  if (nowMillis - Date.parse(copy.active ?? copy.modified) >= ADOPTED_MILLIS) return isBelow(0.5);
   // The backups of a cluster outlive it, whereas its directory is rarely kept without a reason.
-  return copy.isDirectory === true || share < 1;
+  return copy.isDirectory === true || isBelow(1);
 }

@@ -82,7 +82,11 @@ async function testList(connection: ApiConnection, resource: string): Promise<Te
   if (unconverted !== undefined)
     return { resource, version: unconverted.version, error: unconverted.error, webhook };
   const failed = lists.find(({ code }) => code === 500);
-  if (failed !== undefined) return { resource, version: failed.version, error: failed.error };
+  // Neither a definition nor a 404 comes back if the user may not read definitions.
+  const isCustom = definition?.["kind"] === "CustomResourceDefinition";
+  const isKnown = isCustom || definition === undefined || definition["code"] === 404;
+  if (failed !== undefined)
+    return { resource, version: failed.version, error: failed.error, ...(isKnown && { isCustom }) };
   return lists.length > 0 && lists.every(({ code }) => code === 200 || code === 404)
     ? { resource }
     : undefined;

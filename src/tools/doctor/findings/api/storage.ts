@@ -1,7 +1,7 @@
 // Findings about what the API server stores in etcd and holds in its watch cache.
+
 import { timesText } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
-
 import { culpritOf } from "../../advice/client-steps.ts";
 import {
   apiServerSettings,
@@ -9,6 +9,7 @@ import {
   onControlPlane,
   restartComponentStep,
 } from "../../advice/control-plane-steps.ts";
+import { NOT_DECRYPTED } from "../../advice/premises.ts";
 import { serviceStep } from "../../advice/webhook-steps.ts";
 import { conversionCause } from "../../errors/failed-calls.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
@@ -22,6 +23,7 @@ import {
   showApiMetric,
   showObjectCounts,
 } from "../../facts/api-view.ts";
+import { etcdctl } from "../../facts/cluster-facts.ts";
 import { databaseUse } from "../../facts/eks-facts.ts";
 import { gauge, increase, quantile } from "../../facts/metrics-view.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
@@ -41,6 +43,7 @@ const QUOTAS = [2 * 1024 ** 3, 8 * 1024 ** 3];
 const NEAR = { from: 0.85, to: 1.05 };
 const ERRORS = { countMin: 5, share: 0.05 };
 const SLOW_SECONDS = 1;
+const NOT_DECODED = /decod|proto: |unmarshal|corrupt object/;
 const CACHE_CHECKS = "apiserver_storage_consistency_checks_total";
 const DECODE_ERRORS = "apiserver_storage_decode_errors_total";
 
@@ -50,6 +53,14 @@ const PILES: Readonly<Record<string, readonly [most: number, advice: string]>> =
   "replicasets.apps": [5000, "set revisionHistoryLimit of Deployments to 2 or 3."],
   secrets: [10_000, "limit the releases that Helm keeps, with --history-max."],
   events: [100_000, "find out what reports so many events, and shorten --event-ttl."],
+};
+/** The resources that are stored under another name (kubernetes/pkg/kubeapiserver/default_storage_factory_builder.go). */
+const KEY_FOLDERS: Readonly<Record<string, string>> = {
+  replicationcontrollers: "controllers",
+  endpoints: "services/endpoints",
+  nodes: "minions",
+  services: "services/specs",
+  ingresses: "ingress",
 };
 const OTHER_PILE = [50_000, "delete the objects that nobody needs, and limit what creates them."] as const;
 
@@ -87,7 +98,7 @@ export const apiStorageFindings: readonly Finding[] = [
     title: "Objects in etcd cannot be read",
     symptom: "Lists fail with an error, and a namespace cannot be deleted.",
     cause:
-      "The key for encryption at rest is lost or changed, its KMS is down, or a version of a CRD was removed.",
+      "A stored object is damaged, the key for encryption at rest is lost or its KMS is down, or a version of a CRD was removed.",
     check: judged(ofMetrics(undecodable)),
   },
   {
@@ -168,7 +179,7 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
     const list = tested.find((one) => one.resource === resource);
     if (list === undefined ? count === 0 : list.error === undefined || list.webhook !== undefined) return [];
     // Without the counter, a list may also have failed because etcd is down.
-    if (count === 0 && !/transform|decrypt|decode/.test(list!.error!)) return [];
+    if (count === 0 && !NOT_DECRYPTED.test(list!.error!) && !NOT_DECODED.test(list!.error!)) return [];
     const isPresent =
       list !== undefined || isCounting(replicas, growth(replicas, DECODE_ERRORS, { resource }));
     return {
@@ -189,13 +200,43 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
   });
 }
 
-function decodingSteps(observation: Observation, resource: string, error = ""): Step[] {
+/** Each cause has its premise. `error` is absent if no list could be sent. */
+function decodingSteps(observation: Observation, resource: string, error: string | undefined): Step[] {
   const text = `put back the earlier key, as the last one in the encryption configuration of each API server, or start its KMS plugin. Keep the new key too. This shows the file.`;
-  const keys = onControlPlane(text, sh`grep encryption ${apiServerSettings(observation)}`);
-  if (!resource.includes(".") || /transform|decrypt|cipher/.test(error))
-    return [keys, restartComponentStep(observation, "let the API server read the keys.", "kube-apiserver")];
-  const command = kubectl(observation, sh`get crd ${resource} -o jsonpath='{.status.storedVersions}'`);
-  return [keys, { text: "if it is a custom resource, serve these stored versions again.", command }];
+  const keys = [
+    onControlPlane(text, sh`grep encryption ${apiServerSettings(observation)}`),
+    restartComponentStep(observation, "let the API server read the keys.", "kube-apiserver"),
+  ].map((step): Step => ({ ...step, premises: [{ of: "encryption", error }] }));
+  if (NOT_DECRYPTED.test(error ?? "")) return keys;
+  const versions: Step = {
+    text: "if the definition no longer serves one of these stored versions, serve it again.",
+    command: kubectl(observation, sh`get crd ${resource} -o jsonpath='{.status.storedVersions}'`),
+    premises: [{ of: "custom resource", resource }],
+  };
+  return [...keys, versions, ...damagedObjectSteps(observation, resource, error !== undefined)];
+}
+
+/** The error of a list names no key, but a request for one object fails only if that is the damaged one. */
+function damagedObjectSteps(observation: Observation, resource: string, isListed: boolean): Step[] {
+  if (!observation.members.some(({ reachable }) => reachable)) return [EXAMINE_NODE];
+  const [plural = "", ...labels] = resource.split(".");
+  const isCustom = observation.kubernetes!.testedLists?.some(
+    (one) => one.resource === resource && one.isCustom,
+  );
+  const root = observation.node?.apiServerFlags?.["etcd-prefix"]?.replace(/\/$/, "") ?? "/registry";
+  const folder = isCustom ? `${labels.join(".")}/${plural}` : (KEY_FOLDERS[plural] ?? plural);
+  const list = etcdctl(observation, sh`get --prefix --keys-only -- ${`${root}/${folder}/`}`);
+  const get = kubectl(
+    observation,
+    sh`get -n "$(basename "$(dirname "$key")")" -- ${resource} "$(basename "$key")"`,
+  );
+  const find = {
+    text: "find the keys of the objects that cannot be read.",
+    command: sh`for key in $(${[list]}); do ${[get]} >/dev/null || echo "$key"; done`,
+  };
+  const text =
+    "if only a few are damaged, save a snapshot, delete those keys with `etcdctl del`, and create the objects again from their manifests, or from a backup with `cairn restore-keys`.";
+  return isListed ? [find, { text }] : [find];
 }
 
 /** The size, latency and errors of an etcd that the doctor cannot reach. */

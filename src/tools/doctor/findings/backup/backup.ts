@@ -51,6 +51,8 @@ export const backupFindings: readonly Finding[] = [
     check: judged((observation) => {
       if (observation.backupStore !== undefined || observation.node?.snapshots?.length) return undefined;
       if (observation.node?.snapshots === undefined) return NO_SNAPSHOTS;
+      const [unread] = observation.node.unsearched?.filter(({ reason }) => !reason.includes("ENOENT")) ?? [];
+      if (unread !== undefined) return `the backups in ${unread.path} (${unread.reason})`;
       const isNamed = isBackupPlace(observation);
       return {
         severity: isNamed ? "critical" : "info",
@@ -121,8 +123,8 @@ export const backupFindings: readonly Finding[] = [
       const { url, flags, newest, alarms } = observation.backupStore;
       const age = newest === null ? 0 : ageHours(observation, newest.time);
       // The newest restore point of an idle cluster can be old and still have every write.
-      const isOld =
-        age > HOURS_MAX && !observation.members.some(({ status }) => status?.revision === newest?.revision);
+      const revisions = observation.members.flatMap(({ status }) => status?.revision ?? []);
+      const isOld = age > HOURS_MAX && revisions.length > 0 && !revisions.includes(newest!.revision);
       const problems = [...alarms, ...(isOld ? [`that is ${hoursText(age)} ago`] : [])];
       const point = newest === null ? "nothing" : `revision ${newest.revision} of ${newest.time}`;
       return {

@@ -5,19 +5,20 @@
 import { countOf } from "../../../../base/count-of.ts";
 import { rescueFile } from "../../../../base/rescue-file.ts";
 import { replaceWords, sh } from "../../../../base/shell.ts";
-import { EFFECTS } from "../../../../member/health/conditions.ts";
 import {
   cairnCommand,
   doctorStep,
   logStep,
+  lostFilesError,
   repairDirectoryStep,
-  saveStep,
+  saveBeforeStopStep,
   showMetric,
 } from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
+import { isUnknown, ofMember } from "../../facts/observed.ts";
 import type { Finding, Step } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, withMetrics } from "../../judge.ts";
 import { HARDWARE } from "../../logs/signatures.ts";
@@ -137,30 +138,50 @@ function lost(observation: Observation, member: MemberView): Judgement {
 
 function directoryLost(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
-  if (member.status === undefined) return `no status of ${name}`;
   const node = nodeOf(observation, name);
-  const error = member.status.errors.find((text) => text.includes(EFFECTS.filesLost.summary));
-  // etcd does not notice that its files were deleted, and acknowledges writes that will be gone when it exits.
-  const deleted = isCairn(member) ? undefined : node?.deletedFile;
-  if ((error ?? deleted) === undefined) return undefined;
-  const isAlone = observation.members.length === 1;
-  const words = isAlone ? sh`restore ${rescueFile(observation.takenAt)}` : sh`member join`;
-  const command = cairnCommand(observation, name, words);
-  const text = "give it new files: run this dry run, and then the commands that it prints.";
-  const rewrite = `if the directory was moved, move it back. Otherwise let ${name} write its files again. Neither loses anything.`;
-  const wayBack: Step[] = error
-    ? [
-        node ? repairDirectoryStep(observation, name, rewrite) : doctorStep(name),
-        { text: `only if writes still fail, run \`${command}\`.`, on: name },
-      ]
-    : [{ text, command, verb: isAlone ? "restore" : "join", isDryRun: true, on: name, destructive: true }];
-  const save = etcdctl(observation, sh`snapshot save`, member);
+  const error = lostFilesError(member);
+  // etcd does not notice that its files were deleted or moved, and acknowledges writes that its next start will lack.
+  const file = isCairn(member) ? undefined : (node?.deletedFile ?? node?.movedFile);
+  if ((error ?? file) === undefined) {
+    const status = ofMember(observation, member, "status");
+    return isUnknown(status) ? status.unknown : undefined;
+  }
+  const now = node?.isReplaced ? `, and ${node.dataDirectory} has other data` : "";
   return {
     severity: "critical",
     subject: name,
-    summary: `${name} has lost its data directory and ${error ? "acknowledges no writes" : "may exit at any moment"}: do not restart it yet`,
-    evidence: [error ? evidence("its status", error, "no error") : evidence("its open file", deleted!)],
-    fix: [saveStep(observation, name, "save the data before any restart.", save), ...wayBack],
+    summary: `${name} has lost its data directory and ${error ? "acknowledges no writes" : "may exit at any moment"}${now}: do not restart it yet`,
+    evidence: [error ? evidence("its status", error, "no error") : evidence("its open file", file!)],
+    fix: [saveBeforeStopStep(observation, member), ...newFilesSteps(observation, name, error !== undefined)],
     verify: etcdctl(observation, sh`endpoint health`, member),
   };
+}
+
+/** Only Cairn can write its files again, and only into a directory that has no other data. */
+function newFilesSteps(observation: Observation, on: string, canRewrite: boolean): Step[] {
+  const node = nodeOf(observation, on);
+  const isAlone = observation.members.length === 1;
+  const words = isAlone ? sh`restore ${rescueFile(observation.takenAt)}` : sh`member join`;
+  const command = cairnCommand(observation, on, words);
+  const lastly = { text: `only if writes still fail, run \`${command}\`.`, on };
+  if (node === undefined) return [doctorStep(on), lastly];
+  const { dataDirectory, movedFile, isReplaced } = node;
+  // A restored copy would be a second cluster beside the other members.
+  const intended = isAlone
+    ? ` If that data is meant to replace the running data, instead run \`cairn member stop\` and \`cairn member start\`: later writes are then only in the saved file.`
+    : "";
+  const away = { text: `move the other data out of ${dataDirectory}, and keep it.${intended}`, on };
+  const first = isReplaced ? [away] : [];
+  if (movedFile !== undefined)
+    return [
+      ...first,
+      {
+        text: `move the directory with ${movedFile} back to ${dataDirectory}, with \`mv\`: a copy does not count. That loses nothing.`,
+        on,
+      },
+    ];
+  const rewrite = `if the directory was moved, move it back. Otherwise let ${on} write its files again. Neither loses anything.`;
+  if (canRewrite) return [...first, repairDirectoryStep(observation, on, rewrite), lastly];
+  const text = `give it new files: run this dry run, and then the commands that it prints.${isReplaced && isAlone ? ` It keeps the running data; name another snapshot to restore that instead.` : ""}`;
+  return [{ text, command, verb: isAlone ? "restore" : "join", isDryRun: true, on, destructive: true }];
 }

@@ -3,6 +3,7 @@
 
 import { sh } from "../../../../base/shell.ts";
 import { rivalsOfMember } from "../../../host/copies/choice.ts";
+import { isNewStore } from "../../../host/copies/emptied.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { areAtOneIndex, compareHashes } from "../../corrupt-member.ts";
@@ -11,7 +12,8 @@ import { apiMetrics, highestBy } from "../../facts/api-view.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { emptiedCluster } from "../../facts/emptied-facts.ts";
 import { gauge, historySeries, rate } from "../../facts/metrics-view.ts";
-import { BUMPED_REVISION, isNewlyRestored } from "../../facts/node-facts.ts";
+import { BUMPED_REVISION, candidatesOf, isNewlyRestored, nodesOf } from "../../facts/node-facts.ts";
+import { isUnknown, ofMember } from "../../facts/observed.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import {
   eachMember,
@@ -190,10 +192,17 @@ function differentHashes(observation: Observation): Judgement[] {
 function emptiedStore(observation: Observation): Judgement {
   const { members } = observation;
   const emptied = emptiedCluster(observation);
-  if (emptied === undefined)
+  if (emptied === undefined) {
+    const unread = members
+      .filter(({ status }) => isNewStore(status))
+      .map((one) => ofMember(observation, one, "store"))
+      .find(isUnknown);
+    if (unread !== undefined && nodesOf(observation).some((node) => candidatesOf(node).length > 0))
+      return unread.unknown;
     return members.length > 1 || members[0]?.store?.hasKubeadmObjects
       ? undefined
       : "no single member of kubeadm: run the doctor on its machine";
+  }
   // The findings about the member that has the data say how the others get it back.
   if (emptied.hasRival) return undefined;
   const { member, summary, isCertain, earlier } = emptied;
@@ -267,6 +276,7 @@ function loweredRevision(observation: Observation): Judgement {
   const restored = members.find(
     ({ status, metrics }) =>
       status?.raftIndex &&
+      metrics !== undefined &&
       status.revision - (gauge(metrics, "etcd_debugging_mvcc_compact_revision") ?? 0) >
         status.raftIndex + RACE_REVISIONS &&
       status.revision < BUMPED_REVISION,

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { GrownRow } from "../../../../wire/load.ts";
+import { withPremises } from "../../advice/premises.ts";
 import type { Observation } from "../../observation.ts";
 import { findingOf, occurrencesOf } from "../../testing/finding-cases.ts";
 import {
@@ -24,7 +25,7 @@ function alarmed(kind: Kind, share: number): Observation {
 }
 
 const commands = (observation: Observation): string[] =>
-  occurrencesOf("db.nospace", observation)[0]!.fix.flatMap(({ command }) =>
+  withPremises(observation, occurrencesOf("db.nospace", observation)[0]!).fix.flatMap(({ command }) =>
     command === undefined ? [] : [command],
   );
 

@@ -1,4 +1,5 @@
 // Findings about the database's quota: the NOSPACE alarm, growth that will cause it, and what fills the database.
+
 import { countOf } from "../../../../base/count-of.ts";
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
@@ -7,6 +8,7 @@ import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { contentEvidence, contentOf, growthText, reduceStep } from "../../facts/content-facts.ts";
 import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../facts/metrics-view.ts";
+import { isEtcd, isUnknown, type Observed } from "../../facts/observed.ts";
 import {
   COMPACTION_HELD,
   compactSteps,
@@ -15,7 +17,9 @@ import {
   historyOf,
   isAllCairn,
   isFull,
+  isFullDevice,
   isOutOfMemory,
+  liveBytesOf,
   MEMORY_NEEDED,
   MEMORY_QUOTA_USED,
   quotaOf,
@@ -52,11 +56,9 @@ export const quotaFindings: readonly Finding[] = [
       const names = nospaceMembers(observation);
       if (names === undefined) return NO_ALARMS;
       const space = fullest(observation);
-      if (names.length === 0 || (space !== undefined && !isFull(space))) return undefined;
+      const isStale = hasRoom(observation);
+      if (names.length === 0 || isStale === true) return undefined;
       const history = historyOf(observation);
-      const size = space
-        ? `${bytesText(space.used)} of ${bytesText(space.quota)} are used`
-        : "the quota is reached";
       const up = observation.members.filter(({ reachable }) => reachable).map(nameOf);
       const clearsItself = isAllCairn(observation) && names.every((name) => up.includes(name));
       // Cairn keeps a reserve for small updates, and for the prefixes that have not filled the database.
@@ -69,7 +71,15 @@ export const quotaFindings: readonly Finding[] = [
         severity: "critical",
         // Each step is a write, so a lost quorum has to be repaired first.
         role: cluster(observation).spare < 0 ? { stage: "etcd" } : undefined,
-        summary: `the database is full and the cluster refuses ${refused}: ${size}${causeText(observation)}`,
+        ...(isUnknown(isStale)
+          ? {
+              title: "The cluster refuses writes",
+              basis: "guess",
+              summary: `the alarm NOSPACE blocks writes, and it is unknown whether the database is still full: ${isStale.unknown}`,
+            }
+          : {
+              summary: `the database is full and the cluster refuses ${refused}: ${bytesText(space!.used)} of ${bytesText(space!.quota)} are used${causeText(observation)}`,
+            }),
         evidence: [
           evidence("alarm NOSPACE", `raised by ${names.join(", ")}`, "none"),
           ...(space
@@ -92,9 +102,9 @@ export const quotaFindings: readonly Finding[] = [
       const names = nospaceMembers(observation);
       if (names === undefined) return NO_ALARMS;
       if (names.length === 0) return undefined;
-      const space = fullest(observation);
-      if (space === undefined) return NO_SIZE;
-      if (isFull(space)) return undefined;
+      const isStale = hasRoom(observation);
+      if (isStale !== true) return isStale === false ? undefined : isStale.unknown;
+      const space = fullest(observation)!;
       return {
         severity: isAllCairn(observation) ? "warning" : "critical",
         summary: `the NOSPACE alarm blocks writes, but only ${bytesText(space.used)} of ${bytesText(space.quota)} are used`,
@@ -278,8 +288,23 @@ function nospaceMembers({ members }: Observation): string[] | undefined {
   return [...new Set(reports.flat())].flatMap((id) => {
     const member = members.find((one) => one.id === id);
     if (member === undefined) return [id];
-    return gauge(member.metrics, "cairn_device_full") === 1 || isOutOfMemory(member) ? [] : [nameOf(member)];
+    return isFullDevice(member) || isOutOfMemory(member) ? [] : [nameOf(member)];
   });
+}
+
+/** Whether all members are below their quota. Only its metrics show whether a member of Cairn has reached that of its memory. */
+function hasRoom(observation: Observation): Observed<boolean> {
+  const space = fullest(observation);
+  if (space !== undefined && isFull(space)) return false;
+  const unseen = observation.members.find(
+    (one) =>
+      one.reachable &&
+      !isOutOfMemory(one) &&
+      (spaceOf(one) === undefined || (one.metrics === undefined && isEtcd(one) !== true)),
+  );
+  if (unseen !== undefined)
+    return { unknown: `${nameOf(unseen)} has not reported its size, quota and metrics` };
+  return space !== undefined || { unknown: NO_SIZE };
 }
 
 /** Each prefix with a quota, on the member where it is fullest. */
@@ -366,8 +391,11 @@ function disarmStep(observation: Observation): Step {
  * objects must be deleted.
  */
 function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
-  const steps = [...compactSteps(observation), ...defragSteps(observation), ...last];
-  const liveBytes = observation.keys?.prefixes.reduce((sum, one) => sum + (one.liveBytes ?? 0), 0) ?? 0;
+  const defrags = defragSteps(observation, undefined, true);
+  // Without a smaller file, the next write would raise the alarm again.
+  const premises = defrags[0]?.premises ?? [];
+  const steps = [...compactSteps(observation), ...defrags, ...last.map((step) => ({ ...step, premises }))];
+  const liveBytes = liveBytesOf(observation);
   const { quota = Infinity, isMemoryBound } = fullest(observation) ?? {};
   const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
   const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}`, needsSpare: true };
@@ -376,7 +404,7 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
     reduceStep(observation),
     AFTER_DELETION,
   ];
-  return liveBytes > 0.75 * quota ? [...room, ...steps] : [...steps, ...room];
+  return !isUnknown(liveBytes) && liveBytes > 0.75 * quota ? [...room, ...steps] : [...steps, ...room];
 }
 
 /** The steepest growth of at least an hour in Prometheus, or else that between the two readings. */

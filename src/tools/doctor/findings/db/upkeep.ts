@@ -1,10 +1,12 @@
 // Findings about compaction and defragmentation. Cairn has no database file, so those about the file skip its members.
+
 import { sh } from "../../../../base/shell.ts";
 import { stopClientSteps } from "../../advice/client-steps.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, quantile } from "../../facts/metrics-view.ts";
+import { isEtcd } from "../../facts/observed.ts";
 import { compactSteps, defragSteps, fullest, historyOf } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { isCairn, judged } from "../../judge.ts";
@@ -96,7 +98,7 @@ export const upkeepFindings: readonly Finding[] = [
     // One occurrence for all members, because they must be defragmented one after the other, the leader last.
     check: judged((observation) => {
       const files = observation.members.flatMap((member) =>
-        member.status && !isCairn(member) ? { ...member.status, member, name: nameOf(member) } : [],
+        member.status && isEtcd(member) === true ? { ...member.status, member, name: nameOf(member) } : [],
       );
       if (files.length === 0 && !observation.members.some(isCairn)) return NO_FILES;
       const empty = files.filter(

@@ -1,4 +1,5 @@
 // Findings about the volume of a member's data: its free space, its kind, its other users and its speed.
+
 import { sh } from "../../../../base/shell.ts";
 import {
   doctorStep,
@@ -13,10 +14,10 @@ import { cluster, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../facts/node-facts.ts";
 import { slowLimits, slowTimes } from "../../facts/slow-times.ts";
-import { compactSteps, defragSteps } from "../../facts/space-facts.ts";
-import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
+import { compactSteps, defragSteps, isFullDevice } from "../../facts/space-facts.ts";
+import type { Finding, Occurrence, Premise, Severity, Step } from "../../finding.ts";
 import { grade, isCairn, judged, logHit, memberHere, verdictOf } from "../../judge.ts";
-import type { MemberView, NodeView, Observation } from "../../observation.ts";
+import type { Look, MemberView, NodeView, Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
@@ -234,13 +235,6 @@ function commitSteps(observation: Observation, member: MemberView): Step[] {
   ];
 }
 
-function isFullDevice({ metrics, status }: MemberView): boolean {
-  return (
-    gauge(metrics, "cairn_device_full") === 1 ||
-    (status?.errors.some((text) => text.includes("no space left on the device")) ?? false)
-  );
-}
-
 /** The counter stays when the member has caught up. */
 function refusesSnapshots(observation: Observation, member: MemberView): boolean {
   const refused = gauge(member.metrics, "cairn_snapshots_without_space_total") ?? 0;
@@ -306,6 +300,17 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
   };
 }
 
+function stillOpen(at: Look["at"], of: string): Premise {
+  const text =
+    "see whether deleted files are still open, but restart no member that holds files of its data directory.";
+  return {
+    of: "seen",
+    look: { at, of },
+    text,
+    command: sh`find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20`,
+  };
+}
+
 function snapshotBytes(observation: Observation): number {
   return cluster(observation).leader?.status?.dbSize ?? 0;
 }
@@ -317,7 +322,7 @@ function roomSteps(observation: Observation, node: NodeView, snapshot: number): 
   const member = memberHere(observation);
   const shrink =
     (member?.status?.dbSize ?? 0) > NOTABLE_SHARE * bytes
-      ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member)]
+      ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member, true)]
       : [];
   // The member keeps its old data until the snapshot is complete, and its log needs room beside both.
   const needed = 2 * snapshot + LOG_BYTES;
@@ -335,10 +340,13 @@ function roomSteps(observation: Observation, node: NodeView, snapshot: number): 
     },
     { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.`, on },
     {
-      text: "restart each process that holds a large deleted file open: only that frees the space. This lists them.",
-      command: sh`find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20`,
-      look: { at: "deleted files that are still open", of },
-      actsOnLook: true,
+      text: "do not restart a process that has deleted member data open: that may be the only copy.",
+      premises: [stillOpen("deleted member data that is still open", of)],
+      on,
+    },
+    {
+      text: 'restart each process that holds one of the "deleted files that are still open": only that frees the space.',
+      premises: [stillOpen("deleted files that are still open", of)],
       on,
     },
     ...shrink.map((step) => ({ ...step, text: `if it stays full, ${step.text}` })),

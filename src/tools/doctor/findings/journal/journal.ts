@@ -332,6 +332,7 @@ function databaseVerdict(
     {
       severity: "critical",
       summary,
+      basis: troubles.every(({ isGuess }) => isGuess) ? "guess" : undefined,
       evidence: troubles.map(({ name, text }) => evidence(`${name} says`, text)),
       fix,
       verify: etcdctl(observation, sh`endpoint health --cluster`),

@@ -24,8 +24,9 @@ export const leaderFlapping = threshold({
       ...fromHistory(observation),
     ].map(({ count, seconds, span }) => {
       // A leader that stops transfers its leadership, so a rolling restart changes it up to once for each member.
+      // A member that has not shown its uptime may be one of those.
       const restarts = observation.members.filter(
-        (member) => (uptimeSeconds(observation, member) ?? seconds) < seconds,
+        (member) => (uptimeSeconds(observation, member) ?? (member.reachable ? 0 : seconds)) < seconds,
       ).length;
       return {
         value: count - restarts,

@@ -1,21 +1,53 @@
 // Findings about clients that misuse a member: logins, permissions, connections, leases, watches and request sizes.
+
 import { countOf } from "../../../../base/count-of.ts";
 import { sh } from "../../../../base/shell.ts";
 import { portOf } from "../../addresses.ts";
 import { showMetric } from "../../advice/member-commands.ts";
-import { percentText } from "../../evidence.ts";
+import { evidence, percentText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, type Labels, lasting, rate } from "../../facts/metrics-view.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
-import type { Finding } from "../../finding.ts";
-import { loggedBy } from "../../judge.ts";
-import type { MemberView } from "../../observation.ts";
+import type { Evidence, Finding } from "../../finding.ts";
+import { loggedBy, memberHere } from "../../judge.ts";
+import type { MemberView, Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
 const HANDLED = "grpc_server_handled_total";
+const WATCHERS = "etcd_debugging_mvcc_watcher_total";
 const SLOW_WATCHERS = "etcd_debugging_mvcc_slow_watcher_total";
 
 const DESCRIPTOR_LIMITS = { info: 0.6, warning: 0.8, critical: 0.95 };
+
+export const manyWatches: Finding = memberThreshold({
+  id: "watch.many",
+  title: "Clients have very many watches",
+  symptom: "A member's memory grows although its database does not, and writes get slower.",
+  cause: "A client opens watches and never cancels them.",
+  what: "watches",
+  measure: (member, observation) => {
+    const value = gauge(member.metrics, WATCHERS);
+    if (value === undefined) return undefined;
+    const streams = gauge(member.metrics, "etcd_debugging_mvcc_watch_stream_total");
+    const detail = streams === undefined ? `${value}` : `${value} in ${countOf(streams, "stream")}`;
+    return { value, detail, span: "now", ...watchingClient(observation, member) };
+  },
+  // An API server has about one watch for each resource, so even a large control plane has only a few thousand.
+  limits: { info: 5000, warning: 10_000 },
+  summary: ({ subject, client }, shown) =>
+    `${subject} has ${shown} watches${client ? `, most of them of ${client}` : ""}`,
+  fix: ({ subject: on, member, client }) => [
+    client === undefined
+      ? {
+          text: `find the client that leaks watches: restart the clients of ${on} one at a time, until their number falls. This lists the connections.`,
+          command: sh`ss -tnp state established sport = :${portOf(member.endpoint)} or dport = :${portOf(member.endpoint)}`,
+          on,
+        }
+      : { text: `restart the client ${client}, unless it needs so many watches.` },
+    { text: "let it cancel each watch that it no longer reads, or watch one prefix instead of many keys." },
+  ],
+  verify: ({ member }, observation) => showMetric(observation, member, WATCHERS),
+});
 
 export const clientFindings: readonly Finding[] = [
   memberThreshold({
@@ -167,6 +199,7 @@ export const clientFindings: readonly Finding[] = [
     verify: ({ member }, observation) =>
       sh`${[showMetric(observation, member, HANDLED)]} | grep InvalidArgument`,
   }),
+  manyWatches,
   memberThreshold({
     id: "watch.slow",
     title: "Watchers do not keep up",
@@ -176,7 +209,7 @@ export const clientFindings: readonly Finding[] = [
     measure: ({ metrics }) => {
       // New watchers that read history are slow for a short time.
       const slow = lasting(metrics, SLOW_WATCHERS);
-      const all = gauge(metrics, "etcd_debugging_mvcc_watcher_total");
+      const all = gauge(metrics, WATCHERS);
       if (slow === undefined || all === undefined) return undefined;
       const pending = gauge(metrics, "etcd_debugging_mvcc_pending_events_total") ?? 0;
       const slowMax = Math.floor(all / 10);
@@ -199,6 +232,27 @@ export const clientFindings: readonly Finding[] = [
     verify: ({ member }, observation) => showMetric(observation, member, SLOW_WATCHERS),
   }),
 ];
+
+/** Cairn counts the watches of each client. For etcd, only a client that has no rival is named. */
+function watchingClient(
+  observation: Observation,
+  member: MemberView,
+): { client: string | undefined; evidence: Evidence[] } {
+  const { watchers, connected = [] } = observation.load ?? {};
+  if (watchers !== undefined)
+    return {
+      client: watchers.name,
+      evidence: [evidence(`share of ${watchers.name}`, percentText(watchers.share))],
+    };
+  if (member !== memberHere(observation)) return { client: undefined, evidence: [] };
+  const suspects = connected.filter(({ name }) => !name.startsWith("kube-apiserver "));
+  return {
+    client: suspects.length === 1 ? suspects[0]!.name : undefined,
+    evidence: connected
+      .slice(0, 3)
+      .map(({ name, connections }) => evidence(`connections of ${name}`, `${connections}`)),
+  };
+}
 
 /** Cairn creates a series only with its first request. */
 function handled({ metrics }: MemberView, labels: Labels): number {

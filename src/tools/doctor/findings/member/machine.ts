@@ -287,7 +287,10 @@ function volumeSteps(observation: Observation, node: NodeView): Step[] {
 /** A counter of kills or restarts never decreases, so it is not a fault if the member has been serving since then. */
 function hasSettled(observation: Observation): boolean {
   const member = memberHere(observation);
-  return member?.readMillis !== undefined && (uptimeSeconds(observation, member) ?? 0) > SETTLED_SECONDS;
+  // If its uptime is unknown, nothing shows that the last restart of a serving member is recent.
+  return (
+    member?.readMillis !== undefined && (uptimeSeconds(observation, member) ?? Infinity) > SETTLED_SECONDS
+  );
 }
 
 function misdirectedProbes(

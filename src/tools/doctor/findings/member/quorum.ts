@@ -1,6 +1,6 @@
 // Findings about the quorum and the fault tolerance: members that are down, have not started or have no vote.
-import { sh } from "../../../../base/shell.ts";
 
+import { sh } from "../../../../base/shell.ts";
 import { EFFECTS } from "../../../../member/health/conditions.ts";
 import { failureOf } from "../../../host/cluster/failure.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
@@ -23,6 +23,7 @@ import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { isBehindBadPath, isSilentMachine, ownName, partitionOrOutage } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
+import { hasLeader, isUnknown, ofMember } from "../../facts/observed.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { inLog, type Judgement, judged, uptimeSeconds } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -92,6 +93,12 @@ export const quorumFindings: readonly Finding[] = [
         const isClosed = peer?.failure?.kind === "refused" && runsAtPeerPort(peer);
         return !up.some(({ id }) => id === member.id) && (isClosed || standInOf(observation, member));
       });
+      // Whether a member is behind is judged from its status and its metrics together.
+      const unknown = up
+        .filter((one) => !counting.includes(one) && impairmentsOf(one).length === 0)
+        .flatMap((one) => [ofMember(observation, one, "status"), ofMember(observation, one, "metrics")])
+        .find(isUnknown);
+      if (spare === 0 && unknown !== undefined) return unknown.unknown;
       if (voters.length < 3 || spare !== 0 || isMiscounted) return undefined;
       return {
         severity: "warning",
@@ -187,7 +194,9 @@ export const quorumFindings: readonly Finding[] = [
     check: eachLearner((observation, view, { leader }) => {
       const newest = leader?.status?.raftIndex;
       if (newest === undefined) return "no status of the leader";
-      const index = view.status?.raftIndex ?? 0;
+      const status = ofMember(observation, view, "status");
+      if (isUnknown(status)) return status.unknown;
+      const index = status.raftIndex;
       if (index >= readyIndex(newest)) return undefined;
       const refused = gauge(leader?.metrics, "etcd_server_learner_promote_failures") ?? 0;
       const isLate = refused > 0 || (uptimeSeconds(observation, view) ?? 0) > LEARNER_SECONDS;
@@ -266,16 +275,19 @@ function quorumLost(observation: Observation): Judgement {
   const { voters, up, quorum, leaderless } = facts;
   if (voters.length === 0) return withoutLeader(observation) ?? allRefuse(observation);
   // An election takes a second or two, and the metrics are read some seconds after the status.
-  const hasLeader = !leaderless || up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
+  const isLed = !leaderless || up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
   // No recovery is needed if the members run, and only the network or a closed client port hides them from the doctor.
   const hasQuorum = up.some(
     ({ readMillis, readError }) => readMillis !== undefined && readError === undefined,
   );
+  // Replicas on PostgreSQL serve without a majority, and only their metrics show that they are such replicas.
+  if (hasQuorum && up.every(({ metrics }) => metrics === undefined))
+    return "no member's metrics, and a linearizable read works";
   const isHidden = ({ id, peerUrls }: Listed): boolean =>
     isBehindBadPath(observation, id) ||
     (hasQuorum && !up.some((view) => view.id === id) && runsAtPeerPort(peerAt(observation, peerUrls)));
   const running = up.length + voters.filter(isHidden).length;
-  if (running >= quorum && (hasLeader || up.length < quorum)) return undefined;
+  if (running >= quorum && (isLed || up.length < quorum)) return undefined;
   const down = downVoters(facts);
   const lost = down.filter((name) => hasLostData(observation, name));
   const unstarted = voters.some(({ name }) => name === "") ? "; one was added and has never started" : "";
@@ -301,9 +313,9 @@ function quorumLost(observation: Observation): Judgement {
     evidence: [
       evidence("members that answer", `${up.length}`, `at least ${quorum}`),
       ...lost.map((name) => evidence(`data directory of ${name}`, "missing or empty")),
-      evidence("members with a leader", `${hasLeader ? up.length : 0}`),
+      evidence("members with a leader", `${isLed ? up.length : 0}`),
     ],
-    against: hasLeader
+    against: up.some((member) => hasLeader(member) === true)
       ? ["a member that answers has a leader: the others may run, and only this machine cannot reach them"]
       : [],
     fix: up.length < quorum ? [...checkOwn, ...recoverySteps(observation, { kind: "quorum" })] : checkPeers,
@@ -322,6 +334,9 @@ function withoutLeader(observation: Observation): Occurrence | undefined {
     summary: `the quorum is lost: there is no leader on ${names.join(" or ")}`,
     evidence: names.map((name) => evidence(`etcd_server_has_leader of ${name}`, "0", "1")),
     fix: [
+      ...(observation.survey ?? []).flatMap(({ name, state }) =>
+        state === "stopped" && name !== "" ? startStep(observation, name) : [],
+      ),
       {
         text: "check that the other members run, and that they reach each other's peer ports (usually 2380).",
       },

@@ -191,6 +191,7 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
   const state = isUp ? "runs, but" : isStarted ? "does not serve:" : "does not start:";
   return {
     severity: isUp && fault.reason === "manifest-twice" ? "warning" : "critical",
+    isForecast: isUp && fault.reason === "manifest-twice",
     subject: name,
     title: isUp
       ? "A member is not safe to restart"

@@ -2,9 +2,11 @@
 
 import { parseDuration } from "../../../../base/go/duration.ts";
 import { sh } from "../../../../base/shell.ts";
+import { hostOf } from "../../addresses.ts";
 import { startStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { shadowedPeers } from "../../facts/network-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import { grade, inLog, type Judgement, judged, logHit } from "../../judge.ts";
@@ -17,6 +19,14 @@ export const hostNetworkFindings: readonly Finding[] = [
     symptom: "`prober found high clock drift`; new certificates are refused as `not yet valid`.",
     cause: "Time synchronisation is off or cannot reach its servers.",
     check: judged(clockDrift),
+  },
+  {
+    id: "net.address-taken",
+    title: "A machine has the address of another member",
+    symptom: "One member has no leader, and its connections to the others are refused, although they serve.",
+    cause:
+      "A virtual IP, a Service with externalIPs, a copied network configuration or /etc/hosts leads that address to this machine.",
+    check: judged(takenAddresses),
   },
   {
     id: "net.dns",
@@ -85,6 +95,36 @@ export const hostNetworkFindings: readonly Finding[] = [
     }),
   },
 ];
+
+function takenAddresses(observation: Observation): Judgement {
+  const { node } = observation;
+  if (node === undefined) return "the addresses of a member's machine: run the doctor on one";
+  const peers = shadowedPeers(observation);
+  if (peers.length === 0) return undefined;
+  const [on, names] = [node.memberName, peers.map(({ name }) => name)];
+  const hosts = peers.map(({ peerUrls }) => hostOf(peerUrls[0]!));
+  return {
+    severity: "critical",
+    subject: on,
+    members: [on, ...names],
+    summary: `the machine of ${on} has the address of ${names.join(" and ")}, so its packets never get there`,
+    evidence: hosts.map((host, at) =>
+      evidence(`route to ${host} of ${names[at]}`, "local", "through the network"),
+    ),
+    fix: [
+      {
+        text: `remove ${hosts.join(" and ")} from this machine with \`ip address del ADDRESS dev DEVICE\`, and stop what assigns it: keepalived, kube-vip or a Service's externalIPs. Restart no member.`,
+        command: sh`ip -o address | grep -wF ${hosts.map((host) => sh`-e ${host}`)}`,
+        on,
+      },
+      {
+        text: `only if ${names.join(" and ")} should run on this machine, start what is stopped instead.`,
+        on,
+      },
+    ],
+    verify: sh`cairn doctor`,
+  };
+}
 
 type Clock = { readonly name: string; readonly aheadMillis: number; readonly withinMillis: number };
 
