@@ -32,8 +32,8 @@ node of kubeadm or k3s. On such a node it also checks your kubeconfig and the co
 etcd. If it finds no etcd, it checks the API server of the current context. For an Amazon EKS cluster
 it also queries AWS with your AWS CLI credentials; docs/eks.md lists the packages and permissions.
 
-Confirmed failures are listed first, from the host up to the client. Fix them in that order. Your
-command's error follows, and then performance problems.
+What stops all writes is listed first, and then the other failures, from the host up to the client.
+Fix them in that order. Your command's error follows, and then performance problems.
 
 Exit codes: 0 healthy, 1 something is wrong or slow, 2 inconclusive or a usage error.`;
 

@@ -16,7 +16,7 @@ export type Question = {
   readonly machines?: readonly string[];
 };
 
-/** A step of the JSON report, as docs/doctor.md describes it. */
+/** A step of the JSON report, as docs/doctor-json.md describes it. */
 export type Step = {
   readonly text: string;
   readonly command?: string;

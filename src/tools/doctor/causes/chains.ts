@@ -34,7 +34,10 @@ export type Explanation = {
 };
 
 export type Chains = {
-  /** The roots from the bottom up, since a layer cannot be judged while a lower one is broken. Then effects, risks and notes. */
+  /**
+   * The roots: what stops all writes, and then the others from the bottom up, since a layer cannot be judged while a lower
+   * one is broken. Then effects, risks and notes.
+   */
   readonly problems: readonly Problem[];
   /** The user's request, a lost quorum and then the other symptoms, as far as a fault explains them. */
   readonly explanations: readonly Explanation[];

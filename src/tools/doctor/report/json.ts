@@ -1,4 +1,4 @@
-// The diagnosis as JSON, for programs. docs/doctor.md documents the format. Within one `format`, fields are
+// The diagnosis as JSON, for programs. docs/doctor-json.md documents the format. Within one `format`, fields are
 // only added.
 import { nameOf } from "../../host/cluster/peer.ts";
 import type { Problem } from "../causes/chains.ts";
