@@ -2,7 +2,6 @@
 // round trip is in no queue here.
 import type { HeldMemory } from "../../base/held-memory.ts";
 import type { Replica } from "../../member/replica.ts";
-import { MINOR_FACTOR } from "./client-flow.ts";
 import type { CostlyWrites } from "./costly-writes.ts";
 import type { FairQueue } from "./fair-queue.ts";
 import type { Gauges } from "./saturation.ts";
@@ -15,10 +14,11 @@ type Queues = {
 };
 
 export function gaugesOf(replica: Replica, memory: HeldMemory, { requests, reads, writes }: Queues): Gauges {
-  // Rejections here would not shorten a queue of the writes that other members have proposed.
+  // Rejections here would not shorten a queue of the writes that other members have proposed. Half of an even share is enough.
   const hasOwnEntries = (): boolean => {
     const unapplied = replica.engine.committedIndex - replica.engine.appliedIndex;
-    return unapplied > 0 && MINOR_FACTOR * replica.proposals.backlog >= unapplied;
+    const members = replica.membership.members().length;
+    return unapplied > 0 && 2 * members * replica.proposals.backlog >= unapplied;
   };
   return {
     busyMillis: () => replica.clock.busyMillis?.() ?? 0,
