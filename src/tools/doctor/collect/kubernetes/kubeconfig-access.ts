@@ -52,9 +52,9 @@ export function clusterAccess(cluster: Entry, user: Entry, given: string | undef
   checkConsistency(cluster, user, server.startsWith("https:"));
   const proxy = textOf(cluster.fields, "proxy-url");
   const headers = impersonationOf(user.fields);
-  // kubectl sends no credentials without TLS.
-  if (server.startsWith("http:")) return { server, proxy, tls: { insecureSkipVerify: false }, headers };
   const tls = tlsOf(cluster, user);
+  // kubectl sends no credentials without TLS, but still demands that their files exist.
+  if (server.startsWith("http:")) return { server, proxy, tls: { insecureSkipVerify: false }, headers };
   const access = { server, proxy, tls, headers };
   const token = tokenOf(user);
   if (token !== "") return { ...access, token };
