@@ -85,7 +85,8 @@ function report(
     isContained: obstacle === undefined,
     laterKeys: laterWrites.map(({ key }) => key),
     doubt: history === "shared" && isRelied ? UNPROVEN : undefined,
-    isExplained: history !== "unknown" || invocation.flags.bool(NO_REPLAY.name),
+    // Behind an obstacle, the damaged database may have more than the replay.
+    isExplained: obstacle === undefined || invocation.flags.bool(NO_REPLAY.name),
     alternative,
   };
 }
