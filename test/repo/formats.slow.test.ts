@@ -257,9 +257,11 @@ test("each format that this version writes has a fixture", async () => {
     observation: OBSERVATION_FORMAT,
   };
   assert.deepEqual(found, { ...DIRECTORY_FORMATS, ...others }, NEW_FIXTURES);
+  // A database does not keep the comments between the statements.
+  const statementsOf = (sql: string): string => sql.replace(/^--.*/gm, "").trim();
   assert.equal(
-    schemaSql().trim(),
-    readFileSync(`${journal}/schema.sql`, "utf8").trim(),
+    statementsOf(schemaSql()),
+    statementsOf(readFileSync(`${journal}/schema.sql`, "utf8")),
     "databases keep this text: raise JOURNAL_FORMAT",
   );
   const inCopies = [COPY_FORMAT, DIRECTORY_FORMATS.tables, DIRECTORY_FORMATS.checkpoint];

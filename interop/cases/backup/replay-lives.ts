@@ -1,5 +1,5 @@
 // Replays the WAL of a real etcd onto its snapshots, after drawn requests of which many fail. What etcd serves is the truth.
-// Each life is a stretch of one server's history. Its snapshot is from a drawn moment, and its WAL begins at a drawn entry.
+// Each life is a stretch of one server's history. Its snapshot, its end and the beginning of its WAL are drawn.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
@@ -19,8 +19,9 @@ import { enableAuth, KINDS, put, putIfAbsent, type Scene } from "../../sound-dir
 import { Session } from "../../sound-directories/session.ts";
 import { expectState, type State, servedState, storeState } from "../../sound-directories/state.ts";
 
-const LIVES_PER_SERVER = 10;
-const LIVES = { short: 40, long: 1000 };
+const MOMENTS = 11;
+const LIVES_PER_SERVER = 50;
+const LIVES = { short: 100, long: 1000 };
 /** Longer than any life writes. Reading all 64 MB of the segment would take most of the time. */
 const WAL_BYTES_MAX = 8 << 20;
 const FLAGS = ["--unsafe-no-fsync", "--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=50"];
@@ -63,7 +64,7 @@ async function play(server: Server, seed: number, tenant: string): Promise<Histo
   try {
     await session.root.kv.put("!tenant", tenant);
     if (random.once(4)) await enableAuth(scene);
-    while (moments.length <= LIVES_PER_SERVER) {
+    while (moments.length < MOMENTS) {
       const share = random.pick([0.15, 0.4, 1]);
       const kinds = KINDS.filter(({ draw }) => random.fraction() < share || draw === put);
       const draws = kinds.flatMap(({ weight, draw }) => Array.from({ length: weight }, () => draw));
@@ -98,7 +99,8 @@ async function replay(dir: string, snapshot: Buffer, entries: readonly Entry[]) 
 }
 
 /** Returns how the life has ended. */
-async function judge(dir: string, random: SeededRandom, own: History, twin: History | undefined, at: number) {
+async function judge(dir: string, random: SeededRandom, own: History, twin: History | undefined) {
+  const at = random.between(1, MOMENTS - 1);
   const [saved, end] = [own.moments[random.between(0, at - 1)]!, own.moments[at]!];
   const first = random.once(4) ? 1 : random.between(2, saved.index);
   const entries = own.entries.slice(first - 1, end.index);
@@ -129,14 +131,14 @@ export const cases: readonly Case[] = [
       const servers = (quick ? LIVES.short : LIVES.long) / LIVES_PER_SERVER;
       for (let seed = firstSeed; seed < firstSeed + servers; seed++) {
         let twin: History | undefined;
-        if (seed % 4 === 0)
+        if (seed % 2 === 0)
           await withServer(await realEtcd(), { extra: FLAGS }, async (server) => {
             twin = await play(server, seed, "twin");
           });
         await withServer(await realEtcd(), { extra: FLAGS }, async (server, dir) => {
           const [own, random] = [await play(server, seed, "own"), new SeededRandom(seed).fork()];
           for (let at = 1; at <= LIVES_PER_SERVER; at++) {
-            const end = await judge(dir, random, own, twin, at).catch((error: unknown) => {
+            const end = await judge(dir, random, own, twin).catch((error: unknown) => {
               throw new Error(`life ${at} of --seed ${seed}: ${errorText(error)}`, { cause: error });
             });
             ends.set(end, (ends.get(end) ?? 0) + 1);
