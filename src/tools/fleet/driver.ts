@@ -101,7 +101,9 @@ export function relay({ name }: Host, print: Print): Print {
 /** Like `relay`, without the plan, which the driver has shown. */
 function relayProgress(host: Host, print: Print): Print {
   return (line) =>
-    /^(\[\d| {6}|Wa|Lost|Done, but| {2}cairn |The lost)/.test(line) ? relay(host, print)(line) : undefined;
+    /^(\[\d| {6}|Wa|Lost|Done(?!\. Nothing)| {2}cairn |The lost)/.test(line)
+      ? relay(host, print)(line)
+      : undefined;
 }
 
 /** Runs a command with --apply, and returns its result even if it has failed. */

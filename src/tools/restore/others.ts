@@ -154,16 +154,17 @@ async function judgeRunning(
   const serving = running.filter(({ state }) => state === "serving");
   const join = sh`member join --endpoints=${serving[0]?.endpoint}`;
   // A node without data knows no cluster id, but a cluster that was restored elsewhere does not list it.
-  const foreign = serving.find(({ status, members }) =>
+  const foreign =
     clusterId === undefined
-      ? members?.every((member) => !isLocal(member, local))
-      : status!.clusterId !== clusterId,
-  );
+      ? running.find(({ members, peerPort }) =>
+          (members ?? peerPort?.members)?.every((one) => !isLocal(one, local)),
+        )
+      : serving.find(({ status }) => status!.clusterId !== clusterId);
   if (foreign !== undefined)
     throw new Refusal(
-      `${nameOf(foreign)} serves another cluster, ${foreign.status!.clusterId}. If it was restored, this member only has to join it: ` +
+      `${nameOf(foreign)} serves another cluster${foreign.status ? `, ${foreign.status.clusterId}` : ""}. If it was restored, this member only has to join it: ` +
         `a restore runs on one node. To restore here instead, first run cairn ${STOP_FOR_OUTAGE} on ${names(running)}`,
-      here(sh`member join --endpoints=${foreign.endpoint}`),
+      here(sh`member join --endpoints=${foreign.endpoint ?? publicUrl(foreign)}`),
     );
 
   const comparisons: Comparison[] = [];
