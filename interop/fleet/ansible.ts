@@ -36,25 +36,16 @@ export function ansible(rounds: number): Promise<void> {
       say(
         `${what}: ${await underLoad(site, async () => equal(await run(), [...changes], `the changes of ${what}`))}`,
       );
-    const upgrade = () =>
-      play(site, documented("automation.md", "A rolling upgrade with Ansible", "yaml"), "-e executable=new");
-    site.operator.write("/run/root/new", `${EXECUTABLE}# Another build.\n`);
-    await expect("the upgrade", upgrade, [2, 2, 2]);
-    await expect("a second upgrade", upgrade, [0, 0, 0]);
     for (let round = 0; round < rounds; round++) {
       const server: Server = round % 2 === 0 ? "etcd" : "cairn";
-      await expect("restart", () => atOnce(site, "cairn member restart --apply"), [1, 1, 1]);
-      const move = () => atOnce(site, SWITCH[server].replace(/ --ssh \S+/, ""));
-      await expect(`switch ${server}`, move, [1, 1, 1]);
-      await expect("a second switch", move, [0, 0, 0]);
       // The cluster shrinks to its first member, so that two nodes join at once.
       const [first, ...rest] = site.nodes;
       for (const node of rest) {
         const { header } = await node.client.maintenance.status();
-        // etcd refuses until the members have been connected for five seconds.
+        // etcd refuses until the members have been connected for five seconds, and never responds if an election drops the change.
         const isRemoved = () =>
           first!.client.cluster
-            .memberRemove(header!.memberId)
+            .memberRemove(header!.memberId, { timeoutMillis: 10_000 })
             .then(Boolean, (error) => /not found/.test(`${error}`));
         await until(isRemoved, `the removal of ${node.name}`, 60_000, 500);
         await site.wipe(node);
@@ -62,7 +53,16 @@ export function ansible(rounds: number): Promise<void> {
       const join = () => atOnce(site, `cairn member join --endpoints ${first!.url} --apply`);
       await expect("join", join, [0, 1, 1]);
       await expect("a second join", join, [0, 0, 0]);
+      await expect("restart", () => atOnce(site, "cairn member restart --apply"), [1, 1, 1]);
+      const move = () => atOnce(site, SWITCH[server].replace(/ --ssh \S+/, ""));
+      await expect(`switch ${server}`, move, [1, 1, 1]);
+      await expect("a second switch", move, [0, 0, 0]);
       await requireAllRun(site, server);
     }
+    const upgrade = () =>
+      play(site, documented("automation.md", "A rolling upgrade with Ansible", "yaml"), "-e executable=new");
+    site.operator.write("/run/root/new", `${EXECUTABLE}# Another build.\n`);
+    await expect("the upgrade", upgrade, [2, 2, 2]);
+    await expect("a second upgrade", upgrade, [0, 0, 0]);
   });
 }
