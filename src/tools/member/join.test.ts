@@ -99,6 +99,15 @@ test("a join that gives up before the removal starts the member again, and one a
   assert.equal((await late.run(join)).actions, "transfer, stop, remove a1");
 });
 
+test("a join on the only member changes nothing if --endpoints names it, and refuses otherwise", async (t) => {
+  useVirtualTime(t);
+  const local = new LocalNode({ own: "up", others: [] });
+  const own = await local.run(join, { endpoints: ["http://10.0.0.1:2379"] });
+  assert.deepEqual([own.refusal, own.result.changed], [undefined, false]);
+  for (const endpoints of [[], ["http://10.0.0.1:2379", "http://10.0.0.2:2379"]])
+    assert.match((await local.run(join, { endpoints })).refusal!, /no other member/);
+});
+
 test("a write that only this member gets before it has stopped prevents its removal", async (t) => {
   useVirtualTime(t);
   const local = corruptLeader();

@@ -7,6 +7,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import { lastLogDirectory, namesIn } from "../../member/directory/layout.ts";
 import { readJoinMarker } from "../../member/membership/join-marker.ts";
 import { guardedDisk } from "../../node/guarded/disk.ts";
+import { sharesUrl } from "../host/cluster/peer.ts";
 import { belongsTo } from "../host/cluster/rules.ts";
 import { membersBehind, survey } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -39,6 +40,10 @@ export async function joinPlan(given: Procedure): Promise<Plan> {
   const found = await lookAround(given, facts);
   await refuseJournal(given, found.others);
   const cluster = servingCluster(given, found.others, given.endpoints);
+  if (cluster === undefined && isNamedVoter(given, found)) {
+    given.print(`${given.local.name} is the member at --endpoints, which the others join.`);
+    return { steps: [], next: () => [] };
+  }
   if (cluster === undefined) throw noCluster(given, found);
   const procedure = withIdentity(given, cluster);
   const peers = allPeers(found);
@@ -81,6 +86,12 @@ export async function readDirectory({ local, access }: Reach): Promise<Directory
       command: sh`repeat the interrupted cairn restore`,
     });
   return facts;
+}
+
+/** A playbook that grows a cluster of one runs the same join on every node, also on the first. */
+function isNamedVoter({ endpoints }: Caller, { own }: Surroundings): boolean {
+  if (own?.state !== "serving" || own.isLearner || endpoints.length === 0) return false;
+  return endpoints.every((url) => sharesUrl([url], own.endpoints ?? []));
 }
 
 function noCluster(caller: Caller, { others }: Surroundings): Refusal {

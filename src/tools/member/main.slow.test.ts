@@ -137,7 +137,7 @@ test("a stop fails if the member still responds, because it runs on another dire
   const one = await cluster(t, 1);
   const { name, peerUrls } = (await one.client().cluster.memberList()).members[0]!;
   const flags = `--name=${name} --initial-advertise-peer-urls=${peerUrls} --advertise-client-urls=${one.endpoint}`;
-  await refuses(/still responds/, `stop ${flags}`, one.endpoint);
+  await refuses(/still responds/, `stop --accept-outage ${flags}`, one.endpoint);
 });
 
 test("a join without room for the cluster's data is refused before the cluster is changed", async (t) => {
