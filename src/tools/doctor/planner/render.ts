@@ -2,7 +2,7 @@
 import { countOf } from "../../../base/count-of.ts";
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
-import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
+import { publicUrl, removalName, sharesUrl } from "../../host/cluster/peer.ts";
 import {
   type Candidate,
   chooseCopy,
@@ -121,7 +121,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
     case "remove": {
       const { member } = action;
       const entry = machine(on).view?.memberList?.find((one) => machine(member).listed.includes(one));
-      const removes = entry?.name || member;
+      const removes = entry?.name ? removalName(entry) : member;
       return { ...step(`remove ${member} from the cluster.`, sh`member remove ${removes}`), removes };
     }
     case "join": {
