@@ -304,10 +304,7 @@ test("a majority that was rolled back does not outvote the member with the data"
     recoverySteps(outvoted(3), { kind: "unusable", member: "c" })[0]!.text,
     /: c .revision 32.*; or a .* and b .*on 2 of 3 members.*--keep/,
   );
-  assert.deepEqual(commands(outvoted(3, "a")), [
-    "c: cairn member stop --accept-outage --apply",
-    "c: cairn member join",
-  ]);
+  assert.deepEqual(commands(outvoted(3, "a")), ["c: cairn member stop --apply", "c: cairn member join"]);
   assert.ok(commands(outvoted(3, "c")).includes("c: cairn restore --from-member --apply"));
 });
 

@@ -1,6 +1,7 @@
 // Makes parts of an observation fail, as the collectors record a failure, and checks that the doctor then says less and
 // nothing new. It must never change a value that was read.
 
+import { createHash } from "node:crypto";
 import { SeededRandom } from "../../../sim/random.ts";
 import type { Peer } from "../../host/cluster/peer.ts";
 import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
@@ -198,10 +199,13 @@ export function claimsWithLessEvidence(
   count: number,
   seed = 1,
 ): string[] {
-  const [findings, random] = [allFindings(), new SeededRandom(seed)];
+  const findings = allFindings();
   return incidents.flatMap(([name, observation]) => {
     const whole = diagnose(observation, findings).problems;
     const losses = lossesOf(observation);
+    // An incident keeps its draws when others are added.
+    const story = `${seed} ${losses.length} ${whole.map(({ occurrence }) => occurrence.summary)}`;
+    const random = new SeededRandom(createHash("sha256").update(story).digest().readUInt32LE());
     const draw = (): Loss[] => Array.from({ length: 1 + random.below(3) }, () => random.pick(losses));
     const trials = count === Infinity ? losses.map((one) => [one]) : Array.from({ length: count }, draw);
     return trials.flatMap((trial) => {

@@ -464,11 +464,13 @@ function memberDown(
 /** Members that cannot flush still respond to heartbeats and reads, so the cluster keeps its leader. */
 function commitStall(observation: Observation): Judgement {
   const { members } = observation;
-  const { counting, spare } = cluster(observation);
-  // A member that is far behind sees no commit, although the others may have a quorum.
-  const reporter = (spare < 0 ? members : counting).find(({ metrics }) =>
-    gauge(metrics, "cairn_member_condition", { name: "commitStalled" }),
-  );
+  const { voters, counting, spare } = cluster(observation);
+  const isStalled = ({ metrics }: MemberView) =>
+    gauge(metrics, "cairn_member_condition", { name: "commitStalled" });
+  // A member that is far behind sees no commit, although the others may have a quorum. Without a member list, it is
+  // unknown which members count.
+  if (voters.length === 0 && members.some((one) => one.reachable && !isStalled(one))) return undefined;
+  const reporter = (spare < 0 ? members : counting).find(isStalled);
   if (reporter === undefined) return undefined;
   const impaired = members.filter((member) => impairmentsOf(member).length > 0).map(nameOf);
   const names = [...new Set([...downVoters(cluster(observation)), ...impaired])].join(", ");
