@@ -30,7 +30,7 @@ const NFT_DROPS = sh`nft -a list ruleset | grep -wE 'table|chain|drop|reject' | 
 export function firewallStep(traffic: string, on?: string): Step {
   const check = {
     look: { at: "firewall rules that drop packets" },
-    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}.`,
+    text: `check whether a firewall rule on ${on ?? "this machine"} blocks ${traffic}, with nft and iptables.`,
     command: sh`${[NFT_DROPS]}; iptables -S 2>/dev/null | grep -E 'DROP|REJECT'`,
   } as const;
   return {
