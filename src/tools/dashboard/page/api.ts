@@ -86,6 +86,7 @@ export type Verdict = {
     fix: readonly {
       text: string;
       command?: string;
+      items?: readonly string[];
       on?: string;
       destructive?: boolean;
       losesData?: boolean;

@@ -176,7 +176,7 @@ function Finding({ severity, title, summary, cause, effects, fix }: Verdict["pro
         <p>{withCode(cause)}</p>
         {effects && <p>{effects}</p>}
         <ol>
-          {fix.map(({ text, command, on, destructive, losesData, caution }) => (
+          {fix.map(({ text, command, items, on, destructive, losesData, caution }) => (
             <li key={text}>
               {withCode(text)} {on && <span class="pill">on {on}</span>}{" "}
               {destructive && (
@@ -189,6 +189,7 @@ function Finding({ severity, title, summary, cause, effects, fix }: Verdict["pro
                   <span class="pill warning">bypass</span> {caution}
                 </p>
               )}
+              {items && <pre>{items.join("\n")}</pre>}
               {command && <pre>{command}</pre>}
             </li>
           ))}
