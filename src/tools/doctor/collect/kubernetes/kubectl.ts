@@ -31,7 +31,7 @@ export async function viewConfig(
   );
   const view = ended?.code === 0 ? fieldsIn(ended.out) : undefined;
   if (view?.["kind"] === "Config") return view;
-  const reason = /error loading config file ".*?": (?!open )(.*)/.exec(ended?.err ?? "")?.[1];
+  const reason = /error loading config file "[^"]*": (?!open )(.*)/.exec(ended?.err ?? "")?.[1];
   // After a duplicate name, kubectl prints all entries with their credentials.
   return reason && lastLine(reason.split(" in list: ")[0]!);
 }
