@@ -30,6 +30,8 @@ function file(name: string, text: string): string {
   return path;
 }
 
+file("ca.crt", "AUTHORITY");
+
 function read(environment: Record<string, string>, context = "") {
   return readKubeconfig(findKubeconfig({ kubeconfig: "", context }, environment)!, environment);
 }
@@ -46,7 +48,6 @@ async function problemOf(text: string): Promise<string> {
 }
 
 test("of ten contexts the current one is used, and the report says so", async () => {
-  file("ca.crt", "AUTHORITY");
   const result = await read({ KUBECONFIG: file("main", MAIN) });
   const { server, tls, kubectl } = accessOf(result);
   assert.equal(server, "https://c3.example:6443");
