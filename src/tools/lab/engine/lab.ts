@@ -125,7 +125,7 @@ export class Lab {
 
   /** Starts a helper process of the lab: `cairn lab work …` (see work.ts). */
   async work(id: string, what: Work, visibleOn = ""): Promise<void> {
-    const node = this.state.nodes[visibleOn];
+    const node = readState(this.directory)?.nodes[visibleOn];
     const command = [
       ...(node ? amongProcessesOf(node.pid) : []),
       ...ownCommand("cairn"),

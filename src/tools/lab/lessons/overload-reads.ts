@@ -78,7 +78,7 @@ function text(setting: Setting): Text {
           {
             text: "Find the client. It is the other busy process of this node.",
             on,
-            command: "top -bn1",
+            command: "ps -eo pid,pcpu,comm --sort=-pcpu",
             shows: READER,
           },
           { text: `Stop it. ${IN_KUBERNETES}`, on, command: `pkill -x ${READER}` },
