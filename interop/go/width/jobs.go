@@ -1,3 +1,4 @@
+// The jobs, by name. Each may rely on what those before it in bench/width/width.ts have left.
 package main
 
 import (

@@ -1,3 +1,4 @@
+// Draws the keys and values of the store from a seed.
 package main
 
 import (
