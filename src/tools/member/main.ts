@@ -163,7 +163,7 @@ Before switching a unit to Cairn, even in a dry run, it starts a temporary membe
 user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
 needs.`,
     example: `  cairn member switch cairn --program /opt/cairn/bin/etcd --ssh cp1,cp2,cp3 --apply
-  cairn member switch cairn --image registry.example/cairn/etcd:3.7.5-cairn.0.1.0 --apply
+  cairn member switch cairn --image registry.example/cairn/etcd:3.7.5-cairn.0.2.0 --apply
   cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>
