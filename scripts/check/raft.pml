@@ -1,8 +1,8 @@
 /*
  * A model, for Spin, of raft with three voters and with Cairn's three shortcuts:
- *   - a follower's read request counts as its acknowledgement (decision 034);
+ *   - a follower's read request counts as its acknowledgement (decision 009);
  *   - a member applies entries ahead of its disk (decision 381);
- *   - a follower commits what it has flushed and its leader has announced as flushed (decision 384).
+ *   - a follower commits what it has flushed and its leader has announced as flushed (decision 009).
  * It asserts that applied entries are never replaced, and that a read sees every write acknowledged before it began.
  *
  * The network has no queues. What a leader sends in its term only grows, so the model keeps the highest values, and a

@@ -1,4 +1,4 @@
-// Records what a watch has seen of the cluster's history, to detect a restored or replaced cluster (decision 138). Each
+// Records what a watch has seen of the cluster's history, to detect a restored or replaced cluster (decision 110). Each
 // check uses a linearizable read, so that a lagging member is never mistaken for lost history.
 import { latin1FromBytes, latin1ToBytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";

@@ -1,5 +1,5 @@
 // Goal: links between documents lead to existing headings, docs/commands.md is up to date, and each guarantee names
-// tests that exist and that CI runs (decision 207). Method: read the Markdown files, the tree, and the catalog of
+// tests that exist and that CI runs (decision 141). Method: read the Markdown files, the tree, and the catalog of
 // interop cases.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

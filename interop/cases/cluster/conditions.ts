@@ -179,7 +179,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
       await cluster.moveLeaderTo(m3);
       for (const member of [m1, m2]) await write(member, 1);
       for (const { server } of [m1, m2]) delayFsyncs(server, "stall");
-      // On a busy host the followers seem distant, and reads would wait behind a put (decision 384).
+      // On a busy host the followers seem distant, and reads would wait behind a put (decision 009).
       await call(m3, "lease/revoke", { ID: 1 });
     },
     passes: ["get", "/livez"],

@@ -1,5 +1,5 @@
 // Sends a read to a second member if the first member does not respond, and uses whichever response arrives first
-// (decision 139). The first call keeps running, and a response that is arriving is not requested again.
+// (decision 110). The first call keeps running, and a response that is arriving is not requested again.
 // Never use this for a write.
 import { Code, errors } from "../../base/errors.ts";
 import { STALL_SAMPLES } from "../../node/net/stall.ts";

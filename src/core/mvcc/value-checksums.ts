@@ -1,4 +1,4 @@
-// The CRC-32C of each value, by slot, so that a hash reads no value (decision 182). A write computes it, and checkpoints
+// The CRC-32C of each value, by slot, so that a hash reads no value (decision 023). A write computes it, and checkpoints
 // keep it. A chunk's array is allocated on first use.
 import type { Slot } from "./contract.ts";
 

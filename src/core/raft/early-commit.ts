@@ -1,4 +1,4 @@
-// Lets a follower commit an entry without waiting for its leader to count the acknowledgement (decision 384). If the two
+// Lets a follower commit an entry without waiting for its leader to count the acknowledgement (decision 009). If the two
 // form a quorum, and the leader announces what it has flushed, the follower can do that count itself. So a follower's commit
 // index can be above its leader's.
 import type { MemberId } from "../../base/brand.ts";

@@ -90,7 +90,7 @@ export interface RaftState {
   readonly hasActiveLeader: boolean;
   readonly replication: ReplicationLag;
   readonly applyState: ApplyState;
-  /** What a follower may have committed before this member (decision 384). */
+  /** What a follower may have committed before this member (decision 009). */
   readonly earlyCommit: Announcements;
 }
 

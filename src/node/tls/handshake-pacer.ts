@@ -1,4 +1,4 @@
-// Runs the TLS handshakes of a listener in short slices, shared equally among the clients' addresses (decision 131).
+// Runs the TLS handshakes of a listener in short slices, shared equally among the clients' addresses (decision 051).
 // OpenSSL can spend seconds on the keys of one chain, so the end of each Certificate message is withheld from OpenSSL
 // until the certificates have passed a preliminary check (screening).
 import { readSync } from "node:fs";

@@ -1,7 +1,7 @@
 // Holds the calls of a restarted member until it has applied all that it may have served before. Otherwise they could go
 // back in time, or be authorized by users and roles that have changed since (decision 381). A call is held unless it is listed
 // here. On a leader, it also holds the requests that take no read index until the entries that it has announced are
-// applied (decision 384).
+// applied (decision 009).
 import { errors } from "../../base/errors.ts";
 import { isSerializableTxn } from "../../core/apply/txn.ts";
 import { listsAlarmsLocally } from "../../member/health/problems.ts";

@@ -37,7 +37,7 @@ const CHECKPOINT_AGE_MILLIS_MAX = 300_000;
 const SMALL_ENTRY_BYTES = 512;
 const LOG_PER_IMAGE_MAX = 4;
 
-/** The number of log bytes that justifies writing an image (decision 183). `entryBytes` is the mean entry size. */
+/** The number of log bytes that justifies writing an image (decision 003). `entryBytes` is the mean entry size. */
 export function logBytesPerImage(imageBytes: number, entryBytes: number): number {
   if (imageBytes <= CHECKPOINT_LOG_BYTES_MIN) return imageBytes;
   return imageBytes * Math.min(LOG_PER_IMAGE_MAX, Math.max(1, entryBytes / SMALL_ENTRY_BYTES));

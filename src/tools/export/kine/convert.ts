@@ -1,5 +1,5 @@
 // `cairn export --kine-endpoint`: each key's newest row in kine's table becomes a row of an etcd snapshot, with its id as
-// the revision (decision 177). The snapshot file is kept only if it matches a second read of the table, and the table
+// the revision (decision 171). The snapshot file is kept only if it matches a second read of the table, and the table
 // has not changed.
 import { setTimeout as delay } from "node:timers/promises";
 import { compareBytes, EMPTY } from "../../../base/bytes.ts";
