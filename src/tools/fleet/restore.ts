@@ -20,7 +20,7 @@ import {
 import type { Answer, Host } from "./host.ts";
 import { withFileOn } from "./upload.ts";
 
-/** What `cairn restore --evidence` adds to its result without a source. */
+/** What restore/evidence.ts adds to the result of a command without a source. */
 export type Copies = {
   /** The member's own data is among them, unless it has none. */
   readonly copies: readonly Candidate[];
