@@ -49,6 +49,7 @@ export function serverArgs(all: readonly string[]): readonly string[] | undefine
   const command = all.find((word, i) => i > at && !word.startsWith("-") && !/^-[^=]+$/.test(all[i - 1]!));
   if (basename(all[at]!).startsWith("cairn") && TOOL.test(command ?? "")) return undefined;
   if (first === "serve") return rest;
+  if (/^--?(version|help|h)$/.test(first ?? "")) return undefined;
   return first === undefined || first.startsWith("-") ? all.slice(at + 1) : undefined;
 }
 

@@ -26,7 +26,7 @@ export type SimpleCommand = {
 const SPACES = /(?:[ \t]|\\\n)*(?:#[^\n]*)?/y;
 const OPERATOR = /&&|\|\||[;\n|]|&(?!>)/y;
 const REDIRECTION = /(?:\d?(?:>>|[<>]&?)|&>>?)(?![<(])[ \t]*/y;
-const ASSIGNMENT = /[A-Za-z_]\w*=/y;
+const ASSIGNMENT = /([A-Za-z_]\w*)(\+?)=/y;
 const EXPANSION =
   /\$(?:([A-Za-z_]\w*|[\d@*#?$!-])|\{(\w+|@)(?:(:?-)([^{}$`'"\\]*))?\}|\(([^()]*)\)|(?=[{('"]))|`([^`]*)`/y;
 
@@ -51,6 +51,9 @@ export function shellWordsIn(line: string, variables: Flags): string[] {
 class Reader {
   readonly #script: string;
   readonly #scope: Scope;
+  /** An assignment sees those before it in its command. The command's words do not. */
+  readonly #assigned = new Map<string, string>();
+  #isInAssignment = false;
   #at = 0;
   #place = "";
 
@@ -66,17 +69,29 @@ class Reader {
   command(): SimpleCommand {
     const [assignments, words]: [string[], string[]] = [[], []];
     this.#place = this.#scope.placeOf(this.#at);
+    this.#assigned.clear();
     for (;;) {
       this.#take(SPACES);
       const end = this.isAtEnd ? ";" : this.#take(OPERATOR)?.[0];
       if (end !== undefined) return { assignments, words, place: this.#place, end: end === "\n" ? ";" : end };
       if (this.#take(REDIRECTION)) this.#word(false);
       else {
-        const name = words.length === 0 || words[0] === "export" ? this.#take(ASSIGNMENT)?.[0] : undefined;
+        const [, name, appends] =
+          ((words.length === 0 || words[0] === "export") && this.#take(ASSIGNMENT)) || [];
+        this.#isInAssignment = name !== undefined && words.length === 0;
         if (name === undefined) words.push(...this.#word(true));
-        else (words.length === 0 ? assignments : words).push(name + this.#word(false).join(" "));
+        else {
+          const value = ((appends && this.#variable(name)) ?? "") + this.#word(false).join(" ");
+          this.#assigned.set(name, value);
+          (this.#isInAssignment ? assignments : words).push(`${name}=${value}`);
+        }
       }
     }
+  }
+
+  #variable(name: string): string | undefined {
+    const assigned = this.#isInAssignment ? this.#assigned.get(name) : undefined;
+    return assigned ?? this.#scope.variable(name, this.#place);
   }
 
   /** With `splits`, the value of a variable outside quotes becomes any number of words. */
@@ -125,7 +140,7 @@ class Reader {
     if (quote !== "" && /^\$['"]/.test(this.#script.slice(this.#at, this.#at + 2))) return undefined;
     const found = this.#take(EXPANSION);
     if (found === undefined) return undefined;
-    const { args, doubts, variable } = this.#scope;
+    const { args, doubts } = this.#scope;
     const [written, bare, braced, operator, fallback, ...commands] = found;
     const [name, command] = [bare ?? braced, (commands[0] ?? commands[1])?.trim()];
     if (written === "$") throw new NotUnderstood(this.#place, "an expansion of the shell is not understood");
@@ -140,7 +155,7 @@ class Reader {
           `the value of ${name === undefined ? "$(…)" : written} is not known`,
         ),
       ];
-    const value = /^\d/.test(name) ? args[Number(name)] : variable(name, this.#place);
+    const value = /^\d/.test(name) ? args[Number(name)] : this.#variable(name);
     return [(operator === ":-" ? value || fallback : (value ?? fallback)) ?? ""];
   }
 

@@ -51,6 +51,25 @@ test("the data directory is the one that systemd gives the member", async () => 
     assert.deepEqual((await found(settings!, text)).directories, [directory], settings);
 });
 
+test("a start script gives the directory that the shell gives the member", async () => {
+  const scripts = [
+    "\n/bin/etcd --version\nexec /bin/etcd --data-dir /d",
+    '\nA="--name a"\nA+=" --data-dir /d"\nexec etcd $A',
+    "\nB=/d D=$B\nexec etcd --data-dir=$D",
+    "\nD=/d\nD=/x etcd --data-dir=$D",
+    " -ea\nETCD_DATA_DIR=/d\nexec etcd",
+    "\nset -o allexport\nETCD_DATA_DIR=/d\nset +o allexport\nETCD_CONFIG_FILE=/x\nexec etcd",
+    "\nmkdir -p /d && cd /d && wait-for-network && exec etcd --data-dir .",
+  ];
+  const results = await Promise.all(
+    scripts.map((text) => found("ExecStart=/e/a.conf", `#!/bin/bash${text}`)),
+  );
+  assert.deepEqual(
+    results.map(({ directories }) => directories.join()),
+    scripts.map(() => "/d"),
+  );
+});
+
 test("what is not understood gives no member, and is named with its file and line", async () => {
   for (const [place, settings, text] of [
     [`${UNIT}:3`, "ExecStart=/bin/etcd\nEnvironment=ETCD_DATA_DIR=/%v"],
@@ -63,6 +82,9 @@ test("what is not understood gives no member, and is named with its file and lin
     ["/e/a.conf:1", WITH_FILE, [..."ETCD_DATA_DIR=/d"].join("\0")],
     ["/e/a.conf:3", "ExecStart=/e/a.conf", "#!/bin/sh\n\nif true; then etcd; fi"],
     ["/e/a.conf:2", "ExecStart=/e/a.conf", "#!/bin/sh\n[ -d /d ] && export ETCD_DATA_DIR=/d\nexec etcd"],
+    ["/e/a.conf:2", "ExecStart=/e/a.conf", "#!/bin/sh\nmountpoint /d && export ETCD_DATA_DIR=/d\nexec etcd"],
+    ["/e/a.conf:2", "ExecStart=/e/a.conf", "#!/bin/sh\nmountpoint /d && exec etcd --data-dir /d\nexec etcd"],
+    ["/e/a.conf:2", "ExecStart=/e/a.conf", "#!/bin/bash\nprintf -v D /d\nexec etcd --data-dir=$D"],
   ]) {
     const { directories, unread } = await found(settings!, text);
     assert.deepEqual([directories, unread.map((line) => line.split(": ")[0])], [[], [place]], settings);
@@ -72,7 +94,7 @@ test("what is not understood gives no member, and is named with its file and lin
 test("what does not reach the member causes no refusal", async () => {
   const { directories, unread } = await found(
     "Environment=A=%v\nExecStart=/bin/sh -c 'B=$(nproc) etcd --data-dir /d'",
-    "#!/bin/sh\nif true; then etcdctl defrag; fi",
+    "#!/bin/sh\n/bin/etcd --version\nif true; then etcdctl defrag; fi",
     {
       "/etc/systemd/system/etcd-defrag.service": "[Service]\nExecStart=/e/a.conf",
       "/etc/systemd/system/etcd-proxy.service":

@@ -16,7 +16,7 @@ import { type Start, scriptAt, Wrappers } from "./wrappers.ts";
 const MEMBER_UNIT = /^(etcd|cairn)(\d*|-member|-server|@.*)\.service$/;
 /** The server with one of its flags, or in a directory of programs and without a subcommand. */
 const SERVER_CALL =
-  /\betcd["' \\\n]{1,80}--(?:name|data-dir|config-file|listen-|initial-|advertise-)|bin\/etcd["']?(?:$| {1,80}[-$"\\])/m;
+  /\betcd["' \\\n]{1,80}--(?:name|data-dir|config-file|listen-|initial-|advertise-)|bin\/etcd["']?(?:$| {1,80}(?!--?version)[-$"\\])/m;
 
 /** Asks systemd, if the machine is this host. */
 export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {

@@ -24,8 +24,11 @@ const SHELLS = /^(ba|da|a|k)?sh$/;
 /** With these, the next command or its variables depend on something that only running the script shows. */
 const DECIDING =
   /^(if|for|while|until|case|select|function|eval|read|declare|typeset|local|readonly|let|shift|pushd|alias|mapfile|getopts|command|builtin|time|!|\0.*)$/s;
+/** These are run for their effect. Any other command before `&&` may be a test. */
+const PREPARING = /^(|cd|export|unset|set|\.|source|mkdir|chown|chmod|touch|rm|ulimit|umask|echo|sleep)$/;
 /** A shell sets these by itself. */
 const SHELL_VARIABLES = /^(HOSTNAME|PWD|OLDPWD|UID|EUID|PPID|RANDOM|SECONDS|IFS|BASH\w*)$/;
+const SET_OPTION = /^([-+][aeuxo]+|allexport|pipefail|errexit|nounset|xtrace)$/;
 const SCRIPT_BYTES_MAX = 64 << 10;
 /** Scripts may call each other in a circle. */
 const SCRIPTS_MAX = 8;
@@ -93,9 +96,11 @@ export class Wrappers {
     if (words.length === 0 || (needsHeader && !words[0]!.includes("/"))) return undefined;
     const path = resolve(start.directory, words[0]!);
     const text = scriptAt(path, this.#files);
-    const interpreter = /^#! ?(?:\S*\/env +)?(\S+)/.exec(text ?? "")?.[1] ?? "";
+    const [, interpreter = "", options = ""] =
+      /^#! ?(?:\S*\/env +)?(\S+)(?: +-(\w+))?/.exec(text ?? "") ?? [];
     if (text === undefined || (needsHeader && !SHELLS.test(basename(interpreter)))) return undefined;
-    return this.#runFile(path, text, shellOf(start), words);
+    const exportsAll = needsHeader && options.includes("a");
+    return this.#runFile(path, text, { ...shellOf(start), exportsAll }, words);
   }
 
   #runFile(path: string, text: string, shell: Shell, args: readonly string[]): Start | undefined {
@@ -121,7 +126,8 @@ export class Wrappers {
         : this.#implicit(name, place) || undefined);
     // After `test … &&` or `… ||`, it is not known whether a command runs.
     let isCertain = true;
-    for (const command of commandsIn(script, { variable, args, doubts: this.#doubts, placeOf })) {
+    const commands = commandsIn(script, { variable, args, doubts: this.#doubts, placeOf });
+    for (const command of commands) {
       const { assignments, words, place, end } = command;
       if (assignments.length + words.length === 0) continue;
       const before = JSON.stringify([[...shell.own], [...shell.exported], shell.directory]);
@@ -129,11 +135,12 @@ export class Wrappers {
       const hasEffect =
         found !== undefined ||
         before !== JSON.stringify([[...shell.own], [...shell.exported], shell.directory]);
-      if (hasEffect && !isCertain)
+      // If the script ends with the server, it starts that one or none.
+      const isLast = (): boolean => [...commands].every((later) => later.words.length === 0);
+      if (hasEffect && !isCertain && !(found !== undefined && isLast()))
         throw new NotUnderstood(place, "whether this command runs depends on the one before it");
       if (found !== undefined || (words[0] === "exec" && words.length > 1 && isCertain)) return found;
-      isCertain =
-        end === "&&" ? isCertain && !/^(\[\[?|test|grep|false)$/.test(words[0] ?? "") : end !== "||";
+      isCertain = end === "&&" ? isCertain && PREPARING.test(words[0] ?? "") : end !== "||";
     }
     return undefined;
   }
@@ -155,16 +162,21 @@ export class Wrappers {
     if (first === undefined) assign(assignments, shell.exportsAll);
     else if (first === "export" && !rest[0]?.startsWith("-")) assign(rest, true);
     else if (first === "unset") for (const name of rest) shell.own.delete(name);
-    else if (first === "set" && rest.every((word) => /^([-+][aeuxo]+|pipefail|errexit|nounset)$/.test(word)))
-      shell.exportsAll = rest.findLast((word) => /^[-+].*a/.test(word))?.startsWith("-") ?? shell.exportsAll;
-    else if (first === "cd" && /^[^-]/.test(rest[0] ?? ""))
+    else if (first === "set" && rest.every((word) => SET_OPTION.test(word))) {
+      const last = rest.findLast((word, at) => /^[-+].*a/.test(word) || rest[at + 1] === "allexport");
+      shell.exportsAll = last?.startsWith("-") ?? shell.exportsAll;
+    } else if (first === "cd" && /^[^-]/.test(rest[0] ?? ""))
       shell.directory = resolve(shell.directory, rest[0]!);
     else if (first === "." || first === "source") {
       const path = resolve(shell.directory, rest[0] ?? "");
       const text = scriptAt(path, this.#files);
       if (text === undefined) throw new NotUnderstood(place, `${path} cannot be read`);
       return this.#runFile(path, text, shell, args);
-    } else if (DECIDING.test(first) || /^(set|cd|export)$/.test(first))
+    } else if (
+      DECIDING.test(first) ||
+      /^(set|cd|export)$/.test(first) ||
+      (first === "printf" && rest[0] === "-v")
+    )
       throw (
         this.#doubts.firstIn([first]) ?? new NotUnderstood(place, `the shell's "${first}" is not understood`)
       );
