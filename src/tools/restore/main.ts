@@ -12,6 +12,7 @@ import { LIST_KEYS } from "../host/procedure/given-up.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
+import { withResult } from "../host/procedure/result.ts";
 import { backupSource } from "./backup-source.ts";
 import { EVIDENCE, recordCopies } from "./evidence.ts";
 import { BACKUP_FLAGS, refuse, refuseFlags, SKIP_HASH_CHECK, wishOf } from "./point-flags.ts";
@@ -97,12 +98,11 @@ export const ROOT: CommandSpec = { use: "cairn", commands: [RESTORE] };
 
 export const main = (words: readonly string[]): Promise<number> => runCommands(ROOT, words);
 
-async function run(invocation: Invocation): Promise<void> {
-  const { flags, args: files } = invocation;
+/** @throws ExitError if the flags contradict each other. */
+function checkedWish({ flags, args: files }: Invocation): ReturnType<typeof wishOf> {
   const wish = wishOf(flags);
   const sources = files.length + Number(flags.changed("store")) + Number(flags.bool("from-member"));
-  if (sources === 0 && flags.bool(EVIDENCE.name))
-    return await withLocalMember("list", recordCopies)(invocation);
+  if (sources === 0 && flags.bool(EVIDENCE.name)) return wish;
   if (sources !== 1) refuse("specify one source: a snapshot FILE, --store STORE, or --from-member");
   if (!flags.changed("store")) refuseFlags(flags, BACKUP_FLAGS, "needs --store");
   if (!flags.bool("from-member")) refuseFlags(flags, [KEEP_LATER_WRITES], "needs --from-member");
@@ -111,6 +111,19 @@ async function run(invocation: Invocation): Promise<void> {
     refuse(
       "a restore always raises the revision and marks it as compacted. To keep the revision, use etcdutl snapshot restore",
     );
+  return wish;
+}
+
+async function run(invocation: Invocation): Promise<void> {
+  const { flags, args: files } = invocation;
+  let wish: ReturnType<typeof wishOf>;
+  try {
+    wish = checkedWish(invocation);
+  } catch (error) {
+    return await withResult(() => Promise.reject(error))(invocation);
+  }
+  if (files.length === 0 && !flags.changed("store") && !flags.bool("from-member"))
+    return await withLocalMember("list", recordCopies)(invocation);
   const here = withLocalMember("restore", async (procedure) => {
     const [file] = files;
     const other = flags.changed("store") ? backupSource(procedure.invocation, wish) : OWN_DATA;
