@@ -4,9 +4,9 @@
 const MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun),? /;
-/** Go prints the zone's abbreviation after the offset. */
+/** Go prints the zone's abbreviation after the offset. Some are numbers. */
 const CLOCK =
-  /(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?)?(?: ?(?<half>[ap])m)? ?(?:(?<offset>[+-]\d\d(?::?\d\d)?)(?: [a-z]{3,5})?|(?<zone>[a-z]{1,5}))/;
+  /(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?)?(?: ?(?<half>[ap])m)? ?(?:(?<offset>[+-]\d\d(?::?\d\d)?)(?: [a-z]{3,5}| [+-]\d\d(?:\d\d)?)?|(?<zone>[a-z]{1,5}))/;
 /** What is left without those two. `date` prints the time before or after the year, depending on the locale. */
 const DATES = [
   /^(?<year>\d{4})-(?<month>\d\d)-(?<day>\d\d)t?$/,
