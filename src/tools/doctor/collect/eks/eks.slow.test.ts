@@ -15,7 +15,7 @@ import { type Fault, serveAws } from "./testing/aws-server.ts";
 /** Loading AWS's clients alone takes many seconds on a busy machine. */
 const DEADLINE_MILLIS = 300_000;
 const KEYS = { AWS_ACCESS_KEY_ID: "planted-id", AWS_SECRET_ACCESS_KEY: "planted-secret" };
-// The settings of the machine that runs the tests must not matter.
+// The settings of the machine that runs the tests must not matter. Without a PATH, this file needs its own process.
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 Object.assign(process.env, KEYS, {
   PATH: "/nonexistent",
