@@ -26,6 +26,7 @@ const withStore = (run: (task: Task) => Promise<void>): CommandSpec["run"] & {} 
 const STATUS: CommandSpec = {
   use: "status --store STORE",
   short: "Shows what can be restored, and when that was last verified",
+  commonFlags: ["store", "encryption-key-file", "max-age"],
   args: args.none,
   flags: [
     duration(
