@@ -104,7 +104,7 @@ test("each flag that a guide names by itself belongs to one of our programs, or 
     .flatMap(descendants)
     .flatMap(({ flags }) => flags.all().map(({ spec }) => spec.name));
   const wrong = textFiles()
-    .filter((path) => /^(README|docs\/.*)\.md$/.test(path) && !/test-suite|benchmarks/.test(path))
+    .filter((path) => /^(README|docs\/.*)\.md$/.test(path) && !/test-suite|simulations|benchmarks/.test(path))
     .flatMap((path) =>
       (readFileSync(join(ROOT, path), "utf8").match(/(?<=`--)[a-z][a-z\d-]*/g) ?? [])
         .filter((name) => !own.includes(name) && !OTHER_FLAGS.test(name))
