@@ -137,7 +137,7 @@ test("an undo is a dry run, and leaves out a lock and a key that was deleted aga
     /settings", as written at revision 2\n.*job", again at revision 7\n.*lock" will expire again in \d+ s.*dry run/s,
   );
   await client.put("after the backup", "");
-  assert.match(await shell(`${undo} --apply`), /the backup ends at revision 7, and the cluster is at 8/);
+  assert.match(await shell(`${undo} --apply`), /Restored 1 key\./);
   assert.deepEqual(shown(await client.list("a/")), ["a/settings=v"]);
 });
 
