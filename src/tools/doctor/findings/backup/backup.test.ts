@@ -1,6 +1,8 @@
 // Goal: findings about backups report their faults, and nothing else. Method: a table of small observations.
+import assert from "node:assert/strict";
+import { test } from "node:test";
 import type { NodeView, Observation } from "../../observation.ts";
-import { testFinding } from "../../testing/finding-cases.ts";
+import { findingOf, occurrencesOf, testFinding } from "../../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withNode } from "../../testing/observe.ts";
 
 type Snapshot = NonNullable<NodeView["snapshots"]>[number];
@@ -16,6 +18,7 @@ const kept = (...changes: readonly Partial<Snapshot>[]): Observation =>
     snapshotPlaces: NAMED,
     snapshots: changes.map((change) => ({ ...NEWEST, ...change })),
   });
+const UNREAD = { what: "the backup store", why: "it is encrypted", advice: "give its key" };
 const LAST_WEEK = { modified: "2026-12-10T06:00:00.000Z", path: "/backup/old.db" };
 const stored = (time?: string): Observation => ({
   ...WELL,
@@ -31,7 +34,14 @@ const stored = (time?: string): Observation => ({
 testFinding("backup.none", [
   ["in a named place", kept(), "critical", "save /backup/etcd-"],
   ["in the usual places", withNode(WELL, { snapshots: [] }), "info"],
+  ["beside a store that could not be read", { ...kept(), gaps: [UNREAD] }, "missing"],
 ]);
+
+test("a backup that was not found is not said to be absent", () => {
+  const [found] = occurrencesOf("backup.none", withNode(WELL, { snapshots: [] }));
+  assert.equal(findingOf("backup.none").title, "No backup was found");
+  assert.match(found!.fix[0]!.text, /--store.*--backup-dir/);
+});
 
 testFinding("backup.old", [
   ["when it is of yesterday", kept({ modified: "2026-12-19T06:00:00.000Z" }), "warning"],

@@ -12,6 +12,9 @@ import { threshold } from "../../thresholds.ts";
 /** A daily job may start late, or take longer than the day before. */
 const HOURS_MAX = 26;
 const NO_SNAPSHOTS = "where snapshots are kept: run the doctor on that machine, with --backup-dir";
+const ELSEWHERE = {
+  text: "if there is a backup elsewhere, run the doctor with the --store of `cairn backup run`, or with --backup-dir. Otherwise take the next steps.",
+};
 
 export const backupFindings: readonly Finding[] = [
   {
@@ -45,7 +48,7 @@ export const backupFindings: readonly Finding[] = [
   },
   {
     id: "backup.none",
-    title: "There is no backup",
+    title: "No backup was found",
     symptom: "Nothing, until the cluster has lost its data.",
     cause: "No snapshots are saved, or they are kept elsewhere.",
     check: judged((observation) => {
@@ -53,12 +56,14 @@ export const backupFindings: readonly Finding[] = [
       if (observation.node?.snapshots === undefined) return NO_SNAPSHOTS;
       const [unread] = observation.node.unsearched?.filter(({ reason }) => !reason.includes("ENOENT")) ?? [];
       if (unread !== undefined) return `the backups in ${unread.path} (${unread.reason})`;
+      if (observation.gaps.some(({ what }) => what === "the backup store")) return "the backup store";
       const isNamed = isBackupPlace(observation);
       return {
         severity: isNamed ? "critical" : "info",
         summary: `no snapshot was found in ${observation.node.snapshotPlaces?.paths.join(", ") || "the usual places on this machine"}`,
         evidence: [evidence("snapshots", "0", "one a day")],
         fix: [
+          ...(isNamed ? [] : [ELSEWHERE]),
           saveStep(observation),
           { text: "let a timer do this every day, and copy the files to another machine." },
         ],
