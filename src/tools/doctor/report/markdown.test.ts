@@ -19,3 +19,10 @@ test("names and keys are escaped in prose and tables, and cannot end a code bloc
   const prose = report.replace(/^( *`{3,})\n.*\n\1$/gm, "").replace(/\\./g, "");
   assert.doesNotMatch(prose, /[<>]|`c`/);
 });
+
+test("a command in a sentence stays code", () => {
+  const prefixes = [{ prefix: "/`cairn <b>`/", keys: 1, writes: 1, bytes: 9, liveBytes: 9 }];
+  const observation = { ...healthy(), keys: { prefixes } };
+  const report = markdownReport(diagnose(observation, allFindings()), observation);
+  assert.ok(report.includes("in /\\`cairn \\<b\\>\\`/, with `etcdctl del`."), report);
+});

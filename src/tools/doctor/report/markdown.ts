@@ -10,6 +10,8 @@ import { effectsText, escaped, headingOf, machineOf, sentence, warningOf } from 
 
 /** What begins markup anywhere in a line of CommonMark or GitHub's Markdown. An underscore inside a word does not. */
 const INLINE = /[\\`*[\]<>|&~$]|(?<![\p{L}\p{N}])_|_(?![\p{L}\p{N}])/gu;
+/** A command or a flag in a sentence. It has no character that is markup, so a user's text of this form is harmless too. */
+const CODE = /(?<!`)(`(?:cairn|etcdctl|etcdutl|kubectl|kubeadm|systemctl|aws|df|--)[\w ./:=,-]*`)(?!`)/;
 
 export function markdownReport(diagnosis: Diagnosis, { takenAt }: Observation): string {
   const { verdict, changes, standsOut, symptoms, problems, advisories, names, gaps, waited, releases } =
@@ -64,7 +66,9 @@ function section({ finding, occurrence, effects }: Problem, names: readonly stri
 function plain(text: string): string {
   return text
     .trim()
-    .replace(INLINE, "\\$&")
+    .split(CODE)
+    .map((part, at) => (at % 2 === 0 ? part.replace(INLINE, "\\$&") : part))
+    .join("")
     .replace(/^[#+-]/, "\\$&")
     .replace(/^(\d{1,9})([.)] )/, "$1\\$2");
 }
