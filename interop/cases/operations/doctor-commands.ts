@@ -70,7 +70,7 @@ async function localizer(
       .replace(/--(cacert|cert|key)([= ])\S+/g, (_, flag, mark) => `--${flag}${mark}${files[flag]}`)
       .replace(/ --context=\S+/g, "")
       .replace(/^.* move-leader \w+/, `etcdctl ${cluster.clientFlags.join(" ")} move-leader ${id}`)
-      .replace(/(?<=compact (?:--physical )?)(?:\d+|\$r)/, () => newRevision)
+      .replace(/(?<=compact (?:--physical )?)(?:\d+|\$r|\$\(.*\))/, () => newRevision)
       .replaceAll("/var/lib/etcd", dataDir)
       .replace(/ \/(var\/backups|backup)\b/g, ` ${dir}`);
 }

@@ -10,7 +10,7 @@ import type { KeysView, Observation } from "../observation.ts";
 import { storedResources } from "./api-load.ts";
 import { apiMetrics } from "./api-view.ts";
 import { etcdctl } from "./cluster-facts.ts";
-import { fullest, isAllCairn } from "./space-facts.ts";
+import { fullest, isAllCairn, quotaOf } from "./space-facts.ts";
 
 /** Why a kind of object becomes numerous, and how to reduce it. */
 const ADVICE: readonly (readonly [resource: RegExp, text: string])[] = [
@@ -83,8 +83,10 @@ function prefixContent(
   };
 }
 
+/** Only a scan has a `sinceRevision`. Unlike Cairn's own figures, it cannot see the history of deleted keys. */
 export function writesSpan(sinceRevision: number | undefined): string {
-  return sinceRevision === undefined ? "in the stored revisions" : `since revision ${sinceRevision}`;
+  if (sinceRevision === undefined) return "in the stored revisions";
+  return `since ${sinceRevision > 0 ? `revision ${sinceRevision}` : "each key's creation"}, without deleted keys`;
 }
 
 export function contentEvidence(observation: Observation, count: number): Evidence[] {
@@ -109,15 +111,21 @@ function grownOf(observation: Observation): { readonly rows: readonly GrownRow[]
 /** The end of a summary, such as "; /registry/events/ has grown by 9 % of the quota within 3 min". */
 export function growthText(observation: Observation): string {
   const { rows, span } = grownOf(observation);
+  const space = fullest(observation);
+  const quota = (space && quotaOf(space.member)) ?? Infinity;
   const clauses = rows.map(({ prefix, share, key }) => {
+    // The growth is only the latest, so it can be a small part of what the prefix holds.
+    const held = (observation.keys?.prefixes.find((one) => one.prefix === prefix)?.bytes ?? 0) / quota;
+    const size =
+      key === undefined && held > share + 0.01 ? `, and takes about ${percentText(held)} of it` : "";
     const client = writerOf(prefix, observation);
     const name = key === undefined ? prefix || "the top level" : `the key ${key}`;
-    return `; ${name} has grown by ${percentText(share)} of the quota ${span}${client ? `, written by ${client}` : ""}`;
+    return `; ${name} has grown by ${percentText(share)} of the quota ${span}${size}${client ? `, written by ${client}` : ""}`;
   });
   if (clauses.length > 0) return clauses.join("");
   // Free pages and deleted keys take space too, and no sample of keys shows them.
   const [top] = contentOf(observation);
-  const matters = top !== undefined && top.bytes > 0.1 * (fullest(observation)?.inUse ?? 0);
+  const matters = top !== undefined && top.bytes > 0.1 * (space?.inUse ?? 0);
   return `${matters ? `; ${top.text}` : ""}; it is unknown what has grown`;
 }
 

@@ -107,13 +107,19 @@ export function liveBytesOf({ keys }: Observation): Observed<number> {
   return sizes.length === 0 ? { unknown: "the sizes of the keys" } : sizes.reduce((sum, size) => sum + size);
 }
 
-/** Steps that remove old revisions. */
-export function compactSteps(observation: Observation): Step[] {
+/**
+ * Steps that remove old revisions. `followsDeletion`: an earlier step deletes keys, whose space only a compaction at a
+ * later revision than the observed one frees.
+ */
+export function compactSteps(observation: Observation, followsDeletion = false): Step[] {
   const history = historyOf(observation);
   const revision =
     history?.revision ?? Math.max(0, ...observation.members.map(({ status }) => status?.revision ?? 0));
   if (revision < 2) return [];
-  const premises = [{ of: "old revisions" }] as const;
+  const premises = followsDeletion ? [] : ([{ of: "old revisions" }] as const);
+  const last = followsDeletion
+    ? sh`$(${[etcdctl(observation, sh`get x -w fields`)]} | awk '/^"Revision"/ { print $3 }')`
+    : sh`${revision}`;
   // Without --physical, etcd responds before the space is free, and the following defragmentation gains
   // little.
   const compact = (at: Shell): Shell =>
@@ -122,12 +128,18 @@ export function compactSteps(observation: Observation): Step[] {
       sh`--command-timeout=10m compact ${[isAllCairn(observation) ? sh`` : sh`--physical `]}${[at]}`,
     );
   if (history === undefined || history.kept <= COMPACT_AT_ONCE_MAX)
-    return [{ text: "remove old revisions.", command: compact(sh`${revision}`), premises }];
+    return [
+      {
+        text: `remove old revisions${followsDeletion ? ", and with them what you have deleted" : ""}.`,
+        command: compact(last),
+        premises,
+      },
+    ];
   const from = history.compacted + COMPACT_STEP;
   return [
     {
       text: "remove old revisions a million at a time, so that the members' memory stays flat.",
-      command: sh`for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${revision}; do ${[compact(sh`$r`)]}; done`,
+      command: sh`for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${[last]}; do ${[compact(sh`$r`)]}; done`,
       premises,
     },
   ];

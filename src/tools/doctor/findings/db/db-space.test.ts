@@ -190,3 +190,37 @@ test("a member that is out of memory needs a larger limit, and does not make the
   for (const id of ["db.quota", "db.nospace", "mem.quota"])
     assert.deepEqual(occurrencesOf(id, observation), [], id);
 });
+
+const BLOBS = { prefix: "/blobs/", keys: 7000, writes: 7000, bytes: 7 * GIB, liveBytes: 7 * GIB };
+
+test("a compaction that follows a deletion asks for the revision when it runs", () => {
+  for (const kind of ["etcd", "cairn"] as const)
+    for (const compactRevision of [0, 500_000]) {
+      const hash = { revision: 500_000, hash: 1, compactRevision };
+      const [list, compact] = commands({
+        ...withMember(alarmed(kind, 0.99), "all", { hash }),
+        keys: { prefixes: [BLOBS] },
+      });
+      assert.match(list!, /--keys-only/);
+      assert.match(compact!, /compact (--physical )?\$\(etcdctl --endpoints.* get x -w fields \| awk .*\)$/);
+    }
+});
+
+test("the growth of a prefix comes with its size, and a scan says what it has counted", () => {
+  const load = { growth: { seconds: 4, prefixes: [{ prefix: "/blobs/", share: 0.12 }] } };
+  const found = (scan: { sinceRevision?: number }) =>
+    occurrencesOf("db.nospace", {
+      ...alarmed("cairn", 0.99),
+      load,
+      keys: { prefixes: [BLOBS], ...scan },
+    })[0]!;
+  assert.match(found({}).summary, /grown by 12 % of the quota within 4.0 s, and takes about 88 % of it$/);
+  assert.deepEqual(
+    [{}, { sinceRevision: 0 }, { sinceRevision: 7 }].map((scan) => found(scan).evidence.at(-1)!.span),
+    [
+      "in the stored revisions",
+      "since each key's creation, without deleted keys",
+      "since revision 7, without deleted keys",
+    ],
+  );
+});

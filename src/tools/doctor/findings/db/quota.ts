@@ -6,7 +6,7 @@ import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-
 import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
-import { contentEvidence, contentOf, growthText, reduceStep } from "../../facts/content-facts.ts";
+import { contentEvidence, contentOf, growthText, reduceStep, writesSpan } from "../../facts/content-facts.ts";
 import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../facts/metrics-view.ts";
 import { isEtcd, isUnknown, type Observed } from "../../facts/observed.ts";
 import {
@@ -183,7 +183,7 @@ export const quotaFindings: readonly Finding[] = [
           ),
           evidence(`used of the quota on ${nameOf(space.member)}`, percentText(space.share)),
         ],
-        fix: [reduceStep(observation), ...compactSteps(observation)],
+        fix: [reduceStep(observation), ...compactSteps(observation, true)],
         verify: etcdctl(observation, STATUS),
       };
     }),
@@ -253,7 +253,7 @@ export const quotaFindings: readonly Finding[] = [
     what: "writes of the busiest key",
     measure: ({ keys }) => {
       if (keys?.busiest === undefined) return [keys ? "writes by key (--count-keys)" : NO_KEYS];
-      const span = `since revision ${keys.sinceRevision}`;
+      const span = writesSpan(keys.sinceRevision);
       const others = keys.busiest
         .slice(1, 3)
         .map(({ key, writes }) => evidence(key, countOf(writes, "write"), undefined, span));
@@ -394,17 +394,15 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const defrags = defragSteps(observation, undefined, true);
   // Without a smaller file, the next write would raise the alarm again.
   const premises = defrags[0]?.premises ?? [];
-  const steps = [...compactSteps(observation), ...defrags, ...last.map((step) => ({ ...step, premises }))];
+  const shrink = [...defrags, ...last.map((step) => ({ ...step, premises }))];
   const liveBytes = liveBytesOf(observation);
   const { quota = Infinity, isMemoryBound } = fullest(observation) ?? {};
   const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
   const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}`, needsSpare: true };
-  const room = [
-    ...(quota < 8 * GIB && !isMemoryBound ? [raise] : []),
-    reduceStep(observation),
-    AFTER_DELETION,
-  ];
-  return !isUnknown(liveBytes) && liveBytes > 0.75 * quota ? [...room, ...steps] : [...steps, ...room];
+  const room = [...(quota < 8 * GIB && !isMemoryBound ? [raise] : []), reduceStep(observation)];
+  return !isUnknown(liveBytes) && liveBytes > 0.75 * quota
+    ? [...room, ...compactSteps(observation, true), ...shrink]
+    : [...compactSteps(observation), ...shrink, ...room, AFTER_DELETION];
 }
 
 /** The steepest growth of at least an hour in Prometheus, or else that between the two readings. */
