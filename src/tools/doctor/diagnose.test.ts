@@ -6,6 +6,7 @@ import { test } from "node:test";
 import type { Listed } from "../host/cluster/peer.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
+import { logView } from "./logs/log-view.ts";
 import type { Observation } from "./observation.ts";
 import { reportOf } from "./testing/finding-cases.ts";
 import {
@@ -128,6 +129,24 @@ test("a removed member that has exited is still named when its log is some minut
     allFindings(),
   ).problems;
   assert.equal(first?.finding.id, "member.removed-runs");
+});
+
+test("a log line alone does not prove a removal, because etcd takes any 403 of a proxy for one", () => {
+  const line = '{"msg":"server error","error":"the member has been permanently removed from the cluster"}';
+  const exited = { isRunning: false, log: logView([line], Date.parse(WELL.takenAt), false) };
+  const problemsOf = (observation: Observation) => diagnose(observation, allFindings()).problems;
+  for (const down of ["a", "all"] as const) {
+    const problems = problemsOf(withNode(withDown(WELL, down), exited));
+    assert.equal(problems[0]?.finding.id, "member.cannot-start", down);
+    assert.match(problems[0].occurrence.fix[0]!.text, /^keep its data directory.*HTTP_PROXY/);
+    const all = JSON.stringify(problems.map(({ occurrence }) => occurrence));
+    assert.doesNotMatch(all, /was removed|cairn member (join|remove)|losesData/, down);
+  }
+  const directory = { ...withNode(WELL).node!.directory!, memberId: IDS.a, removed: [IDS.a] };
+  const ids = problemsOf(withNode(withDown(WELL, "all"), { ...exited, directory })).map(
+    ({ finding }) => finding.id,
+  );
+  assert.deepEqual([ids.includes("member.removed-runs"), ids.includes("member.cannot-start")], [true, false]);
 });
 
 test("changes of the membership are sent to the leader, and not to a learner", async () => {

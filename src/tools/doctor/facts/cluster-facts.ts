@@ -76,6 +76,18 @@ function commonList(lists: readonly (readonly Listed[])[]): readonly Listed[] {
     }, []);
 }
 
+/**
+ * True if a member list lacks the member of this machine: the cluster's, or else the one that it has stored. Its log
+ * is no proof, because etcd takes any 403 on a peer connection for its removal, and a proxy can send one.
+ */
+export function isSeenRemoved(observation: Observation): boolean {
+  const { memberName, directory } = observation.node ?? {};
+  const { memberId = "", removed = [] } = directory ?? {};
+  const { listed } = cluster(observation);
+  if (listed.length === 0) return removed.includes(memberId);
+  return !listed.some(({ id, name }) => (memberId === "" ? name === memberName : id === memberId));
+}
+
 /** The server that runs at a listed member's peer URL under another id, as after a wipe or a separate restore. */
 export function standInOf(observation: Observation, { id, peerUrls }: Listed): MemberView | undefined {
   return observation.members.find(

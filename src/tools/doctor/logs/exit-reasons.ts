@@ -175,8 +175,11 @@ const TABLE = {
     texts: /SRV records/,
     signature: "no-such-host",
   },
+  // member.removed-runs reports a removal that a member list confirms.
   removed: {
-    says: "it was removed from the cluster",
+    says: "it takes itself for removed, which no member list confirms",
+    remedy:
+      "keep its data directory, and look for a proxy between the members: etcd takes any HTTP 403 for its removal. If its environment has HTTP_PROXY, add the members' addresses to NO_PROXY.",
     signature: "member-removed",
   },
   wiped: {

@@ -5,7 +5,7 @@ import { ownProcedure } from "../../../host/procedure/distributions.ts";
 import { withoutScheme } from "../../addresses.ts";
 import { cairnCommand } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
-import { cluster, etcdctl, nameOf, standInOf } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, isSeenRemoved, nameOf, standInOf } from "../../facts/cluster-facts.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
 import {
   answers,
@@ -181,10 +181,14 @@ function removedMembers(observation: Observation): Judgement[] {
   const isOtherHere = observation.otherNodes?.some(({ memberName }) => !isListed(memberName));
   // For a member that has exited and is not listed, the log line stays true, however old it is.
   const { isRunning, log } = observation.node!;
-  if (isRunning === false && listed.length > 0 && !isListed(hit.name) && log!.samples["member-removed"])
+  const sample = log!.samples["member-removed"] ?? "";
+  const isRemoved = isSeenRemoved(observation);
+  if (isRunning === false && isRemoved && sample)
     return [removed(hit.name, evidence(`${hit.name} in the member list`, "missing"))];
-  if (hit.count === 0 || (isListed(hit.name) && isOtherHere)) return [];
-  return [removed(isListed(hit.name) ? undefined : hit.name, hit.evidence)];
+  if (hit.count === 0) return [];
+  if (isRemoved) return [removed(hit.name, hit.evidence)];
+  // Only a former peer logs this from its own member list. member.cannot-start reports an exit without such proof.
+  return isOtherHere || !sample.includes("remote peer because") ? [] : [removed(undefined, hit.evidence)];
 }
 
 function wrongAdvertised(observation: Observation, member: Listed, isSpread: boolean): Judgement {

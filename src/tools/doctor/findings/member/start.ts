@@ -6,7 +6,7 @@ import { wayToCairn } from "../../../host/procedure/preconditions.ts";
 import { switchSteps } from "../../advice/checked-steps.ts";
 import { startStep, stopAndStartSteps, stopStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
-import { cluster, etcdctl, runsAtPeerPort } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, isSeenRemoved, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { isJournal } from "../../facts/journal-facts.ts";
 import { partitionOrOutage } from "../../facts/network-facts.ts";
 import { candidatesOf, isKilledByProbe, nodesOf } from "../../facts/node-facts.ts";
@@ -182,7 +182,7 @@ function failedStart(observation: Observation, wanted: "cause" | "symptom"): Jud
     ((isSymptom || fault.reason === "probe") && isKilledByProbe(node)) ||
     isExplained ||
     isSymptom !== (wanted === "symptom") ||
-    logHit(observation, signature)?.count
+    (logHit(observation, signature)?.count && (fault.reason !== "removed" || isSeenRemoved(observation)))
   )
     return undefined;
   const name = node.memberName;
