@@ -20,7 +20,7 @@ function repair(dataDirectory: string, author?: number, pid?: number): Promise<v
   const user = pid === undefined ? `${SERVICE.uid}` : undefined;
   const settings = { ...place, kind: "unit", source: "etcd.yml", flags: {}, user, author, pid };
   const line = () => ({ on: "a", command: "" });
-  const run = { applies: true, print() {}, onStep() {}, here: line, again: line };
+  const run = { applies: true, print() {}, record() {}, onStep() {}, here: line, again: line };
   return repairDirectory({ ...run, local: { ...place, name: "a", settings } } as unknown as Procedure);
 }
 
