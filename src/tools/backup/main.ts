@@ -53,6 +53,7 @@ const STATUS: CommandSpec = {
 const CHANGES: CommandSpec = {
   use: "changes --store STORE",
   short: "Lists when keys were written and deleted, to find the revision before an accident",
+  commonFlags: ["store", "encryption-key-file", "prefix", "deletions"],
   args: args.none,
   flags: [
     string("prefix", "only keys with this prefix, in which \\xNN is a byte and a backslash is written twice"),
