@@ -39,6 +39,7 @@ certificates, so keep it off the members at other times. No file is ever overwri
 const ISSUE: CommandSpec = {
   use: "issue NAME",
   short: "Issues a certificate for a member or a client",
+  commonFlags: ["hosts", "ca", "dir"],
   long: `
 Creates the certificate NAME.crt and the key NAME.key. With --hosts the certificate is for a member,
 which uses it both as a server and as a client. Without --hosts it is only for a client.
