@@ -2,6 +2,7 @@
 // first error of the real etcd 3.7.4 for that file.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { decodeYaml } from "../node/decode-text.ts";
 import { type Outcome, parseConfig } from "./parse.ts";
 
 function read(file: string): Outcome {
@@ -241,8 +242,9 @@ test("unusual files have the same result as in etcd", () => {
   }
 });
 
-test("bytes that are not valid UTF-8 are rejected", () => {
-  const file = Buffer.from([0x6e, 0x3a, 0x20, 0xff]).toString();
+test("bytes that are not valid UTF-8 are rejected, but not the character that replaces them", () => {
+  assert.equal(resultOf(decodeYaml(Buffer.from("# \ufffd\nname: a"))), resultOf("name: a"));
+  const file = decodeYaml(Buffer.from([0x6e, 0x3a, 0x20, 0xff]));
   assert.equal(resultOf(file), "1 error converting YAML to JSON: yaml: invalid leading UTF-8 octet");
 });
 

@@ -2,7 +2,7 @@
 // server to start.
 import { readFileSync } from "node:fs";
 import { goQuote } from "../base/go/quote.ts";
-import { decodeText } from "../node/decode-text.ts";
+import { decodeYaml } from "../node/decode-text.ts";
 import { goFileError } from "../node/go-file-error.ts";
 import { findDefaultHost } from "../node/host/default-route.ts";
 import {
@@ -24,7 +24,7 @@ export function configureProcess(args: readonly string[]): Configured {
   const sources: Sources = {
     args,
     environment: process.env,
-    readFile: (path) => decodeText(readFileSync(path)),
+    readFile: (path) => decodeYaml(readFileSync(path)),
     defaultHost: findDefaultHost,
     isTerminal: isStartedAsCairn(args[0] ?? "") && process.stderr.isTTY === true,
   };

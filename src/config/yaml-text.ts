@@ -1,6 +1,7 @@
 // Parses YAML as sigs.k8s.io/yaml does for etcd and Kubernetes. Does not interpret the keys.
 import type * as Yaml from "yaml";
 import { errorText } from "../base/error-text.ts";
+import { hasUnknownByte } from "../base/raw-bytes.ts";
 import { type ScalarValue, scalarValue } from "./yaml-scalar.ts";
 import { firstDocument } from "./yaml-syntax.ts";
 
@@ -65,8 +66,8 @@ const merge: NonNullable<Yaml.Scalar["addToJSMap"]> = (context, map, node) => {
 };
 
 function characterProblem(text: string): string | undefined {
-  // Node replaces bytes that are not valid UTF-8 with this character.
-  if (text.includes("\ufffd")) return "invalid leading UTF-8 octet";
+  // `decodeYaml` marks the bytes that are not valid UTF-8.
+  if (hasUnknownByte(text)) return "invalid leading UTF-8 octet";
   // biome-ignore lint/suspicious/noControlCharactersInRegex: exactly these are what YAML refuses
   return /[\0-\x08\x0b\x0c\x0e-\x1f\x7f]/.test(text) ? "control characters are not allowed" : undefined;
 }

@@ -6,7 +6,7 @@ import { readYaml } from "../../config/yaml-text.ts";
 import type { Member } from "../../member/member.ts";
 import type { World } from "../../member/world.ts";
 import { AuditFile } from "../../node/audit/file.ts";
-import { decodeText } from "../../node/decode-text.ts";
+import { decodeYaml } from "../../node/decode-text.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { Metrics } from "../../ports/metrics.ts";
 import { Auditor } from "../../service/audit/auditor.ts";
@@ -46,7 +46,7 @@ export async function openAuditLog(
 
 async function readPolicy(path: string): Promise<Policy | string> {
   const yaml = await readFile(path)
-    .then(decodeText)
+    .then(decodeYaml)
     .then(readYaml, (error: unknown) => ({
       problem: errorText(error),
     }));

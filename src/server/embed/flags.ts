@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { Config } from "../../config/config.ts";
 import { parseConfig } from "../../config/parse.ts";
-import { decodeText } from "../../node/decode-text.ts";
+import { decodeYaml } from "../../node/decode-text.ts";
 import { findDefaultHost } from "../../node/host/default-route.ts";
 import { StartError } from "./start-error.ts";
 
@@ -11,7 +11,7 @@ export function configOf(args: readonly string[]): Config {
   const outcome = parseConfig({
     args,
     environment: {},
-    readFile: (path) => decodeText(readFileSync(path)),
+    readFile: (path) => decodeYaml(readFileSync(path)),
     defaultHost: findDefaultHost,
   });
   if (outcome.kind === "printed") throw new StartError((outcome.stderr || outcome.stdout).trim(), {});

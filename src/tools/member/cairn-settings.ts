@@ -4,7 +4,7 @@ import { parseBool } from "../../base/go/values.ts";
 import { proxyFor } from "../../client/transport/proxy.ts";
 import { asksForFips } from "../../config/environment.ts";
 import { parseConfig } from "../../config/parse.ts";
-import { decodeText } from "../../node/decode-text.ts";
+import { decodeYaml } from "../../node/decode-text.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Flags, MemberFlags, MemberSettings } from "../host/settings/member-settings.ts";
@@ -26,7 +26,7 @@ export function checkSettingsForCairn({
   const outcome = parseConfig({
     args: ["etcd", ...args],
     environment: variables,
-    readFile: (path) => decodeText(readRegularFile(hostPath(path)).bytes),
+    readFile: (path) => decodeYaml(readRegularFile(hostPath(path)).bytes),
     defaultHost: () => ({ problem: "it is not needed for this check" }),
   });
   const files = [...new Set([file?.path ?? source, source])].join(" or ");

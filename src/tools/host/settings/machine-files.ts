@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { parseYaml } from "../../../config/yaml-text.ts";
-import { decodeText } from "../../../node/decode-text.ts";
+import { decodeText, decodeYaml } from "../../../node/decode-text.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { readRegularFile, readText } from "../../../node/read-text.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
@@ -76,9 +76,9 @@ export class MachineFiles {
 
   /** `convert` may throw if the content has an unexpected shape. */
   async yaml<Content, T>(path: string, convert: (content: Content) => T): Promise<T | undefined> {
-    const text = this.text(path);
-    if (text === undefined) return undefined;
-    return this.attempt(path, () => convert(parseYaml(text) as Content));
+    const bytes = this.#bytes(path);
+    if (bytes === undefined) return undefined;
+    return this.attempt(path, () => convert(parseYaml(decodeYaml(bytes)) as Content));
   }
 
   attempt<T>(path: string, read: () => T): T | undefined {

@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { parseYaml, yamlLineOf } from "../../../../config/yaml-text.ts";
-import { decodeText } from "../../../../node/decode-text.ts";
+import { decodeYaml } from "../../../../node/decode-text.ts";
 import type { Writer } from "../../../../node/host/file-trust.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readFileOrOwnPipe } from "../../../../node/read-text.ts";
@@ -114,7 +114,7 @@ function byFolder(paths: readonly string[]): File[][] {
 function parse(file: File): unknown {
   let document: unknown;
   try {
-    document = parseYaml(decodeText(file.bytes));
+    document = parseYaml(decodeYaml(file.bytes));
   } catch (error) {
     throw new KubeconfigError(`${file.path} is not valid YAML: ${errorText(error).replace(/^yaml: /, "")}`);
   }
@@ -139,7 +139,7 @@ function parse(file: File): unknown {
 function locate(files: readonly File[], kind: Kind, name: string, path: FieldPath): string {
   for (const file of files) {
     const items = asList(
-      unlessRefused(() => parseYaml(decodeText(file.bytes))),
+      unlessRefused(() => parseYaml(decodeYaml(file.bytes))),
       `${kind}s`,
     );
     const at = items.findIndex((item) => textOf(item, "name") === name);
@@ -149,5 +149,5 @@ function locate(files: readonly File[], kind: Kind, name: string, path: FieldPat
 }
 
 function place({ path, bytes }: File, field: FieldPath): string {
-  return `${path}:${yamlLineOf(decodeText(bytes), field)}`;
+  return `${path}:${yamlLineOf(decodeYaml(bytes), field)}`;
 }
