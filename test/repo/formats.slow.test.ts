@@ -350,7 +350,7 @@ for (const release of releasesWith("backup"))
       assert.equal(JSON.parse(stdout).hash, expectedIn(fixture).hash);
       assert.match(
         (await cairn("backup", "verify", ...flags)).stdout,
-        /is intact: 2 full snapshots and 1 deltas/,
+        /is intact: 2 full snapshots and 1 delta are/,
       );
     });
 

@@ -82,7 +82,7 @@ test("a restore needs --apply and a stopped member, keeps the old data, and the 
     "--initial-cluster-token",
     "another",
   ];
-  assert.match((await rig.command(...restore)).text, /1 keys[\s\S]*dry run[\s\S]*--accept-loss --apply/);
+  assert.match((await rig.command(...restore)).text, /1 key at[\s\S]*dry run[\s\S]*--accept-loss --apply/);
   assert.match((await rig.command(...restore, "--apply")).text, /is in use/);
   assert.deepEqual(
     readdirSync(data).filter((name) => name.startsWith("member")),

@@ -15,6 +15,7 @@ import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
 import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
+import { storeFlagsOf } from "./store/flags.ts";
 import { openStore } from "./store/open.ts";
 
 export type PlainTask = Recording & {
@@ -59,7 +60,8 @@ export async function openRepository(url: string, flags: FlagSet): Promise<Repos
     caFile: flags.string("s3-cacert"),
     addressing: flags.string("s3-addressing"),
   };
-  return new Repository(await openStore(url, s3), key);
+  const store = await openStore(url, s3);
+  return new Repository(store, key, undefined, storeFlagsOf(store.url, flags));
 }
 
 /** Opens the repository for a command, and turns its errors into exit code 1. */

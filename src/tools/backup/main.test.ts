@@ -32,7 +32,15 @@ test("the commands describe, verify and prune a store, and fail if it has a prob
     ],
   });
   assert.equal(alarms.length, 1);
+  const pinned = await run("status --max-age=1000000h");
+  for (const command of [
+    `"cairn restore --store=${path} --timeline 1 --revision 4"`,
+    `"cairn backup unpin 1 --store=${path}"`,
+  ])
+    assert.ok(pinned.includes(command), pinned);
+  assert.doesNotMatch(pinned, /backup verify/);
   for (const line of ["unpin 1", "status --max-age=1000000h", "verify"]) assert.match(await run(line), /^0 /);
+  assert.match(await run("verify"), /intact: 1 full snapshot and /);
   const events = generated.history.between(4, 5);
   const key = `${events[0]!.kv!.key}`;
   const count = events.filter(({ kv }) => `${kv!.key}` === key).length;

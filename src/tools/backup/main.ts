@@ -2,6 +2,7 @@
 // found a problem must never exit with 0.
 
 import { latin1ToBytes } from "../../base/bytes.ts";
+import { countOf } from "../../base/count-of.ts";
 import { typedKey } from "../../base/key-escape.ts";
 import { args, type CommandSpec } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
@@ -43,9 +44,10 @@ const STATUS: CommandSpec = {
     const status = { ...found, alarms: found.alarms.concat(ageAlarm(catalog, found, maxAge) ?? []) };
     record(status);
     if (!wantsJson(flags)) for (const line of statusText(status).split("\n")) print(line);
+    const check = `. See the output of cairn backup run, then run cairn backup verify ${repository.flags}`;
     if (status.alarms.length > 0)
       throw new BackupError(
-        `${status.alarms.join("; ")}. See the output of cairn backup run, then run cairn backup verify`,
+        status.alarms.join("; ") + (status.alarms.length > status.pins.length ? check : ""),
       );
   }),
 };
@@ -85,7 +87,7 @@ const VERIFY: CommandSpec = {
       );
     const deltas = [...catalog.deltas.values()].flat().length;
     print(
-      `The backup is intact: ${catalog.records.bases.length} full snapshots and ${deltas} deltas are unchanged, and none is missing.`,
+      `The backup is intact: ${countOf(catalog.records.bases.length, "full snapshot")} and ${countOf(deltas, "delta")} are unchanged, and none is missing.`,
     );
   }),
 };

@@ -1,6 +1,7 @@
 // Pins protect the last good restore point before an accident from clean-ups. Only an operator can remove a pin
 // (decision 158).
 import { printable } from "../../base/printable.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import type { Catalog } from "./catalog.ts";
 import { BackupError } from "./errors.ts";
 import { type Pin, recordName, type Stored, timeText } from "./format/records.ts";
@@ -45,21 +46,29 @@ export async function releasePin(catalog: Catalog, number: number): Promise<void
     await catalog.repository.writeRecord("releases", { number, time: Date.now() });
 }
 
-export function pinText(pin: Stored<Pin>): string {
-  return textFor("cairn restore", pin);
+/** `store` has the flags that open the store. */
+export function pinText(pin: Stored<Pin>, store: Shell = sh`--store=STORE`): string {
+  return `${accidentText(pin)} To restore all of it, run "cairn restore ${store} ${pointFlags(pin)}"; for some keys, give cairn restore-keys these flags and a --prefix. When it is no longer needed, run "cairn backup unpin ${pin.number} ${store}"`;
 }
 
-function textFor(command: string, { number, time, reason, timeline, revision }: Stored<Pin>): string {
-  return `${reason} (${timeText(time)}). The last good point is pinned: ${command} --timeline ${timeline} --revision ${revision}. When it is no longer needed: cairn backup unpin ${number}`;
+function accidentText({ reason, time }: Stored<Pin>): string {
+  return `${reason} (${timeText(time)}). The last good point is pinned.`;
+}
+
+function pointFlags({ timeline, revision }: Stored<Pin>): string {
+  return `--timeline ${timeline} --revision ${revision}`;
 }
 
 /**
  * Rejects a restore without an explicit restore point while a pin exists, because the newest point includes the
  * accident.
  */
-export function refuseIfPinned({ pins, records }: Catalog, command = "cairn restore"): void {
+export function refuseIfPinned({ pins, records }: Catalog): void {
   if (pins.length === 0) return;
+  const lines = pins.map(
+    (pin) => `${accidentText(pin)} To use it, repeat your command with ${pointFlags(pin)}`,
+  );
   throw new BackupError(
-    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${pins.map((pin) => printable(textFor(command, pin))).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
+    `nothing was changed, because the newest restore point was taken after a suspected data loss:\n  ${lines.map((line) => printable(line)).join("\n  ")}\nTo restore the newest point anyway, add --timeline ${records.bases.at(-1)?.timeline}`,
   );
 }

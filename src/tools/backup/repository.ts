@@ -2,6 +2,7 @@
 
 import { createHash, randomBytes } from "node:crypto";
 import { errorText } from "../../base/error-text.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
 import { BackupError, DamageError, isExpected, isStoreError } from "./errors.ts";
 import { type Delta, decodeDelta, encodeDelta } from "./format/delta.ts";
@@ -26,11 +27,14 @@ const CHUNK_BYTES = 1 << 20;
 
 export class Repository {
   readonly store: Store;
+  /** What a suggested command needs to open this store. */
+  readonly flags: Shell;
   readonly #key: Key | undefined;
   readonly #packing: typeof PACKING;
 
   /** Objects are not encrypted if `key` is undefined. Tests pass a `packing` that needs no thread pool. */
-  constructor(store: Store, key: Key | undefined, packing = PACKING) {
+  constructor(store: Store, key: Key | undefined, packing = PACKING, flags = sh`--store=${store.url}`) {
+    this.flags = flags;
     this.store = store;
     this.#key = key;
     this.#packing = packing;

@@ -83,7 +83,7 @@ export async function statusOf(catalog: Catalog): Promise<Status> {
       hasDeltas: catalog.hasLog(full),
     })),
     lastVerified: proven === undefined ? null : momentOf(proven),
-    alarms: [...catalog.pins.map(pinText), ...new Set(problems)],
+    alarms: [...catalog.pins.map((pin) => pinText(pin, catalog.repository.flags)), ...new Set(problems)],
   };
 }
 

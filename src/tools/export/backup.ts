@@ -13,7 +13,7 @@ export function exportBackup(invocation: Invocation, file: string): Promise<void
   const wish = wishOf(invocation.flags);
   const users = usersOf(invocation.flags);
   return withCatalog(invocation, async ({ flags, work, print, record }, catalog) => {
-    const point = await pointOf(catalog, wish, "cairn export");
+    const point = await pointOf(catalog, wish);
     const path = resolve(file);
     const compactRevision = flags.number("compact-revision");
     if (compactRevision > point.revision) refuse(`--compact-revision must not be above ${point.revision}`);

@@ -130,7 +130,7 @@ function rank(all: readonly Inspected[]): { readonly best?: Inspected; readonly 
     };
   const lacksValues = usable.some(({ salvage }) => salvage?.unreadableKeys.length);
   const copies = usable.map((facts) => {
-    const { revision = 0, keys, lastTerm = 0, lastIndex = 0 } = facts.salvage ?? facts;
+    const { revision = 0, keys = 0, lastTerm = 0, lastIndex = 0 } = facts.salvage ?? facts;
     const kept = lacksValues ? writesKept(facts.salvage ?? { revision, unreadableKeys: [] }) : 0;
     return { facts, revision, keys, order: [kept, lastTerm, lastIndex, Number(facts.salvage === undefined)] };
   });
@@ -141,7 +141,7 @@ function rank(all: readonly Inspected[]): { readonly best?: Inspected; readonly 
     .map(({ dataDirectory }) => ` ${dataDirectory} could not be compared, and may have more.`);
   return {
     best: first.facts,
-    verdict: `${first.facts.dataDirectory} has the most: ${first.keys} keys at revision ${first.revision}.${unread.join("")}`,
+    verdict: `${first.facts.dataDirectory} has the most: ${countOf(first.keys, "key")} at revision ${first.revision}.${unread.join("")}`,
   };
 }
 

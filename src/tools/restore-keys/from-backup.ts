@@ -96,7 +96,7 @@ class BackupKeys {
     for (const [namespace, point] of own)
       await this.#read(point, (file) => restore.add(file, (key) => selection.namespaceOf(key) === namespace));
     if (selection.hasKeys || own.size < selection.namespaces.length)
-      await this.#read(await pointOf(this.#catalog, this.#wish, "cairn restore-keys"), (file) =>
+      await this.#read(await pointOf(this.#catalog, this.#wish), (file) =>
         restore.add(file, (key) => selection.has(key) && !own.has(selection.namespaceOf(key))),
       );
     await restore.finish();

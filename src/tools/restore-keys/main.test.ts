@@ -284,7 +284,7 @@ test("after a suspected accident, keys come only from a point that the operator 
     t,
     [...keys.map((key) => ({ key, value: "" })), ...keys.slice(1).map((key) => ({ key }))],
     [
-      ["--prefix=k1 --apply", unchanged, "", /pinned: cairn restore-keys --timeline 1 --revision 20/],
+      ["--prefix=k1 --apply", unchanged, "", /repeat your command with --timeline 1 --revision 20\n/],
       ["--exact-key=k11 --timeline=1 --revision=20 --apply", unchanged, "put k11"],
     ],
   );

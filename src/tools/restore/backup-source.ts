@@ -36,8 +36,8 @@ function adviseAround(error: unknown): never {
   );
 }
 
-export function pointOf(catalog: Catalog, wish: Wish, command?: string): Promise<Point> {
-  if (wish.timeline + wish.full + wish.revision + wish.time === 0) refuseIfPinned(catalog, command);
+export function pointOf(catalog: Catalog, wish: Wish): Promise<Point> {
+  if (wish.timeline + wish.full + wish.revision + wish.time === 0) refuseIfPinned(catalog);
   return findPoint(catalog, wish);
 }
 

@@ -100,7 +100,7 @@ test("a snapshot in gzip is restored, and one that is cut off or in an archive i
   for (const [bytes, expected] of [
     [packed.subarray(0, -20), /nightly is damaged: unexpected end of file/],
     [gzipSync(packed), /nightly is compressed or an archive. Unpack it/],
-    [packed, /Data +1 keys at revision 2.*Restored to/s],
+    [packed, /Data +1 key at revision 2.*Restored to/s],
   ] as const) {
     fs.writeFileSync(path, bytes);
     assert.match((await member.restore(path, "--apply")).text, expected);

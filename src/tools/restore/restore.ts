@@ -247,7 +247,7 @@ class Restore {
       for (const line of salvageLines(salvaged)) this.#procedure.print(line);
       return;
     }
-    const { condition, keys, revision, lastIndex = 0, commitIndex = 0 } = this.#facts;
+    const { condition, keys = 0, revision, lastIndex = 0, commitIndex = 0 } = this.#facts;
     if (condition === "busy") {
       const at = revision === undefined ? "" : `at revision ${revision}, `;
       this.#procedure.print(`Data      ${at}in use; it is verified once the member has stopped`);
@@ -255,7 +255,7 @@ class Restore {
     }
     const tail =
       lastIndex > commitIndex ? `; its log from index ${commitIndex + 1} on may not be committed` : "";
-    this.#procedure.print(`Data      ${keys} keys at revision ${revision}${tail}`);
+    this.#procedure.print(`Data      ${countOf(keys, "key")} at revision ${revision}${tail}`);
   }
 
   /** Reads the member's damaged data. Throws a Refusal if nothing can be recovered. */
@@ -305,7 +305,7 @@ class Restore {
   async #describeSnapshot(file: BoltFile): Promise<number> {
     const { local, print } = this.#procedure;
     const { keys, bytes, revision } = await measure(file, this.#work);
-    print(`Data      ${keys} keys at revision ${revision}, ${humanBytes(bytes)}`);
+    print(`Data      ${countOf(keys, "key")} at revision ${revision}, ${humanBytes(bytes)}`);
     for (const line of userChanges(readTables(file), this.#facts.users ?? [])) print(line);
     requireRoom(local, roomForMember(bytes, this.#facts.format));
     await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);

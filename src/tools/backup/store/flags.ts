@@ -1,5 +1,8 @@
 // The flags that name a store and open it.
+import { resolve } from "node:path";
+import { type Shell, sh } from "../../../base/shell.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
 import { choice, string } from "../../../cli/specs.ts";
 
 export const STORE_FLAGS: readonly FlagSpec[] = [
@@ -17,3 +20,14 @@ export const STORE_FLAGS: readonly FlagSpec[] = [
     ["path", "virtual"],
   ),
 ];
+
+/** The flags with which another command opens the same store, from any directory. */
+export function storeFlagsOf(url: string, flags: FlagSet): Shell {
+  const words = STORE_FLAGS.flatMap(({ name }) => {
+    const given = name === "store" ? url : flags.string(name);
+    if (given === "") return [];
+    const value = /file|cacert/.test(name) ? resolve(given) : given;
+    return sh`--${name}=${value}`;
+  });
+  return sh`${words}`;
+}

@@ -49,7 +49,7 @@ export class Backup {
     this.#source = source;
     this.#settings = settings;
     this.#takeover = new Takeover(source, settings.print);
-    this.health = new Health(settings);
+    this.health = new Health({ ...settings, storeFlags: repository.flags });
   }
 
   /** Runs until `stop` is aborted, or for one round with `once`. Rejects if any received change was not stored. */

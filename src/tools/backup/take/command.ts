@@ -98,8 +98,9 @@ async function run(task: Task): Promise<void> {
   try {
     settings.print(`backing up ${options.endpoints.join(", ")} to ${task.repository.store.url}`);
     await backup.run(stop.signal);
-    if (settings.once && backup.health.pins.length > 0)
-      throw new BackupError(`the backup is stored, but ${backup.health.pins.map(pinText).join("; ")}`);
+    const pinned = backup.health.pins.map((pin) => pinText(pin, task.repository.flags));
+    if (settings.once && pinned.length > 0)
+      throw new BackupError(`the backup is stored, but ${pinned.join("; ")}`);
     settings.print(settings.once ? "done" : "stopped; all received changes are stored");
   } finally {
     const { timeline, revision, pins } = backup.health;

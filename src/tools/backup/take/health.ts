@@ -2,6 +2,7 @@
 // cannot be restored, and every alarm must be able to clear.
 
 import { goDuration } from "../../../base/go/duration.ts";
+import type { Shell } from "../../../base/shell.ts";
 import { systemClock } from "../../../client/clock.ts";
 import type { Metrics } from "../../../ports/metrics.ts";
 import { withAdvice } from "../errors.ts";
@@ -28,6 +29,7 @@ const LAG_MILLIS_MAX = 60_000;
 
 export type HealthOptions = {
   readonly print: (line: string) => void;
+  readonly storeFlags?: Shell;
   readonly flushMillis: number;
   readonly proveMillis: number;
   /** If true, every failure is fatal. */
@@ -71,10 +73,12 @@ export class Health {
   setPins(pins: readonly Stored<Pin>[]): void {
     for (const pin of pins)
       if (!this.#pins.some(({ number }) => number === pin.number))
-        this.#options.print(`ALARM accident: ${pinText(pin)}`);
+        this.#options.print(`ALARM accident: ${pinText(pin, this.#options.storeFlags)}`);
     this.#pins = pins;
+    // Anybody may read /health, so it does not say where the store and its key are.
+    const text = pins.map((pin) => pinText(pin)).join("; ");
     if (pins.length === 0) this.passed("accident");
-    else this.#alarms.set("accident", { text: pins.map(pinText).join("; "), printedAt: systemClock.now() });
+    else this.#alarms.set("accident", { text, printedAt: systemClock.now() });
   }
 
   wallTime(): number {

@@ -1,15 +1,13 @@
 // Reads the state of a store of `cairn backup`. It never writes there, and a failure becomes a gap.
 
 import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
-import { sh } from "../../../base/shell.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { readText } from "../../../node/read-text.ts";
 import { Catalog } from "../../backup/catalog.ts";
 import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
-import { STORE_FLAGS } from "../../backup/store/flags.ts";
 import { USUAL_PLACES } from "../../host/copies/search.ts";
 import { variablesIn } from "../../host/settings/systemd/syntax.ts";
 import type { BackupStoreView, Observation } from "../observation.ts";
@@ -32,7 +30,7 @@ export async function readBackupStore(
   if (url === undefined) return { gaps: [] };
   try {
     const repository = await openRepository(url, flags);
-    const read = Catalog.existing(repository).then((catalog) => viewOf(catalog, repository.store.url, flags));
+    const read = Catalog.existing(repository).then(viewOf);
     const timely = ownClock.within(flags.durationMillis("timeout"), "no answer within --timeout", read);
     return { backupStore: await timely.finally(() => repository.store.close()), gaps: [] };
   } catch (error) {
@@ -47,13 +45,8 @@ export function unitStore(root: string): string {
   return variablesIn(readText(`${root}/etc/default/cairn-backup`))["BACKUP_STORE"] || usual;
 }
 
-async function viewOf(catalog: Catalog, url: string, flags: FlagSet): Promise<BackupStoreView> {
+async function viewOf(catalog: Catalog): Promise<BackupStoreView> {
   const { newest, pins, alarms } = await statusOf(catalog);
-  const words = STORE_FLAGS.flatMap(({ name }) => {
-    const given = name === "store" ? url : flags.string(name);
-    if (given === "") return [];
-    const value = /file|cacert/.test(name) ? resolve(given) : given;
-    return sh`--${name}=${value}`;
-  });
-  return { url, flags: words.join(" "), newest, pins, alarms };
+  const { store, flags } = catalog.repository;
+  return { url: store.url, flags, newest, pins, alarms };
 }
