@@ -87,6 +87,24 @@ test("the doctor says that a restart must wait for the other voters", () => {
   assert.match(advice({ ...healthy(), survey }, "restart"), /^resolve .* not healthy: c\./);
 });
 
+test("a new scheme that no quorum can store is taken back, as set-address would demand", () => {
+  const members = ["a", "b", "c"].map((id) => ({
+    id,
+    name: id,
+    isLearner: false,
+    peerUrls: [`http://${id}:2380`],
+    clientUrls: [],
+  }));
+  const directory = { ...withNode(healthy()).node!.directory!, memberId: "a", members };
+  const adviceFor = (url: string, state: Peer["state"]): string => {
+    const node = withNode(healthy(), { directory, flags: { "initial-advertise-peer-urls": url } });
+    return advice({ ...node, survey: members.map((one) => ({ ...one, state })) }, "set-address");
+  };
+  assert.match(adviceFor("https://a:2380", "waiting"), /^on each node, put http back[^|]*$/);
+  assert.equal(adviceFor("https://a:2380", "serving"), "cairn member set-address");
+  assert.equal(adviceFor("http://new:2380", "waiting"), "cairn member set-address");
+});
+
 test("the doctor warns of the files that another tool will overwrite", async () => {
   const kubespray = `${runs(CAIRN_PROGRAM)}EnvironmentFile=/etc/etcd.env`;
   const dropIn = { [`${UNIT}.d/zz.conf`]: runs(CAIRN_PROGRAM) };

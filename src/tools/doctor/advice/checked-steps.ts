@@ -10,6 +10,7 @@ import {
   checkRemoval,
   checkReplacement,
   checkRestart,
+  checkScheme,
   checkStop,
 } from "../../host/procedure/checks.ts";
 import { startsMember, type Unmet, unmetFor, type Way } from "../../host/procedure/preconditions.ts";
@@ -28,6 +29,8 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
       .slice(0, at)
       .flatMap((one) => ((one.on ?? on) === on && !one.savesData ? [one.verb] : []));
     if (earlier.some(startsMember)) return [step];
+    const instead = verb === "set-address" ? schemeSteps(observation, on) : undefined;
+    if (instead !== undefined) return instead;
     const unmet =
       unmetOnNode(observation, on, verb) ??
       (all.slice(0, at).every(({ savesData }) => savesData) && !step.command?.includes(" --accept-outage")
@@ -82,6 +85,19 @@ export function switchSteps(observation: Observation, on: string, { preparation,
       on,
     },
   ];
+}
+
+/** set-address cannot store another scheme without a quorum. Its refusal has the only way, which is manual. */
+function schemeSteps(observation: Observation, on: string): Step[] | undefined {
+  const { flags, nextFlags = flags, directory } = nodeOf(observation, on) ?? {};
+  const peerUrls = nextFlags?.["initial-advertise-peer-urls"]?.split(",");
+  const entry = directory?.members?.find(({ id }) => id === directory.memberId);
+  if (peerUrls === undefined || entry === undefined) return undefined;
+  const others = (observation.survey ?? []).filter(({ id, name }) => id !== entry.id && name !== on);
+  return checkScheme({ local: { peerUrls } }, entry, others)?.next.map((line) => ({
+    text: `on ${line.on}, ${line.command}.`,
+    destructive: true,
+  }));
 }
 
 function unmetOnNode(observation: Observation, name: string, verb: string): Unmet | undefined {

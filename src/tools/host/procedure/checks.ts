@@ -265,7 +265,7 @@ export function checkRemoval(
  * `entry` is the local member in its stored list.
  */
 export function checkScheme(
-  { local }: Caller,
+  { local }: { readonly local: Pick<Listed, "peerUrls"> },
   entry: Listed | undefined,
   others: readonly Peer[],
 ): Refusal | undefined {

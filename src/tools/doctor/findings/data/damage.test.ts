@@ -42,6 +42,15 @@ testFinding("data.directory-lost", [
   ],
 ]);
 
+test("the restore of a lone etcd on deleted files is announced to ask for a newer snapshot", () => {
+  const alone = { ...healthy(), members: healthy().members.slice(0, 1) };
+  const { fix } = occurrencesOf(
+    "data.directory-lost",
+    withNode(alone, { deletedFile: "/d/db (deleted)" }),
+  )[0]!;
+  assert.match(fix.at(-1)!.text, /refuses at first.*Next lines.*newer snapshot/);
+});
+
 testFinding("data.repaired", [
   ["without a repair", onB({ cairn_last_repair_timestamp_seconds: 0 }), "fine"],
   ["within a day", repaired(23), "warning", { subject: "b" }],

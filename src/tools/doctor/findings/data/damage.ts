@@ -182,6 +182,10 @@ function newFilesSteps(observation: Observation, on: string, canRewrite: boolean
     ];
   const rewrite = `if the directory was moved, move it back. Otherwise let ${on} write its files again. Neither loses anything.`;
   if (canRewrite) return [...first, repairDirectoryStep(observation, on, rewrite), lastly];
-  const text = `give it new files: run this dry run, and then the commands that it prints.${isReplaced && isAlone ? ` It keeps the running data; name another snapshot to restore that instead.` : ""}`;
+  // keepDeletedFiles refuses the restore, and only a command may offer the flag that overrides it.
+  const how = isAlone
+    ? "stop its clients, and run this dry run. It refuses at first, because etcd still accepts writes: follow its Next lines, which save a newer snapshot and restore that."
+    : "run this dry run, and then the commands that it prints.";
+  const text = `give it new files: ${how}${isReplaced && isAlone ? ` It keeps the running data; name another snapshot to restore that instead.` : ""}`;
   return [{ text, command, verb: isAlone ? "restore" : "join", isDryRun: true, on, destructive: true }];
 }
