@@ -210,7 +210,7 @@ test("a loss is spelled out with its revisions and some of its keys", async () =
   );
   assert.equal(
     (await compare(old.clone().put("\xff"), old.clone().put("a", "a").compact())).text,
-    'm1 (3 keys at revision 4) and the cluster (revision 5) have different histories. Giving up the former may lose its changes to 2 keys: "a", "\\xff".',
+    'm1 (3 keys at revision 4) and the cluster (revision 5) have different histories. Giving up the former may lose its changes to 2 keys: "a", "\\xff". The cluster has 1 of them too, and keeps its own value, which may be the same.',
   );
 });
 

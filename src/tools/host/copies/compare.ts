@@ -140,7 +140,13 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
     // After a fork, a key can be identical by coincidence, so it confirms nothing.
     const { keys, kept } = ownChanges(pair, [...newer, ...conflicting, ...missing]);
     const loss = keys.length === 0 ? "" : ` Giving up the former may lose its changes to ${examples(keys)}.`;
-    const text = `${mineText} and ${stayingText(pair)} have different histories.${loss}${kept}`;
+    // Most values of a running cluster are not read, so only the key is known to stay.
+    const both = keys.filter((key) => stays.states!.at(-1)!.keys.has(key)).length;
+    const stay =
+      both === 0
+        ? ""
+        : ` ${capitalized(stays.name)} has ${both} of them too, and keeps its own ${both === 1 ? "value" : "values"}, which may be the same.`;
+    const text = `${mineText} and ${stayingText(pair)} have different histories.${loss}${stay}${kept}`;
     return { ...lost("forked", text), lostKeys: keys };
   }
   const isIdentical = newer.length + updated.length + missing.length === 0;
