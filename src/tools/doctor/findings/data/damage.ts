@@ -187,5 +187,6 @@ function newFilesSteps(observation: Observation, on: string, canRewrite: boolean
     ? "stop its clients, and run this dry run. It refuses at first, because etcd still accepts writes: follow its Next lines, which save a newer snapshot and restore that."
     : "run this dry run, and then the commands that it prints.";
   const text = `give it new files: ${how}${isReplaced && isAlone ? ` It keeps the running data; name another snapshot to restore that instead.` : ""}`;
-  return [{ text, command, verb: isAlone ? "restore" : "join", isDryRun: true, on, destructive: true }];
+  const kind = isAlone ? { verb: "restore", losesData: true } : { verb: "join" };
+  return [{ text, command, ...kind, isDryRun: true, on, destructive: true }];
 }
