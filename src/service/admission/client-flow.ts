@@ -1,8 +1,8 @@
 // The calls of one client in one flow that have about the same deadline. None of them may be rejected until the flow has been
 // losing calls to a saturated resource, because only that proves that it would not be answered in time anyway.
-import { type Resource, SHORT_MILLIS, STANDING_MILLIS } from "./saturation.ts";
+import { PERIOD_MILLIS, type Resource, SHORT_MILLIS, STANDING_MILLIS } from "./saturation.ts";
 
-/** A share below one in this many is minor: of a flow's calls that are lost, and of the longest flow's open calls. */
+/** A share below one in this many is minor: of a flow's calls that are lost, and of the largest flow's size. */
 export const MINOR_FACTOR = 4;
 /** A flow is overloaded after losing calls in this many periods in a row. A client that exits loses all of them in one. */
 const LOSING_PERIODS = 3;
@@ -28,6 +28,8 @@ export class ClientFlow {
   /** `limit` is the number of calls that may be open, and `lostAt` the end of the last series of losses. */
   #overload: { readonly since: number; readonly lostAt: number; limit: number } | undefined = undefined;
   #rejectedAt = Number.NEGATIVE_INFINITY;
+  /** Those of about the last `STANDING_MILLIS`. */
+  #rejections = 0;
 
   constructor(resource: Resource) {
     this.#resource = resource;
@@ -35,6 +37,11 @@ export class ClientFlow {
 
   get isOver(): boolean {
     return this.open === 0 && this.#overload === undefined;
+  }
+
+  /** Rejections count, because they keep the open calls of a flood few, and their reading can still fill the thread. */
+  get size(): number {
+    return this.open + this.#rejections;
   }
 
   /** Whether a new call, which has waited for `ageMillis` to be read, must be rejected. */
@@ -57,6 +64,7 @@ export class ClientFlow {
 
   rejected(now: number): void {
     this.#rejectedAt = now;
+    this.#rejections++;
   }
 
   ended(now: number, outcome: Outcome, ageMillis: number, timeoutMillis: number): void {
@@ -100,5 +108,6 @@ export class ClientFlow {
     }
     this.#served = 0;
     this.#lost = 0;
+    this.#rejections *= 1 - PERIOD_MILLIS / STANDING_MILLIS;
   }
 }

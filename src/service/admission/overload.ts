@@ -19,22 +19,30 @@ export type OverloadOptions = {
   readonly onLimit: OnLimit;
 };
 
+type Judges = {
+  readonly clock: Pick<Clock, "now">;
+  /** A small flow suffers from the flood, and is not its cause. */
+  isMinor(flow: ClientFlow): boolean;
+};
+
 export class Overload implements Stage {
   readonly #options: OverloadOptions;
   readonly #saturation: Saturation;
+  readonly #judges: Judges;
   /** By client. A flow exists only while it has open calls or is overloaded. */
   readonly #flows = new Map<string, Map<string, ClientFlow>>();
   /** One call at a time shows whether the member is slow. */
   #sample: ServerCall | undefined;
   #sampledAt = 0;
   #countsUntil = Number.NEGATIVE_INFINITY;
-  /** The open calls of the longest flow, at the end of the last period. */
-  #openMax = 0;
+  /** The size of the largest flow, at the end of the last period. */
+  #sizeMax = 0;
   #mayRejectUnread = true;
 
   constructor(options: OverloadOptions) {
     this.#options = options;
     this.#saturation = new Saturation(options.gauges);
+    this.#judges = { clock: options.clock, isMinor: (flow) => MINOR_FACTOR * flow.size < this.#sizeMax };
   }
 
   checkFor({ path }: Rpc): Check | undefined {
@@ -64,9 +72,8 @@ export class Overload implements Stage {
     // gRPC clients send headers ahead of messages, so this also shows how long a request has waited to be read.
     const started = call.started ?? arrived;
     const [flow, name] = this.#flowOf(request, wanted, writes, call.deadline - started);
-    // A short flow suffers from the flood, and is not its cause.
-    if (MINOR_FACTOR * flow.open < this.#openMax || !flow.isFull(arrived, arrived - started)) {
-      call.ticket = new FlowTicket(flow, this.#options.clock, started, call.deadline);
+    if (this.#judges.isMinor(flow) || !flow.isFull(arrived, arrived - started)) {
+      call.ticket = new FlowTicket(flow, this.#judges, started, call.deadline);
       return undefined;
     }
     flow.rejected(arrived);
@@ -91,11 +98,11 @@ export class Overload implements Stage {
 
   #judge(now: number): void {
     this.#mayRejectUnread = true;
-    this.#openMax = 0;
+    this.#sizeMax = 0;
     for (const [owner, flows] of this.#flows) {
       for (const [key, flow] of flows) {
         flow.judge(now);
-        this.#openMax = Math.max(this.#openMax, flow.open);
+        this.#sizeMax = Math.max(this.#sizeMax, flow.size);
         if (flow.isOver) flows.delete(key);
       }
       if (flows.size === 0) this.#flows.delete(owner);
@@ -122,24 +129,24 @@ export class Overload implements Stage {
 
 class FlowTicket implements Ticket {
   readonly #flow: ClientFlow;
-  readonly #clock: Pick<Clock, "now">;
+  readonly #judges: Judges;
   readonly #started: number;
   readonly #deadline: number;
 
-  constructor(flow: ClientFlow, clock: Pick<Clock, "now">, started: number, deadline: number) {
+  constructor(flow: ClientFlow, judges: Judges, started: number, deadline: number) {
     this.#flow = flow;
-    this.#clock = clock;
+    this.#judges = judges;
     this.#started = started;
     this.#deadline = deadline;
     flow.open++;
   }
 
   isLate(now: number): boolean {
-    return this.#flow.isLate(now, now - this.#started);
+    return this.#flow.isLate(now, now - this.#started) && !this.#judges.isMinor(this.#flow);
   }
 
   ended(error: EtcdError | undefined): void {
-    const now = this.#clock.now();
+    const now = this.#judges.clock.now();
     const isLost = now > this.#deadline || (error !== undefined && LOST.has(error.code));
     const outcome = error === errors.tooManyRequests ? "rejected" : isLost ? "lost" : "served";
     this.#flow.ended(now, outcome, now - this.#started, this.#deadline - this.#started);
