@@ -171,9 +171,10 @@ export async function usage(context: Context): Promise<Responses["usage"]> {
     named += key.length;
     return keyText(key);
   };
-  const compacted = context.query.count("compacted");
+  let compacted = context.query.count("compacted");
   let versions = new Map<string, number>();
   const prepare = async (kvs: readonly KeyValue[]): Promise<void> => {
+    compacted = await lastCompaction(context, compacted, kvs);
     versions = await versionsAt(context, compacted, kvs);
   };
   const visit = ({ key, value, version, modRevision, createRevision }: KeyValue): boolean => {
@@ -196,6 +197,25 @@ export async function usage(context: Context): Promise<Responses["usage"]> {
   };
   const step = await scanStep(context, true, visit, prepare);
   return { ...step, groups: [...groups.values()], largest };
+}
+
+/**
+ * The page's figure comes from a sample, and misses a compaction of the last seconds. This finds the oldest revision
+ * that can be read, as far as it matters for these keys.
+ */
+async function lastCompaction(context: Context, sampled: number, kvs: readonly KeyValue[]): Promise<number> {
+  const isKept = async (revision: number): Promise<boolean> =>
+    (await keyPage(context, kvs[0]!.key, { rangeEnd: after(kvs[0]!.key), revision }, { keys: 1 }).catch(
+      ignoring("compacted"),
+    )) !== undefined;
+  let [gone, kept] = [Math.max(1, sampled), kvs.reduce((max, kv) => Math.max(max, kv.modRevision), 0)];
+  if (kept <= gone || (await isKept(gone))) return sampled;
+  while (kept - gone > 1) {
+    const middle = Math.floor((gone + kept) / 2);
+    if (await isKept(middle)) kept = middle;
+    else gone = middle;
+  }
+  return kept;
 }
 
 /**
