@@ -47,6 +47,9 @@ async function commands(program: Programs): Promise<void> {
     match(await mustRun(program("cairn", command, "--help")), new RegExp(`cairn ${command}`), command);
   match(await mustRun(program("cairn", "__complete", "lab", "start", "q")), /^quorum-lost\t/m, "completion");
   await prints(program("cairn", "member", "list", "--endpoints=a..invalid:1"), /a\.\.invalid: no such host/);
+  // The driver refuses this name before it runs ssh.
+  for (const command of ["doctor", "restore a.db", "member restart", "cert renew"])
+    await prints(program("cairn", ...command.split(" "), "--ssh=-x"), /--ssh needs hosts/);
 }
 
 async function certificates(program: Programs): Promise<void> {
