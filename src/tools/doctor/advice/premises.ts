@@ -99,7 +99,8 @@ function oldRevisions(observation: Observation, step: Step): Ruling {
 /** `error` is that of a list. It says whether the API server has failed to decrypt, whatever its flags are now. */
 function encryption(observation: Observation, error: string | undefined, step: Step): Ruling {
   if (error !== undefined) return NOT_DECRYPTED.test(error) ? { step } : {};
-  if (observation.node?.apiServerFlags?.["encryption-provider-config"]) return { step };
+  const flags = observation.node?.apiServerFlags ?? {};
+  if (Object.keys(flags).length > 0) return flags["encryption-provider-config"] ? { step } : {};
   const text =
     "see whether the API server has, or had, an encryption configuration. Only then can a key be missing.";
   return { first: onControlPlane(text, sh`grep encryption ${apiServerSettings(observation)}`) };

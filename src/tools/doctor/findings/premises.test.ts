@@ -105,8 +105,8 @@ testFinding("net.link-down", [
 ]);
 
 test("an object that cannot be read is blamed on encryption or on its definition only with evidence", () => {
-  const repair = (resource: string, list?: Omit<TestedList, "resource">): string => {
-    const counted = withApiMetrics(WELL, {
+  const repair = (resource: string, list?: Omit<TestedList, "resource">, seen = WELL): string => {
+    const counted = withApiMetrics(seen, {
       [`apiserver_storage_decode_errors_total{resource="${resource}"}`]: 3,
     });
     return repairOf("api.decode", withKubernetes(counted, { testedLists: list && [{ resource, ...list }] }));
@@ -124,6 +124,8 @@ test("an object that cannot be read is blamed on encryption or on its definition
   );
   assert.match(repair("secrets"), /grep encryption/);
   assert.doesNotMatch(repair("secrets"), /crictl stop|etcdctl del/);
+  const unencrypted = withNode(WELL, { apiServerFlags: { "etcd-servers": "https://127.0.0.1:2379" } });
+  assert.doesNotMatch(repair("secrets", undefined, unencrypted), /encryption|etcdctl.* del/);
 });
 
 test("a store that may not be read is not taken for an empty one", () => {
