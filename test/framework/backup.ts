@@ -215,7 +215,8 @@ export class BackupProcess {
   async restoredHash(flags: readonly string[]): Promise<{ hash: number; hashRevision: number }> {
     const file = join(this.dir, "restored.db");
     rmSync(file, { force: true });
-    const output = await this.must(["export", file, ...flags]);
+    // A backup that is killed may not have queried the TTLs of its last leases.
+    const output = await this.must(["export", file, "--accept-loss", ...flags]);
     const found = JSON.parse(await mustRun([await peer("etcdutl"), "hashkv", file, "-w", "json"]));
     equal(Number(match(output, /HashKV (\d+)/, "the restore")[1]), found.hash, "the HashKV that is printed");
     return found;

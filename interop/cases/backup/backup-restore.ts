@@ -63,7 +63,8 @@ async function write(
 async function restoreAll(cluster: Cluster, backup: BackupProcess, point: string): Promise<void> {
   const [first, ...others] = cluster.members.map(({ server }) => server);
   await Promise.all(others.map((server) => server.kill()));
-  const restore = ["restore", point, ...backup.storeFlags, "--accept-loss", "--apply"];
+  // The cluster may stop before the backup has checked the users of that moment.
+  const restore = ["restore", point, "--users=earlier", ...backup.storeFlags, "--accept-loss", "--apply"];
   await joinOthers(cluster, await mustRunOn(first!, restore));
 }
 
