@@ -113,7 +113,7 @@ function* readHeads(
     for (let i = begin + 1; i < end; i++) {
       const wanted = common + HEAD_BYTES;
       const other = read(rows[i]!, from, wanted) ?? (yield* readLater(read, rows[i]!, from, wanted));
-      const equal = equalBytes(first, other, Math.min(common, other.length));
+      const equal = commonLength(first, other, Math.min(common, other.length));
       if (equal < common) staleEnd = i;
       common = equal;
       heads[i] = headOf(other, common);
@@ -132,7 +132,7 @@ function* readHeads(
   return from;
 }
 
-function equalBytes(a: Uint8Array, b: Uint8Array, max: number): number {
+function commonLength(a: Uint8Array, b: Uint8Array, max: number): number {
   // The native comparison is much faster for long byte ranges, but does not report where they differ.
   if (max > COMMON_BYTES && compareBytes(a.subarray(0, max), b.subarray(0, max)) === 0) return max;
   let equal = 0;
