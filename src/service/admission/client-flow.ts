@@ -73,11 +73,10 @@ export class ClientFlow {
     if (outcome === "lost" && ageMillis < Math.min(timeoutMillis, STANDING_MILLIS) / 2) return;
     if (outcome === "served") this.#served++;
     else if (outcome === "rejected") this.rejected(now);
-    else
-      [this.#lost, this.#timeoutMillis] = [
-        this.#lost + 1,
-        2 * ageMillis < timeoutMillis ? ageMillis : timeoutMillis,
-      ];
+    else {
+      this.#lost++;
+      this.#timeoutMillis = 2 * ageMillis < timeoutMillis ? ageMillis : timeoutMillis;
+    }
     const overload = this.#overload;
     if (overload === undefined || now - ageMillis < overload.since) return;
     // A call that is slow but safe changes nothing, because a lower limit would not shorten an fsync.
