@@ -1,5 +1,5 @@
-# The image of `npm run release`, on a base of your own (docs/install.md, decision 125).
-# Run `npm run executable` first. There is no RUN step, so any machine builds it for both architectures.
+# The image of `npm run release`, on a base of your own (docs/install.md). Run `npm run executable` first. There is no
+# RUN step, so any machine builds it for both architectures.
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}
 ARG TARGETARCH

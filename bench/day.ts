@@ -1,6 +1,6 @@
 // Simulates a day of control plane traffic with the open loop of interop/go/dayload, and measures the members' resource
-// usage (decision 180). The cold start is reported separately. Only peak resident memory also includes the initial
-// fill and the warm-up.
+// usage. The cold start is reported separately. Only peak resident memory also includes the initial fill and the
+// warm-up.
 
 import { peer } from "../test/framework/peers/go-programs.ts";
 import { mustRun } from "../test/framework/process/command.ts";

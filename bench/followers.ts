@@ -1,5 +1,5 @@
-// Compares two servers as the two followers of one cluster on the ordinary day (decision 233). They do the same work at
-// the same time, so a noisy host affects both alike. It sees only a follower's work, and no latency.
+// Compares two servers as the two followers of one cluster on the ordinary day. They do the same work at the same time,
+// so a noisy host affects both alike. It sees only a follower's work, and no latency.
 import { makeCertificates } from "../test/framework/certificates.ts";
 import { makeRunDir } from "../test/framework/paths.ts";
 import { DAYS, dayload, dayTimes, leadInOf, usageOf, usedSince } from "./day.ts";

@@ -1,5 +1,5 @@
 // Follows the unreclaimable memory of members over time. It rises and falls with each garbage collection, so a level is
-// always the mean over a window, never one reading (decision 180).
+// always the mean over a window, never one reading.
 import { memoryReader } from "../test/framework/process/process-usage.ts";
 import { sum } from "../test/framework/statistics.ts";
 import { type Session, usedCpu } from "./session.ts";

@@ -211,7 +211,7 @@ export async function ownLoad(
 
 /**
  * Creates `count` keys as kube-apiserver does, one per transaction. Larger transactions would inflate etcd's memory,
- * because it keeps its last 5,000 entries there (decision 180).
+ * because it keeps its last 5,000 entries there.
  */
 export async function fill(session: Session, count: number, valueBytes: number, firstKey = 0): Promise<void> {
   const value = Buffer.alloc(valueBytes, "v");

@@ -1,4 +1,5 @@
-// The commands that start the Node that the executable ships, and Cairn on it (decision 180).
+// The commands that start the Node that the executable ships, and Cairn on it. Memory and pauses differ between Node's
+// versions.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { nodeDir, OWN_ARCHITECTURE } from "../scripts/executable/node-binary.ts";

@@ -101,7 +101,7 @@ const podRevisions: number[] = [];
 
 /**
  * Creates or updates pods as kube-apiserver does, one per transaction. Larger transactions would inflate etcd's memory,
- * because it keeps its last 5,000 entries there (decision 180).
+ * because it keeps its last 5,000 entries there.
  */
 async function putPods(server: Server, count: number, pod: (n: number) => number): Promise<void> {
   needDisk(server, count * VALUE_BYTES * DISK_FACTOR);

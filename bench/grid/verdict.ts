@@ -9,7 +9,7 @@ import { type Comparison, cellsOf, isMuchWorse, nameOf, TIMES } from "./cells.ts
 export const KNOWN_FAILURES: ReadonlySet<string> = new Set([
   // A young member needs about 50m for the grid's load.
   ...[30, 10, 3].flatMap((millicores) => cellsOf("cpu", millicores).map(nameOf)),
-  // A read that hangs blocks the member's thread, and the quorum needs that member (decision 380).
+  // A read that hangs blocks the member's thread, and the quorum needs that member.
   "reads-hung-two-alive",
   "reads-hung-leader-kill",
   "reads-hung-two-kill",

@@ -1,5 +1,6 @@
-// `npm run conformance`: runs etcd's own end-to-end tests (the packages `common` and `e2e` of go.etcd.io/etcd/tests/v3),
-// unchanged, against the commands in bin/. The last line is `N passed, N failed`. A test is never tried twice (decision 143).
+// `npm run conformance`: runs etcd's own end-to-end tests (the packages `common` and `e2e` of
+// go.etcd.io/etcd/tests/v3), unchanged, against the commands in bin/. The last line is `N passed, N failed`. A test is
+// never tried twice, because a retry would hide a rare fault.
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";

@@ -45,7 +45,7 @@ export const EMPTY = /^common\/Test(Downgrade|MoveLeader|Snapshot)With\w+Auth$/;
 
 /**
  * These tests of the server allow 30 s for a thousand runs of etcdctl, and 40 s for 400 with a password hash in every
- * fourth. Node does not start that fast on two cores (decision 232).
+ * fourth. Node does not start that fast on two cores.
  */
 export const WITH_REAL_ETCDCTL: readonly string[] = [
   "e2e/TestEtcdHealthyWithTinySnapshotCatchupEntries",

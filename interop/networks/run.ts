@@ -1,4 +1,4 @@
-// `npm run campaign -- networks`: compares Cairn with etcd on networks with delay, loss and outages (decision 335). Each comparison
+// `npm run campaign -- networks`: compares Cairn with etcd on networks with delay, loss and outages. Each comparison
 // ends with a table in Markdown. A run that did not complete fails the command, and never counts as a figure.
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";

@@ -1,5 +1,5 @@
-// The operator of one trial, who types the steps and does what the commands say, and the invariants that are checked after
-// every command (decision 230). On a slow host a wrong response may go unnoticed, but slowness must never fail the trial.
+// The operator of one trial, who types the steps and does what the commands say, and the invariants that are checked
+// after every command. On a slow host a wrong response may go unnoticed, but slowness must never fail the trial.
 import { realpathSync } from "node:fs";
 import { followLines } from "../../src/tools/lab/follower.ts";
 import { check } from "../../test/framework/case.ts";

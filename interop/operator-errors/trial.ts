@@ -1,4 +1,4 @@
-// One trial: a failure on some installation, and its recovery procedure with at most one mistake (decision 230).
+// One trial: a failure on some installation, and its recovery procedure with at most one mistake.
 import { check } from "../../test/framework/case.ts";
 import { random } from "../../test/framework/random.ts";
 import { ACCIDENTS, type Accident, NEWEST } from "./accidents.ts";

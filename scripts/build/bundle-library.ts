@@ -1,6 +1,6 @@
 // Builds the package's library into dist/lib (decision 116). The code is emitted once, as CommonJS in shared chunks,
 // and the ES modules only re-export it, so that no class is defined twice. The files that the client needs are also
-// copied to dist/client for the client's own package (decision 116).
+// copied to dist/client for the client's own package.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { basename, dirname, join } from "node:path";

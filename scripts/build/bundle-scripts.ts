@@ -1,5 +1,4 @@
-// Bundles the server, etcdctl and etcdutl into one script each, and the loader that runs them with V8's code cache
-// (decision 232).
+// Bundles the server, etcdctl and etcdutl into one script each, and the loader that runs them with V8's code cache.
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";

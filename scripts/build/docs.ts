@@ -1,5 +1,5 @@
-// `npm run docs`: builds the documentation site from the Markdown files, with the API reference in it (decision 320).
-// A link to a missing page or a warning of TypeDoc fails the run. The site must never load anything from another host.
+// `npm run docs`: builds the documentation site from the Markdown files, with the API reference in it. A link to a
+// missing page or a warning of TypeDoc fails the run. The site must never load anything from another host.
 import {
   cpSync,
   existsSync,

@@ -1,5 +1,5 @@
-// Collects the licenses of the packages that a bundle contains (decision 124). It has no list of packages: the bundler
-// reports the files that it has read.
+// Collects the licenses of the packages that a bundle contains. It has no list of packages: the bundler reports the
+// files that it has read.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 

@@ -1,6 +1,6 @@
-// `npm run coverage`: runs the tests like `npm test -- --all`, then prints the executed lines of src by directory. V8 records
-// every process, and source maps lead from tsc's files and from the bundles back to src. A line counts as covered only
-// if V8 recorded its execution (decision 141).
+// `npm run coverage`: runs the tests like `npm test -- --all`, then prints the executed lines of src by directory. V8
+// records every process, and source maps lead from tsc's files and from the bundles back to src. A line counts as
+// covered only if V8 recorded its execution.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import type { Profiler } from "node:inspector";

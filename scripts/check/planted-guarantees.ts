@@ -1,4 +1,4 @@
-// Bugs that each break one row of docs/guarantees.md, and the cited test that must fail for each (decision 141).
+// Bugs that each break one row of docs/guarantees.md, and the cited test that must fail for each.
 // scripts/check/planted.ts plants them. When the replaced text changes, test/repo/planted-bugs.test.ts fails.
 
 export type GuaranteeBug = {

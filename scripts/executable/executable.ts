@@ -1,5 +1,4 @@
-// `npm run executable -- [amd64] [arm64]`: builds the single executable for Linux into
-// dist/executable/linux-ARCH (decision 124).
+// `npm run executable -- [amd64] [arm64]`: builds the single executable for Linux into dist/executable/linux-ARCH.
 import { statSync } from "node:fs";
 import { join, relative } from "node:path";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";

@@ -1,5 +1,4 @@
-// Writes the fixtures of a release with that release's own binaries (decision 193). It never replaces an existing
-// fixture.
+// Writes the fixtures of a release with that release's own binaries. It never replaces an existing fixture.
 //
 //   node dist/scripts/generate/format-fixtures.js RELEASE [FORMAT,...] [BUILT-CHECKOUT]
 //

@@ -1,6 +1,6 @@
 // The base layer of the image: a few Debian packages, which apt fetches from this host's sources and verifies. They are
-// unpacked without running their scripts, which needs neither root nor an emulator (decision 125). This must never
-// change the host's own package lists, or copy any of its files.
+// unpacked without running their scripts, which needs neither root nor an emulator. This must never change the host's
+// own package lists, or copy any of its files.
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
-// Packs the two npm packages from the finished build: cairnd, and the client alone (decision 116). They are packed from
-// copies, because `npm pack` in the checkout would trigger a rebuild while other programs run from that checkout.
+// Packs the two npm packages from the finished build: cairnd, and the client alone. They are packed from copies,
+// because `npm pack` in the checkout would trigger a rebuild while other programs run from that checkout.
 import { execFileSync } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
-// The site's search, which config.mjs puts between VitePress' search box and MiniSearch. People type whole questions and
-// paste error messages, so a result must not need every word of the query (decision 320).
+// The site's search, which config.mjs puts between VitePress' search box and MiniSearch. People type whole questions
+// and paste error messages, so a result must not need every word of the query.
 import MiniSearch from "minisearch";
 import { stemmer } from "stemmer";
 

@@ -1,4 +1,4 @@
-// The error message with which every reader rejects a format version that it does not read (decision 193).
+// The error message with which every reader rejects a format version that it does not read.
 
 /** `known` is the version that this binary reads. `cairn doctor` matches this message. */
 export function otherFormatText(what: string, found: number, known: number): string {

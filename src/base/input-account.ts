@@ -1,5 +1,5 @@
 // Limits the total memory used by incomplete input. Any client that can reach a port can start a request and never
-// finish it, so every buffer of such input is charged to this account (decision 048).
+// finish it, so every buffer of such input is charged to this account.
 
 /** When the limit is exceeded, this fraction of it is freed in one pass, so that the charges rarely need sorting. */
 const FREED_FRACTION = 1 / 8;

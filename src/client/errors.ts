@@ -26,7 +26,7 @@ const TEMPORARY = new Set(
 
 /**
  * Makes `instanceof type` true for the errors of every copy of the client. A program that uses the package
- * cairnd-client has a second copy in its tests, inside cairnd/testing (decision 116).
+ * cairnd-client has a second copy in its tests, inside cairnd/testing.
  * @internal
  */
 export function recognizeInEveryCopy(type: { readonly prototype: Error }, name: string): void {

@@ -127,7 +127,7 @@ export class Proposer {
     }
     const started = clock.now();
     // The request's deadline only ends its wait in the queues. A timeout from here on leaves the client in doubt about
-    // the write, so a proposal gets the whole time to commit, however long it has waited (decision 350).
+    // the write, so a proposal gets the whole time to commit, however long it has waited.
     const deadline = started + requestTimeoutMillis(options);
     const observer = call?.observer;
     const type = requestName(field);

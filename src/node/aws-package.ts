@@ -1,4 +1,4 @@
-// Loads the AWS SDK clients, which users install only if they need them (docs/decisions/070). The package names must
+// Loads the AWS SDK clients, which users install only if they need them, because they add 28 MB. The package names must
 // stay strings that neither the compiler nor the bundler resolves.
 import { fileURLToPath } from "node:url";
 import { CAIRN_VERSION } from "../base/version.ts";

@@ -26,7 +26,7 @@ const CHUNKS_MAX = 1024;
 const ALLOCATE_CHUNK_BYTES = 1 << 20;
 /**
  * Zeros are written in small blocks, because Linux caches a write in pages as large as the write, and each later append
- * dirties a whole page. Large dirty pages cost CPU time, and monitoring tools count them as written (decision 233).
+ * dirties a whole page. Large dirty pages cost CPU time, and monitoring tools count them as written.
  */
 const zeros: Uint8Array = new Uint8Array(8 << 10);
 /** Windows refuses to rename a file that a virus scanner or an indexer has open. These retries take five seconds. */

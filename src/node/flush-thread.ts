@@ -1,7 +1,7 @@
 // Runs the four system calls of a log flush on a thread of their own: the write, the fdatasync, the write of the flush
-// mark and the stat. In the thread pool each of them would wake two threads, and could wait behind reads (decision 233).
-// The thread starts when a member has flushed a few times, and exits after a minute without a flush. Whenever it is not
-// available, the caller uses the pool.
+// mark and the stat. In the thread pool each of them would wake two threads, and could wait behind reads. The thread
+// starts when a member has flushed a few times, and exits after a minute without a flush. Whenever it is not available,
+// the caller uses the pool.
 import type * as Fs from "node:fs";
 import { startThread, type Thread } from "./process/thread.ts";
 

@@ -1,5 +1,5 @@
 // Runs the periodic work of a member from one timer. Waking the process costs more than most of that work, so all
-// intervals are counted from the same start, and work that is due together shares a wake-up (decision 233).
+// intervals are counted from the same start, and work that is due together shares a wake-up.
 import type { Clock, Timer } from "./clock.ts";
 
 export interface PeriodicTimer extends Timer {

@@ -1,5 +1,5 @@
-// Goal: a log entry means the same to etcd 3.5, 3.6, 3.7 and Cairn, whichever of them has proposed it (decision 310).
-// Method: a simulated member whose proposals are recorded. The interop case "requests in any encoding" has real peers.
+// Goal: a log entry means the same to etcd 3.5, 3.6, 3.7 and Cairn, whichever of them has proposed it. Method: a
+// simulated member whose proposals are recorded. The interop case "requests in any encoding" has real peers.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

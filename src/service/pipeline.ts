@@ -142,7 +142,7 @@ function refuse({ call, rpc }: Request<Route>, error: EtcdError): void {
   rpc.onRefused?.();
 }
 
-/** Handles a request that had to wait. An exception is still attributed to its connection (decision 132). */
+/** Handles a request that had to wait. An exception is still attributed to its connection. */
 export function containCall(call: ServerCall, read: () => void): void {
   try {
     read();

@@ -1,5 +1,5 @@
-// One request on its way from the transport to its handler. Every stage and the handler ask this object what the request
-// says, whose it is and how long it may wait, so they cannot disagree (decision 350).
+// One request on its way from the transport to its handler. Every stage and the handler ask this object what the
+// request says, whose it is and how long it may wait, so they cannot disagree.
 import { must } from "../base/assert.ts";
 import { copyBytes } from "../base/bytes.ts";
 import type { Pace, Steps } from "../base/pace.ts";

@@ -1,6 +1,6 @@
-// Decides when the requests of a watch stream are served, and what "now" is for each. On a leader, a watch from now starts
-// exactly after the entries that were announced when it arrived, because a follower may have acknowledged those (decision
-// 009). It must never start later, or it would miss a write that was sent after it.
+// Decides when the requests of a watch stream are served, and what "now" is for each. On a leader, a watch from now
+// starts exactly after the entries that were announced when it arrived, because a follower may have acknowledged those.
+// It must never start later, or it would miss a write that was sent after it.
 import { copyBytes } from "../base/bytes.ts";
 import { type AnnouncedParts, atAnnounced, trailsAnnounced } from "../member/requests/announced.ts";
 import type { ServerCall } from "../ports/call.ts";

@@ -1,6 +1,6 @@
-// Asks the quotas about a write on behalf of its caller. The reserve and the prefix quotas treat an update differently from
-// a new key, and they are checked before the permissions, as etcd's quota is. Their verdict must never depend on a key
-// that the caller may not read (decision 105).
+// Asks the quotas about a write on behalf of its caller. The reserve and the prefix quotas treat an update differently
+// from a new key, and they are checked before the permissions, as etcd's quota is. Their verdict must never depend on a
+// key that the caller may not read.
 import { EMPTY } from "../base/bytes.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { mayPut, mayRunTxn } from "../core/apply/permitted.ts";

@@ -34,7 +34,7 @@ function clusterSettings(random: SeededRandom): Partial<MemberOptions> {
 /** Mixed into the seed, so that the zones do not change its other choices. */
 const ZONES_SALT = 0x20e50000;
 
-/** In two of three histories, the members are so far apart that followers commit early (decision 009). */
+/** In two of three histories, the members are so far apart that followers commit early. */
 export function spreadOverZones(network: SimNetwork, machines: readonly Machine[], seed: number): void {
   const random = new SeededRandom(seed ^ ZONES_SALT);
   if (random.once(3)) return;

@@ -1,5 +1,5 @@
 // The host of one test member: a disk and a port that persist across restarts, and the currently running server. A
-// fatal error stops that server, never the test process (decision 113).
+// fatal error stops that server, never the test process.
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { errorText } from "../base/error-text.ts";

@@ -1,6 +1,6 @@
 // The simulated time of one test cluster, with the timers of all members and clients in a single order. Time either
 // follows real time or is frozen, and the test can advance it. Only an explicit jump skips past a timer, so a slow
-// machine or a breakpoint causes no election (decision 113).
+// machine or a breakpoint causes no election.
 import { performance } from "node:perf_hooks";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Timer } from "../ports/clock.ts";

@@ -1,5 +1,5 @@
-// The only RPC that Cairn adds to etcd's: it reports which clients send requests to a member (decision 203). The
-// request is empty, and the response is JSON. etcd returns UNIMPLEMENTED.
+// The only RPC that Cairn adds to etcd's: it reports which clients send requests to a member. The request is empty, and
+// the response is JSON. etcd returns UNIMPLEMENTED.
 
 export const LOAD_PATH = "/cairn.Load/Busiest";
 

@@ -1,5 +1,5 @@
-// Format fixtures (decision 193). A release that changes a format adds one gzipped JSON file for it. It maps each path to its
-// base64 contents, or to null for a directory. An existing fixture is never rewritten.
+// Format fixtures. A release that changes a format adds one gzipped JSON file for it. It maps each path to its base64
+// contents, or to null for a directory. An existing fixture is never rewritten.
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";

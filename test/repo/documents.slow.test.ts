@@ -1,6 +1,5 @@
 // Goal: links between documents lead to existing headings, docs/commands.md is up to date, and each guarantee names
-// tests that exist and that CI runs (decision 141). Method: read the Markdown files, the tree, and the catalog of
-// interop cases.
+// tests that exist and that CI runs. Method: read the Markdown files, the tree, and the catalog of interop cases.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 // Goal: the guarantee of docs/upgrading.md. Data written by each release opens with its contents intact. A newer format
 // is rejected with an error that names it, and is left unchanged. Method: the fixtures written by each release's own
-// binaries (decision 193), unmodified and with one format version incremented.
+// binaries, unmodified and with one format version incremented.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";

@@ -1,5 +1,5 @@
-// Tests what one prefix can take from the others (decision 105): at a full quota beside a real etcd member and on
-// PostgreSQL, and under --prefix-quota-bytes.
+// Tests what one prefix can take from the others: at a full quota beside a real etcd member and on PostgreSQL, and
+// under --prefix-quota-bytes.
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
 import { ROW_BYTES } from "../../../src/core/mvcc/prefix-sizes.ts";

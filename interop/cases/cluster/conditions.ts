@@ -179,7 +179,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
       await cluster.moveLeaderTo(m3);
       for (const member of [m1, m2]) await write(member, 1);
       for (const { server } of [m1, m2]) delayFsyncs(server, "stall");
-      // On a busy host the followers seem distant, and reads would wait behind a put (decision 009).
+      // On a busy host the followers seem distant, and reads would wait behind a put.
       await call(m3, "lease/revoke", { ID: 1 });
     },
     passes: ["get", "/livez"],
@@ -459,8 +459,8 @@ async function inMixedCluster(
       await scene.repair();
       await clients.checkWritesAndExpiry();
     } else {
-      // Beside etcd, a disk that is merely slow is not degraded (decision 018), and a damaged value is repaired at once
-      // through etcd's client port.
+      // Beside etcd, a disk that is merely slow is not degraded, and a damaged value is repaired at once through etcd's
+      // client port.
       if (isCairn && name !== "degraded" && name !== "applyBlocked")
         await until(() => has(m3, name), `the condition ${name}`, 60_000, 200);
       await clients.checkWritesAndExpiry();

@@ -128,7 +128,7 @@ function rolledBackMajority(subject: ServerCommand, majority: ServerCommand): Pr
       renameSync(`${options.dataDir}.old`, options.dataDir);
     }
     await startOthers();
-    // An etcd leader with a lower term would step down before it reveals its log (decision 218).
+    // An etcd leader with a lower term would step down before it reveals its log.
     while ((await termOf("m2")) < term) {
       for (const server of others) await server.kill();
       await startOthers();

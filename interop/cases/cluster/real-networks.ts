@@ -1,5 +1,5 @@
-// One short scenario of the network rig (decision 335). It checks what must hold however slow the machine is, and leaves
-// the comparison of times to `npm run campaign -- networks`.
+// One short scenario of the network rig. It checks what must hold however slow the machine is, and leaves the
+// comparison of times to `npm run campaign -- networks`.
 import { type Case, check, type Suite } from "../../../test/framework/case.ts";
 import { PACKET_SWITCH } from "../../../test/framework/needs.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";

@@ -1,7 +1,7 @@
 // Reproduces the MemberReplace failpoint of etcd's robustness tests: a member is replaced under traffic, with peer TLS
 // and etcd's test proxy in front of every peer port. That proxy stops accepting connections after 16 errors, such as
 // failed dials to a member that is not running yet. The other members must therefore limit how often they dial the new
-// member (decision 214).
+// member.
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";

@@ -1,5 +1,5 @@
 // Damages the checkpoint and the log of a real member process. It must come back under its id without a command, behind
-// a leader of Cairn or etcd (decision 304).
+// a leader of Cairn or etcd.
 import { readdirSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, type Suite } from "../../../test/framework/case.ts";

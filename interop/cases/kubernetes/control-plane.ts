@@ -1,4 +1,4 @@
-// The soak: a whole control plane on three members with mutual TLS, backup and audit log (decision 181). Failures are collected and
+// The soak: a whole control plane on three members with mutual TLS, backup and audit log. Failures are collected and
 // reported at the end, so that one slow request does not abort a long run.
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 // One controller fills the quota of three members through a real kube-apiserver, and keeps writing. The rest of the
-// cluster must keep working (decision 105). The controller manager is real, and the case acts as the kubelet. A real
-// etcd fails these cases.
+// cluster must keep working. The controller manager is real, and the case acts as the kubelet. A real etcd fails these
+// cases.
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

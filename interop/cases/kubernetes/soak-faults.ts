@@ -1,5 +1,5 @@
-// The faults of the soak (decision 181). Each leaves a quorum, and ends before it resolves. None but the rolling restart
-// may restart the first member, because a restart hides leaks.
+// The faults of the soak. Each leaves a quorum, and ends before it resolves. None but the rolling restart may restart
+// the first member, because a restart hides leaks.
 import { setTimeout as delay } from "node:timers/promises";
 import type { BackupProcess } from "../../../test/framework/backup.ts";
 import type { Cluster, ClusterMember } from "../../../test/framework/cluster.ts";

@@ -83,7 +83,7 @@ async function roundTrip({ subject }: Settings, postgres: Postgres): Promise<voi
     equal(await withRestored(saved, everything), expected, "the content that was replaced");
     await replica.restart();
     equal(await etcdctl(replica, ROOT, "get", "t2"), "t2\nb\n", "a key of the imported file");
-    // A raised revision follows the clock (decision 220).
+    // A raised revision follows the clock, so that it is above any that clients have seen.
     const { revision } = JSON.parse(await etcdctl(replica, ROOT, "put", "a", "b", "-w", "json")).header;
     const at = (time: number): number =>
       restoredIdentity({ clusterId: undefined, revision: 1 }, 0, time).revision;

@@ -1,4 +1,4 @@
-// Finds the code blocks of documents and docstrings, and turns them into programs (decision 141).
+// Finds the code blocks of documents and docstrings, and turns them into programs.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { projectRoot } from "../../../test/framework/paths.ts";

@@ -1,5 +1,5 @@
-// Finds the dynamic imports in built code, and uses V8's coverage to check that each has run (decision 124). It must
-// never use a fixed list of imports, because a new import could be missing from it.
+// Finds the dynamic imports in built code, and uses V8's coverage to check that each has run. It must never use a fixed
+// list of imports, because a new import could be missing from it.
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { check } from "../../../test/framework/case.ts";

@@ -1,5 +1,5 @@
 // Each distribution format resolves imports differently, so the steps of program-tour.ts run on each format. They must
-// execute every dynamic import (decision 124).
+// execute every dynamic import.
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, equal, type Suite } from "../../../test/framework/case.ts";

@@ -1,5 +1,5 @@
-// Members on real ext4, XFS and Btrfs, above a device that loses power or fails a write (decision 335). Random power cuts
-// have their own runner, `npm run campaign -- power-cuts`.
+// Members on real ext4, XFS and Btrfs, above a device that loses power or fails a write. Random power cuts have their
+// own runner, `npm run campaign -- power-cuts`.
 
 import { type Case, check, type Settings, type Suite } from "../../../test/framework/case.ts";
 import { REAL_DISKS } from "../../../test/framework/needs.ts";

@@ -1,5 +1,5 @@
-// The thread that serves does not wait for a disk (decision 380). strace delays every disk operation of one follower by a
-// second, and names the thread that made it. The case counts the operations of the main thread, so no clock decides it.
+// The thread that serves does not wait for a disk. strace delays every disk operation of one follower by a second, and
+// names the thread that made it. The case counts the operations of the main thread, so no clock decides it.
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

@@ -45,8 +45,8 @@ type object struct {
 	revision atomic.Int64
 }
 
-// newResource connects and creates the objects as kube-apiserver does, one per transaction. Larger transactions
-// would inflate etcd's memory, because it keeps its last 5,000 entries there (decision 180).
+// newResource connects and creates the objects as kube-apiserver does, one per transaction. Larger transactions would
+// inflate etcd's memory, because it keeps its last 5,000 entries there.
 func newResource(config clientv3.Config, name string, count, valueBytes int) *resource {
 	r := &resource{
 		client:     must(kubernetes.New(config)),

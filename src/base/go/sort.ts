@@ -1,6 +1,6 @@
-// Adapted from Go's sort.Sort (Copyright The Go Authors, BSD-3-Clause, see NOTICE). It must leave equal elements
-// in Go's order, because the replicated permissions of a role depend on that order (decision 145). Long inputs
-// are sorted in steps, see pace.ts.
+// Adapted from Go's sort.Sort (Copyright The Go Authors, BSD-3-Clause, see NOTICE). It must leave equal elements in
+// Go's order, because the replicated permissions of a role depend on that order. Long inputs are sorted in steps, see
+// pace.ts.
 import { finish, type Pace, type Steps, UNPACED } from "../pace.ts";
 
 /** The elements to sort, by position from 0. */

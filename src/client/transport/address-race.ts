@@ -1,6 +1,6 @@
-// One round of attempts to connect to the addresses of a name (decision 110). The next attempt starts when the previous
-// one fails or is slow. Node's built-in address selection is not used: it stops at the TCP handshake, which succeeds
-// even if the server process is frozen.
+// One round of attempts to connect to the addresses of a name. The next attempt starts when the previous one fails or
+// is slow. Node's built-in address selection is not used: it stops at the TCP handshake, which succeeds even if the
+// server process is frozen.
 import type { ClientClock } from "../clock.ts";
 import type { ConnectFailure } from "./connect-failure.ts";
 import type { Wire } from "./http2/session.ts";

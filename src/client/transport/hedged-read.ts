@@ -1,6 +1,5 @@
-// Sends a read to a second member if the first member does not respond, and uses whichever response arrives first
-// (decision 110). The first call keeps running, and a response that is arriving is not requested again.
-// Never use this for a write.
+// Sends a read to a second member if the first member does not respond, and uses whichever response arrives first. The
+// first call keeps running, and a response that is arriving is not requested again. Never use this for a write.
 import { Code, errors } from "../../base/errors.ts";
 import { STALL_SAMPLES } from "../../node/net/stall.ts";
 import type { RpcError } from "../errors.ts";

@@ -1,6 +1,6 @@
 // Endpoints that members advertise. Such a URL may be unreachable, or lead to another cluster. No call, token or
 // password is sent to the URL until its server has reported the same cluster id as the configured endpoints. The check
-// is repeated after each reconnect (decision 110).
+// is repeated after each reconnect.
 import {
   createWatchCreateRequest,
   decodeWatchResponse,

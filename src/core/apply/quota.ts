@@ -1,6 +1,6 @@
 // The storage quota: computes the database size and the cost of requests, using etcd's estimates. The quota is checked
-// before a request is proposed and again when it is applied. The size is that of the live data, not of a file
-// (docs/decisions/004), so deleting and compacting free space immediately.
+// before a request is proposed and again when it is applied. The size is that of the live data, not of a file, so
+// deleting and compacting free space immediately.
 import type { RequestOp, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { ROW_BYTES } from "../mvcc/prefix-sizes.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -19,7 +19,7 @@ export const LEASE_BYTES = 32;
 const KEY_OVERHEAD_BYTES = 256;
 const LEASE_OVERHEAD_BYTES = 64;
 
-/** The reserve above the storage quota and the memory quota, as a share of each (decision 105). */
+/** The reserve above the storage quota and the memory quota, as a share of each. */
 export const RESERVE_SHARES = { bytes: 0.15, memoryBytes: 0.1 } as const;
 /** This share of the quota may be under way even at a full quota: 430 kB by default. */
 const PENDING_SHARE = 1 / 5000;

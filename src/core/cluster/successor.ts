@@ -1,5 +1,5 @@
 // Ranks the voters that could take over the leadership. Members and tools use this one order, whatever their reason for
-// a transfer (decision 018).
+// a transfer.
 
 export type Candidate = {
   /** False if the member should lead only when no other one can. */

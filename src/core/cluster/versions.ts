@@ -1,5 +1,6 @@
-// Server and cluster versions: which cluster version the leader should set, and which changes are allowed.
-// The rules are those of etcd's serverversion package, except that Cairn members can go down to 3.5 (decision 059).
+// Server and cluster versions: which cluster version the leader should set, and which changes are allowed. The rules
+// are those of etcd's serverversion package, except that Cairn members can go down to 3.5, so that a cluster that came
+// from etcd 3.5 can return to it.
 
 export type Version = { readonly major: number; readonly minor: number; readonly patch: number };
 

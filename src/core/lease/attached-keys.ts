@@ -19,7 +19,7 @@ const REMEMBERED_KEYS_MIN = 16;
  */
 const VERDICTS_MAX = 16;
 
-/** Heap bytes of a key besides its characters, and of an empty map (decision 311). */
+/** Heap bytes of a key besides its characters, and of an empty map, for the memory quota. */
 const KEY_HEAP_BYTES = 80;
 const MAP_HEAP_BYTES = 280;
 

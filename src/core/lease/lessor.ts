@@ -20,7 +20,7 @@ const REVOKE_RETRY_MILLIS = 3000;
 const CHECKPOINT_INTERVAL_MILLIS = 300_000;
 /** The heap may contain this many entries of removed leases before it is rebuilt. */
 const STALE_DUE_MAX = 1024;
-/** Heap bytes of a lease without keys on the primary (decision 311). */
+/** Heap bytes of a lease without keys on the primary, for the memory quota. */
 const LEASE_HEAP_BYTES = 400;
 
 export type Lease = {

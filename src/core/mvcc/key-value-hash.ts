@@ -1,6 +1,6 @@
-// The hashes that members compare to detect corruption, equal to etcd's: CRC-32C over the name of etcd's
-// bucket, and then over every revision as etcd's backend stores it (server/storage/mvcc/hash.go of 3.7.4).
-// A value is read only if its checksum is unknown, so a hash does not verify the disk (decision 023).
+// The hashes that members compare to detect corruption, equal to etcd's: CRC-32C over the name of etcd's bucket, and
+// then over every revision as etcd's backend stores it (server/storage/mvcc/hash.go of 3.7.4). A value is read only if
+// its checksum is unknown, so a hash does not verify the disk.
 import { writeUint64 } from "../../base/bytes.ts";
 import { crc32c, crc32cRange } from "../../base/crc32c.ts";
 import { combineCrc32c } from "../../base/crc32c-combine.ts";

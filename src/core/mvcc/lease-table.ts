@@ -5,7 +5,7 @@ import { type LeaseId, NO_LEASE } from "../../base/brand.ts";
 import { IdMap } from "../../base/client-maps.ts";
 
 const BUCKETS = 256;
-/** Heap bytes of one id (decision 311). */
+/** Heap bytes of one id, for the memory quota. */
 const ID_HEAP_BYTES = 140;
 
 export class LeaseTable {

@@ -1,5 +1,5 @@
-// What fills the store, by prefix (decision 105). A cursor follows the rows in revision order, in slices, and a row that
-// compaction removes behind the cursor is subtracted. So writes and restarts do no extra work, and nothing is stored.
+// What fills the store, by prefix. A cursor follows the rows in revision order, in slices, and a row that compaction
+// removes behind the cursor is subtracted. So writes and restarts do no extra work, and nothing is stored.
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { mixByte, PREFIX_BYTES_MAX, prefixLength, prefixOf, startsWith } from "../../base/key-prefix.ts";
 import type { Slot } from "./contract.ts";

@@ -1,5 +1,5 @@
-// The CRC-32C of each value, by slot, so that a hash reads no value (decision 023). A write computes it, and checkpoints
-// keep it. A chunk's array is allocated on first use.
+// The CRC-32C of each value, by slot, so that a hash reads no value. A write computes it, and checkpoints keep it. A
+// chunk's array is allocated on first use.
 import type { Slot } from "./contract.ts";
 
 /** The checksum is unknown. A value that happens to have this one is read by every hash. */

@@ -39,7 +39,7 @@ export type Config = {
   readonly asyncStorageWrites?: boolean;
   /**
    * With asynchronous storage, committed entries are applied before they are stored, as long as the unstored ones take
-   * less than this many bytes (decision 381). If 0 or absent, applying waits for the storage.
+   * less than this many bytes. If 0 or absent, applying waits for the storage.
    */
   readonly aheadBytesMax?: () => number;
   /** Maximum encoded bytes of entries per MsgApp. 0 sends one entry per message, Infinity means no limit. */

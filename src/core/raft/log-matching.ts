@@ -1,5 +1,5 @@
-// Puts a log together from pieces of several logs (decision 332). It relies only on log matching (Raft, section 5.3):
-// an index and a term identify an entry and everything before it. An entry is never chosen by its index alone.
+// Puts a log together from pieces of several logs. It relies only on log matching (Raft, section 5.3): an index and a
+// term identify an entry and everything before it. An entry is never chosen by its index alone.
 import type { LogEnd } from "./lost-log.ts";
 
 /** The entries `first` to `last`, all of one term. */

@@ -108,7 +108,7 @@ const LONG_SLICE_BYTES = 4 * SLICE_BYTES_MAX;
 const ROW_BYTES = 32;
 /**
  * Live revisions share a response only up to this size. etcd sends each in its own response, so merging them must not
- * exceed what a client accepts (decision 008).
+ * exceed what a client accepts.
  */
 const MERGED_BYTES_MAX = 32 << 10;
 /**

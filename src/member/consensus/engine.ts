@@ -17,7 +17,7 @@ export interface ApplyControl {
   halt(): void;
 }
 
-/** What a member that is short of memory withholds (decision 311). */
+/** What a member that is short of memory withholds. */
 export interface MemoryPressure {
   /** It leads only if no other member can. */
   readonly isOutOfMemory: boolean;
@@ -90,7 +90,7 @@ export interface RaftState {
   readonly hasActiveLeader: boolean;
   readonly replication: ReplicationLag;
   readonly applyState: ApplyState;
-  /** What a follower may have committed before this member (decision 009). */
+  /** What a follower may have committed before this member, by early commit. */
   readonly earlyCommit: Announcements;
 }
 

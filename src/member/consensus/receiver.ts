@@ -60,8 +60,8 @@ function report(deliver: () => void): void {
 
 /**
  * If raft finds that acknowledged entries are missing locally, the process exits before anything is written, with
- * etcd's message and recovery steps. But if the start has cleared a torn write of the same term, that write was
- * damage, and the member takes a copy (decision 304).
+ * etcd's message and recovery steps. But if the start has cleared a torn write of the same term, that write was damage,
+ * and the member takes a copy.
  */
 function receive(replica: Host, inbox: Inbox, message: Message, tailLost: () => void): void {
   try {

@@ -1,7 +1,7 @@
-// Keeps an etcd leader from flooding a follower whose disk is slow (decision 340). Until its probe is acknowledged, etcd
-// sends the whole backlog again, up to 1 MiB, for each heartbeat response (stepLeader in raft.go, v3.7.0). So while etcd
-// probes, heartbeat responses wait for the disk as the acknowledgement does. At other times they must not wait, because
-// they confirm reads and the leader's quorum.
+// Keeps an etcd leader from flooding a follower whose disk is slow. Until its probe is acknowledged, etcd sends the
+// whole backlog again, up to 1 MiB, for each heartbeat response (stepLeader in raft.go, v3.7.0). So while etcd probes,
+// heartbeat responses wait for the disk as the acknowledgement does. At other times they must not wait, because they
+// confirm reads and the leader's quorum.
 import { type Message, MessageType } from "../../core/raft/message.ts";
 
 const { MsgApp, MsgAppResp, MsgHeartbeat, MsgHeartbeatResp, MsgSnap } = MessageType;

@@ -1,6 +1,6 @@
 // Records when the followers have responded to this leader. Raft counts ticks, which a leader that runs in bursts
 // misses, so heartbeats carry a timestamp at the end of their context, which every version of etcd returns unchanged. A
-// response never counts from its arrival, because it may have waited in a socket (decision 018).
+// response never counts from its arrival, because it may have waited in a socket.
 import type { MemberId } from "../../base/brand.ts";
 import { type ConfState, type Message, MessageType } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";

@@ -1,6 +1,5 @@
-// Requests a new term if the leader does not resend the entries that a rebuilding member has lost. etcd
-// never lowers Progress.match within a term, so it never sends the lost entries again. Only a new term resets
-// it (decision 304).
+// Requests a new term if the leader does not resend the entries that a rebuilding member has lost. etcd never lowers
+// Progress.match within a term, so it never sends the lost entries again. Only a new term resets it.
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";

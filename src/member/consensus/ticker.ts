@@ -1,7 +1,7 @@
-// Raft's clock: one tick per heartbeat interval. A pause of the process counts as one tick, because the messages of that
-// time are still in the sockets. A leader cannot know whether it still leads after a pause, so it waits until a quorum
-// has confirmed that (decision 018). Applying an entry with very many keys is not a pause: all members apply that entry
-// at the same time, and extend their timeouts (decision 046).
+// Raft's clock: one tick per heartbeat interval. A pause of the process counts as one tick, because the messages of
+// that time are still in the sockets. A leader cannot know whether it still leads after a pause, so it waits until a
+// quorum has confirmed that. Applying an entry with very many keys is not a pause: all members apply that entry at the
+// same time, and extend their timeouts.
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome, PeriodicTimer } from "../../ports/metronome.ts";

@@ -1,4 +1,4 @@
-// Names the files in a data directory, except the log's own files (decision 010), and locates the log. Never writes.
+// Names the files in a data directory, except the log's own files, and locates the log. Never writes.
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { type Shell, sh } from "../../base/shell.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -21,8 +21,8 @@ export const NOTICE_HEAD = "Cairn runs on this data directory and keeps its data
 /** A directory that exists while `etcdutl snapshot restore` runs. */
 export const RESTORE_UNFINISHED = `${MARKER}/snapshot-restore-is-unfinished`;
 /**
- * A file that exists while `cairn restore` runs (decision 155). etcd rejects a data directory with an entry of this
- * name (etcdmain/etcd.go, 3.7).
+ * A file that exists while `cairn restore` runs. etcd rejects a data directory with an entry of this name
+ * (etcdmain/etcd.go, 3.7).
  */
 export const RESTORE_FENCE = "proxy";
 /** Exists only on a replica of a journal (journal/directory.ts). */
@@ -53,7 +53,7 @@ export async function lastLogDirectory(disk: Disk, dataDirectory: string): Promi
   return text.startsWith(NOTICE_HEAD) ? text.slice(NOTICE_HEAD.length).split("\n")[0] : undefined;
 }
 
-/** The file with which an operator asks a running member to fill its emptied data directory again (decision 331). */
+/** The file with which an operator asks a running member to fill its emptied data directory again. */
 export const REWRITE_REQUEST = "REWRITE";
 
 export function rewriteCommand(data: string): Shell {

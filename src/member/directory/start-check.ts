@@ -1,5 +1,5 @@
 // Rejects a data directory that is partly missing or partly replaced, because the member would start empty or with old
-// data (decision 153). It changes nothing.
+// data. It changes nothing.
 import { sh } from "../../base/shell.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";

@@ -1,6 +1,6 @@
-// A start stamp is an empty file whose name contains a log's id and its number of starts (decision 153). A log
-// directory has one stamp; a second one there means that a backup was copied over the log. With --wal-dir the data
-// directory has a stamp too, which is never newer than the log's stamp.
+// A start stamp is an empty file whose name contains a log's id and its number of starts. A log directory has one
+// stamp; a second one there means that a backup was copied over the log. With --wal-dir the data directory has a stamp
+// too, which is never newer than the log's stamp.
 import type { Disk } from "../../ports/disk.ts";
 import { CorruptionError, isDiskErrorCode } from "../../storage/log/errors.ts";
 import { parseName } from "../../storage/log/files/paths.ts";

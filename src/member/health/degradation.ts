@@ -1,5 +1,5 @@
-// Measures a Raft member's disk and CPU, and compares it with the other voters once a second while it is slow (decision
-// 018). degradation-policy.ts and diversion-policy.ts decide what follows.
+// Measures a Raft member's disk and CPU, and compares it with the other voters once a second while it is slow.
+// degradation-policy.ts and diversion-policy.ts decide what follows.
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Cpu } from "../../ports/cpu.ts";
 import { type Report, SHARED_MILLIS } from "../network/peer-reports.ts";

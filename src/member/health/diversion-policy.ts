@@ -1,5 +1,5 @@
-// Decides when a slow member sends its clients to the other members, which is the condition `lagging` (decision 381). It
-// must never do so while the others could not serve them.
+// Decides when a slow member sends its clients to the other members, which is the condition `lagging`. It must never do
+// so while the others could not serve them.
 import type { EtcdError } from "../../base/errors.ts";
 import type { Action, Decision } from "./actions.ts";
 import { EFFECTS } from "./conditions.ts";

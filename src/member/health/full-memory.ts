@@ -1,5 +1,5 @@
-// Watches the memory of a Raft member whose limit is known, and asks the other voters at intervals while it is short
-// (decision 311). memory-policy.ts decides what follows.
+// Watches the memory of a Raft member whose limit is known, and asks the other voters at intervals while it is short.
+// memory-policy.ts decides what follows.
 import type { MemberId } from "../../base/brand.ts";
 import { type MemoryUse, memoryQuotaUsed, memoryUseOf } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";

@@ -1,5 +1,5 @@
-// Judges the other voters' memory from their reports, as pure functions (decision 311). An etcd member reports no
-// figures, and always counts as having headroom.
+// Judges the other voters' memory from their reports, as pure functions. An etcd member reports no figures, and always
+// counts as having headroom.
 import { type MemoryUse, type ProcessMemory, quotaShare } from "../../core/apply/memory-quota.ts";
 import { conditionsOf, type Report } from "../network/peer-reports.ts";
 import { canLead } from "./succession.ts";

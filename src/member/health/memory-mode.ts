@@ -1,5 +1,5 @@
-// The state machine of a member that runs out of memory, as a pure function (decision 311). The member serves clients
-// again only after it has caught up with the last commit index that it saw.
+// The state machine of a member that runs out of memory, as a pure function. The member serves clients again only after
+// it has caught up with the last commit index that it saw.
 import { type Headroom, QUOTA_CLEAR_SHARE } from "../upkeep/alarm-raiser.ts";
 
 export type MemoryMode =

@@ -1,5 +1,5 @@
-// Measures how much this member's disk and CPU hold it up, and compares that with another member (decision 018). The
-// figures must not grow with the load, because the leader always has the most: a busy member is not a degraded one.
+// Measures how much this member's disk and CPU hold it up, and compares that with another member. The figures must not
+// grow with the load, because the leader always has the most: a busy member is not a degraded one.
 import type { Cpu } from "../../ports/cpu.ts";
 import type { Slowness } from "../network/transport.ts";
 

@@ -1,5 +1,5 @@
-// Decides when this member's disk, or the commits of its cluster, count as stalled, and how long a health check waits for
-// them (decision 383).
+// Decides when this member's disk, or the commits of its cluster, count as stalled, and how long a health check waits
+// for them.
 import type { Action, Decision } from "./actions.ts";
 
 /** A write can wait for two fsyncs, so with longer ones it no longer fits into etcdctl's timeout of five seconds. */

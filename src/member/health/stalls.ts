@@ -1,6 +1,6 @@
-// Detects that this member's disk, or the commits of its cluster, have stalled. Reads can succeed in both cases
-// (decision 381), whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is
-// never a stall. stall-policy.ts has the rules.
+// Detects that this member's disk, or the commits of its cluster, have stalled. Reads can succeed in both cases,
+// whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is never a stall.
+// stall-policy.ts has the rules.
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import type { Perform } from "./actions.ts";

@@ -63,7 +63,7 @@ export function encodeEnvelope({
   receiverMark,
   message,
 }: Envelope): Message {
-  // The transport delivers a MsgProp at most once, and resumes it on a new stream (decision 340).
+  // The transport delivers a MsgProp at most once, and resumes it on a new stream.
   const wire = newMessage(message.kind === "proposals" ? MessageType.MsgProp : MessageType.MsgJournal, to);
   if (message.kind === "proposals")
     wire.entries = message.proposals.map(({ type, data }) => newEntry(0, 0, type, data));

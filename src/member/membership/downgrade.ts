@@ -96,7 +96,7 @@ function validate(replica: Host, text: string, then: (outcome: Version | EtcdErr
   });
 }
 
-/** Unlike etcd, a downgrade that has reached its version can be continued with the next one (decision 059). */
+/** Unlike in etcd, a downgrade that has reached its version can go on, so 3.5 is reached without etcd 3.6. */
 function isInProcess(
   { enabled, targetVersion }: Replica["membership"]["downgrade"],
   cluster: Version,

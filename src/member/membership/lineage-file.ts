@@ -1,6 +1,6 @@
-// Stores a member's lineage beside its log, and derives the initial lineage from the data (decision 160). A damaged
-// file must never keep a member from starting: the member learns the lineage from its peers again. Files in a newer
-// format are rejected earlier, by formats.ts.
+// Stores a member's lineage beside its log, and derives the initial lineage from the data. A damaged file must never
+// keep a member from starting: the member learns the lineage from its peers again. Files in a newer format are rejected
+// earlier, by formats.ts.
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";

@@ -1,6 +1,5 @@
 // Blocks raft messages from members with a different history, and stops this member if those members are the majority
-// (decision 160) or a restore has replaced its cluster (decision 155). The guard never changes data: only the operator
-// knows which history to keep.
+// or a restore has replaced its cluster. The guard never changes data: only the operator knows which history to keep.
 import type { MemberId } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { hexId } from "../../core/cluster/ids.ts";

@@ -1,5 +1,5 @@
 // The ids of a cluster that `cairn restore` creates, and how a member of the old cluster recognises one at a peer's
-// address (decision 155). A peer that does not respond, or any other cluster at its address, never stops a member.
+// address. A peer that does not respond, or any other cluster at its address, never stops a member.
 import { type ClusterId, memberId } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";

@@ -1,5 +1,5 @@
 // Before --force-new-cluster starts a new history, queries the other members to check whether the old cluster is still
-// running (decision 160). A member that does not respond never prevents a start.
+// running. A member that does not respond never prevents a start.
 import type { ClusterMember, Membership } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { PeerClient } from "../network/transport.ts";

@@ -1,5 +1,5 @@
-// Forwards lease renewals and TTL queries to the leader (decision 344). Renewals that wait at the same time share a request
-// if the leader runs Cairn. Those that may take long have requests and a queue of their own, so they delay no others.
+// Forwards lease renewals and TTL queries to the leader. Renewals that wait at the same time share a request if the
+// leader runs Cairn. Those that may take long have requests and a queue of their own, so they delay no others.
 import type { LeaseId, MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { requestTimeoutMillis } from "../options.ts";

@@ -132,7 +132,7 @@ export interface PeerService {
   holdings(range: EntryRange): Promise<Holdings>;
 }
 
-/** What a member can contribute to a cluster whose logs are damaged (decision 332). It includes a set-aside log. */
+/** What a member can contribute to a cluster whose logs are damaged. It includes a set-aside log. */
 export type Holdings = {
   readonly name: string;
   readonly isRebuilding: boolean;

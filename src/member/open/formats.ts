@@ -1,6 +1,6 @@
-// Reads the format version of each file in a data directory, and rejects a directory with another format (decision
-// 193). This check runs first, because the other checks would mistake that for corruption. It never writes,
-// and does not detect corruption.
+// Reads the format version of each file in a data directory, and rejects a directory with another format. This check
+// runs first, because the other checks would mistake that for corruption. It never writes, and does not detect
+// corruption.
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { isFlippedVersion, otherFormatText } from "../../base/format-version.ts";
 import { VERSION as CHECKPOINT_FORMAT } from "../../core/mvcc/checkpoint-format.ts";

@@ -1,5 +1,5 @@
-// A follower may respond to a write before its leader has committed it (decision 009). Clients expect the leader to have
-// every acknowledged write, so the requests that use its state without a read index first wait for what it has announced.
+// A follower may respond to a write before its leader has committed it. Clients expect the leader to have every
+// acknowledged write, so the requests that use its state without a read index first wait for what it has announced.
 
 import type { Announcements } from "../../core/raft/early-commit.ts";
 import type { Clock } from "../../ports/clock.ts";

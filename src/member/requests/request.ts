@@ -1,5 +1,5 @@
-// Encodes proposals as an InternalRaftRequest, and creates the request ids that match results to callers. A client's own
-// bytes may become an entry only if they are canonical: etcd's versions decode any others differently (decision 310).
+// Encodes proposals as an InternalRaftRequest, and creates the request ids that match results to callers. A client's
+// own bytes may become an entry only if they are canonical: etcd's versions decode any others differently.
 import type { EncodedRequest, RequestId } from "../../base/brand.ts";
 import { allocate } from "../../base/bytes.ts";
 import { type Caller, NOBODY } from "../../ports/call.ts";

@@ -31,7 +31,7 @@ const BYTES_PER_KEY = 512;
 const KEYS_EXPECTED_MAX = 1 << 20;
 const NO_LOCATION = { file: 0 as FileNumber, offset: 0 };
 
-/** What a revision, and a key besides its length, take in the index at most (decision 311). */
+/** What a revision, and a key besides its length, take in the index at most. */
 const ROW_MEMORY_BYTES = 56;
 const KEY_MEMORY_BYTES = 48;
 

@@ -1,5 +1,5 @@
 // Detects a database of etcd that lacks its last writes, as after a power cut that left its last page stale. It replays
-// only entries whose state is known exactly, so it never rejects a sound database (decision 334).
+// only entries whose state is known exactly, so it never rejects a sound database.
 import { FormatError } from "../../base/format-error.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Clock } from "../../ports/clock.ts";

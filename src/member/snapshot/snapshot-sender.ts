@@ -37,7 +37,7 @@ const ASK_TIMEOUT_MILLIS = 3000;
 const ASK_TIMEOUTS_MAX = 4;
 /**
  * After this many consecutive failures with the copy format, the sender falls back to a database file, which every
- * version can read. A receiver may announce the copy format and still reject this version's content (decision 193).
+ * version can read. A receiver may announce the copy format and still reject this version's content.
  */
 const COPIES_IN_A_ROW_MAX = 3;
 /**

@@ -58,7 +58,7 @@ const NOBODY = 0n as MemberId;
 const KIND_TIMEOUT_MILLIS = 2000;
 /** Another member may need this many times as long for a hash as this one. */
 const PEER_SLOWNESS_MAX = 3;
-/** The approximate speed of a hash that reads every value, as etcd's does (decision 023). */
+/** The approximate speed of a hash that reads every value, as etcd's does. */
 const FULL_HASH_BYTES_PER_MILLI = 500_000;
 /** The shortest time between two checks that disputed entries cause. */
 const DISPUTE_MILLIS = 300_000;

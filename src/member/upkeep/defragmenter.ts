@@ -1,6 +1,6 @@
-// Defragment: frees all dead space now, and erases the values that compactions have dropped from the log's files (decision
-// 004). The member serves meanwhile. A follower that is catching up must not lose its entries to this, so the last files
-// may be erased after the response.
+// Defragment: frees all dead space now, and erases the values that compactions have dropped from the log's files. The
+// member serves meanwhile. A follower that is catching up must not lose its entries to this, so the last files may be
+// erased after the response.
 import type { Index } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";

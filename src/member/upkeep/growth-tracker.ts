@@ -1,5 +1,5 @@
-// Finds the prefixes that have grown, from samples of their sizes (decision 105). It only reports, and must never name a
-// prefix at rest: one that has not grown for an hour, or while the others added 2 % of the quota.
+// Finds the prefixes that have grown, from samples of their sizes. It only reports, and must never name a prefix at
+// rest: one that has not grown for an hour, or while the others added 2 % of the quota.
 import { latin1FromBytes, latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";

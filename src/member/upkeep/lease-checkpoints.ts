@@ -1,6 +1,6 @@
 // Records the remaining TTLs of leases in the log, so that the next leader does not start them again: periodically with
-// etcd's feature gate LeaseCheckpoint, and otherwise only for an automatic transfer (decision 018). A renewal must never
-// be acknowledged while the log may end with a checkpoint of its lease.
+// etcd's feature gate LeaseCheckpoint, and otherwise only for an automatic transfer. A renewal must never be
+// acknowledged while the log may end with a checkpoint of its lease.
 import type { Checkpoint, Lease } from "../../core/lease/lessor.ts";
 import { encodeLeaseCheckpointRequest } from "../../wire/generated/etcdserverpb.ts";
 import { requestTimeoutMillis } from "../options.ts";

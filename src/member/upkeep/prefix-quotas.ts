@@ -1,5 +1,5 @@
 // Keeps the store's sizes by prefix current, and decides with them which writes are proposed: under the quotas of
-// --prefix-quota-bytes, and in the reserve of a full quota (decision 105).
+// --prefix-quota-bytes, and in the reserve of a full quota.
 import { latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { isLeasePrefix, prefixOf, startsWith } from "../../base/key-prefix.ts";

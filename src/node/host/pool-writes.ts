@@ -1,6 +1,6 @@
-// Ends the thread pool's writes to stdout or stderr before the process exits. Node cannot cancel such a write, and waits
-// for it in process.exit(), forever if the reader has stopped. The event loop must not run at that point, so only
-// Linux's /proc shows what the threads are doing (decision 035).
+// Ends the thread pool's writes to stdout or stderr before the process exits. Node cannot cancel such a write, and
+// waits for it in process.exit(), forever if the reader has stopped. The event loop must not run at that point, so only
+// Linux's /proc shows what the threads are doing.
 import { close, openSync, read, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename } from "node:path";
 import { withoutBlocking } from "./standard-streams.ts";

@@ -1,5 +1,5 @@
 // A process shares its standard descriptors with other processes. Node makes them non-blocking, so that the others'
-// writes fail, and resets the terminal's modes when it exits, even under a pager. This file prevents both (decision 035).
+// writes fail, and resets the terminal's modes when it exits, even under a pager. This file prevents both.
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import type * as Net from "node:net";

@@ -1,6 +1,6 @@
 // The stream between a socket and node:http. On its own, Node parses all input that has arrived and runs pipelined
 // requests concurrently. This stream passes on one request at a time, yields to other work between chunks, and stops
-// reading while responses are unread (decision 048). All input that it buffers must be charged to the memory account.
+// reading while responses are unread. All input that it buffers must be charged to the memory account.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";

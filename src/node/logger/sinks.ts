@@ -1,7 +1,7 @@
-// Outputs of the log: a file descriptor, a file, a rotated file, or the journal. Lines are buffered for one
-// turn and written together. The buffer is limited; lines dropped because of a slow pipe are counted and
-// reported. Nothing here may throw into a caller. While it serves, a thread writes only to a non-blocking descriptor
-// whose flags no other process can change, and leaves all others to the thread pool (decision 035).
+// Outputs of the log: a file descriptor, a file, a rotated file, or the journal. Lines are buffered for one turn and
+// written together. The buffer is limited; lines dropped because of a slow pipe are counted and reported. Nothing here
+// may throw into a caller. While it serves, a thread writes only to a non-blocking descriptor whose flags no other
+// process can change, and leaves all others to the thread pool.
 import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { endPoolWrites, pause } from "../host/pool-writes.ts";

@@ -1,5 +1,5 @@
 // Metrics of the event loop. Node's monitorEventLoopDelay needs a frequent timer to see short blocks, whereas these
-// measurements must not wake an idle member (decision 233).
+// measurements must not wake an idle member.
 import { createHistogram, performance } from "node:perf_hooks";
 import type { Metronome } from "../../ports/metronome.ts";
 import type { MetricsRegistry } from "./registry.ts";

@@ -1,5 +1,5 @@
 // Confines an exception to the connection that caused it: the connection is closed, and the exception is counted and
-// logged (decision 132). A failed assertion must never be contained, because it indicates that shared state is corrupt.
+// logged. A failed assertion must never be contained, because it indicates that shared state is corrupt.
 import type { EventEmitter } from "node:events";
 import type { Server, Socket } from "node:net";
 import { AssertionError } from "../../base/assert.ts";

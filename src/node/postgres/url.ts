@@ -1,5 +1,6 @@
-// Reads a connection URL, the service file and the PG* variables as libpq does (decision 174). An error must never
-// quote the URL: with one unescaped character, any part of it can be part of the password.
+// Reads a connection URL, the service file and the PG* variables as libpq does. The parser of `pg` knows one host,
+// gives sslmode other meanings, and ignores a mistyped parameter. An error must never quote the URL: with one unescaped
+// character, any part of it can be part of the password.
 import { userInfo } from "node:os";
 import { JournalError } from "../../ports/journal.ts";
 import { readText } from "../read-text.ts";

@@ -1,4 +1,4 @@
-// Names shared by the single executable's build, its launcher and the programs in it (decision 124).
+// Names shared by the single executable's build, its launcher and the programs in it.
 
 /** The URL of the package inside the executable. The rest of a file's URL is the key of its asset. */
 export const EXECUTABLE_ROOT = "file:///cairn.executable/";

@@ -1,5 +1,5 @@
-// Keeps process.exit() from hanging (nodejs/node#54918, decision 015). It joins V8's helper threads, and a helper that
-// compiles while the heap is at its allocation limit waits for the main thread to collect garbage.
+// Keeps process.exit() from hanging (nodejs/node#54918). It joins V8's helper threads, and a helper that compiles while
+// the heap is at its allocation limit waits for the main thread to collect garbage.
 import { createRequire } from "node:module";
 import type * as V8 from "node:v8";
 import type * as Vm from "node:vm";

@@ -1,5 +1,5 @@
 // Keeps SIGHUP and SIGINT ignored if the caller has ignored them, as Go's runtime does for these two. Node resets them
-// before any script runs, so the shell line in bin/ passes on what it saw (decision 035).
+// before any script runs, so the shell line in bin/ passes on what it saw.
 import { isTerminal } from "../host/standard-streams.ts";
 
 export type InheritedSignal = "SIGHUP" | "SIGINT";

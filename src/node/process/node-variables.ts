@@ -1,5 +1,5 @@
 // A host sets these variables for its Node applications. They mean nothing to etcd, so the executable hides them from
-// itself, its threads and its helpers (decision 035). A command that the user asks it to run must still get them.
+// itself, its threads and its helpers. A command that the user asks it to run must still get them.
 
 const NODE_VARIABLES = [
   "NODE_OPTIONS",

@@ -1,5 +1,5 @@
-// Locates Cairn's own files and commands, which are on disk in the npm package and are assets in the single executable
-// (decision 124). Other code must never open or spawn them by path.
+// Locates Cairn's own files and commands, which are on disk in the npm package and are assets in the single executable.
+// Other code must never open or spawn them by path.
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";

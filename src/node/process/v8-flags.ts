@@ -15,7 +15,8 @@ export const SEMI_SPACE_FLAG = "--max-semi-space-size=8";
 
 /**
  * Flags that only work on Node's command line. The shell preambles of bin/etcd and bin/cairn repeat them, and the
- * executable has them built in (decision 015).
+ * executable has them built in. Without them the young generation keeps doubling, and each helper thread keeps the
+ * memory of its largest compilation.
  */
 export const START_FLAGS: readonly string[] = [
   SEMI_SPACE_FLAG,

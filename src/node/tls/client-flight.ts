@@ -1,6 +1,6 @@
-// Finds the certificates in a client's handshake before OpenSSL decodes them (decision 051; RFC 8446, 4.4.2, 5 and
-// 7.3). This check can only reject a client, never admit one. Until the certificates have been seen, any unreadable
-// input must be rejected, because OpenSSL might find certificates in it.
+// Finds the certificates in a client's handshake before OpenSSL decodes them (RFC 8446, 4.4.2, 5 and 7.3). This check
+// can only reject a client, never admit one. Until the certificates have been seen, any unreadable input must be
+// rejected, because OpenSSL might find certificates in it.
 import { type CipherGCMTypes, createDecipheriv, createHmac } from "node:crypto";
 import { malformed } from "../../base/format-error.ts";
 

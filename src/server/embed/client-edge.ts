@@ -94,8 +94,8 @@ export class ClientEdge {
   /** Rejects if an address cannot be bound. close() must still be called in that case. */
   listen(): Promise<void> {
     const { conditions, membership } = this.#options.member.replica;
-    // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
-    // (decision 135). A member that is rebuilding has nothing to serve either, but must not be restarted for that.
+    // Hold client connections until a new member has joined, because scripts treat any response as proof of joining. A
+    // member that is rebuilding has nothing to serve either, but must not be restarted for that.
     const hasJoined = (membership.local?.clientUrls.length ?? 0) > 0;
     const holds = hasJoined ? "nothing" : "all";
     this.#listeners.serve(this.#handlers, conditions.has("rebuilding") ? "all but liveness probes" : holds);

@@ -1,5 +1,5 @@
 // Applies the admission of uploads to the gateway: when memory for input gets scarce, only the admitted requests are
-// read (decision 048). This file rejects nothing: a client that stalls only loses its turn, so it cannot block the others.
+// read. This file rejects nothing: a client that stalls only loses its turn, so it cannot block the others.
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { UploadAdmission } from "../../base/upload-admission.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";

@@ -426,7 +426,7 @@ export class Connection implements FrameSink, SenderHost {
     this.#streams.delete(streamId);
     this.#drop(stream);
     this.#closeWhenDrained();
-    // These resets are legitimate: clients send them to close a watch or abandon a slow call (decision 140).
+    // These resets are legitimate: clients send them to close a watch or abandon a slow call.
     if (stream.ending || stream.headersSent || this.#host.turnNow() >= stream.cancelableAt)
       return this.#alive;
     return this.#countReset();
@@ -498,8 +498,7 @@ export class Connection implements FrameSink, SenderHost {
     }
     const hasResponded = this.sender.hasResponded;
     this.sender.hasResponded = false;
-    // The acknowledgement is never delayed, because clients use this round trip for keepalives and window sizing
-    // (decision 037).
+    // The acknowledgement is never delayed, because clients use this round trip for keepalives and window sizing.
     this.sender.ping(Flag.Ack, buffer.subarray(start, end));
     if (this.#pings !== undefined && !this.#pings.ping(this.#now(), hasResponded, this.#streams.size)) {
       return this.#failAtLimit("pings", "too_many_pings");

@@ -1,6 +1,6 @@
-// Lets a client send large messages without waiting for a WINDOW_UPDATE, by raising the initial window of its streams
-// (decision 048). `Stream.receiveWindow` never includes the increase, so a negative value is an overdraft: bytes that
-// arrived before they were granted. The overdrafts of a connection must never exceed one connection window.
+// Lets a client send large messages without waiting for a WINDOW_UPDATE, by raising the initial window of its streams.
+// `Stream.receiveWindow` never includes the increase, so a negative value is an overdraft: bytes that arrived before
+// they were granted. The overdrafts of a connection must never exceed one connection window.
 import type { IdTable } from "../../base/id-table.ts";
 import { CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES, WIDE_WINDOW_BYTES } from "./limits.ts";
 import type { Sender } from "./sender.ts";

@@ -1,5 +1,5 @@
-// The HTTP form of the requests for values and entries that a member has lost (decisions 302 and 332), and of the Range with
-// which it asks an etcd member instead. All are JSON. Decoders throw on anything unexpected.
+// The HTTP form of the requests for values and entries that a member has lost, and of the Range with which it asks an
+// etcd member instead. All are JSON. Decoders throw on anything unexpected.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ClusterId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";

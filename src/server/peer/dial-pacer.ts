@@ -1,6 +1,6 @@
-// Rate-limits TLS connection attempts to an address that has no established connection (decision 214). A proxy in front
-// of a stopped member accepts every connection and then drops it or stays silent, so streams, pipeline and probes would
-// redial constantly. Attempts must never be delayed if the address refuses connections or completes handshakes.
+// Rate-limits TLS connection attempts to an address that has no established connection. A proxy in front of a stopped
+// member accepts every connection and then drops it or stays silent, so streams, pipeline and probes would redial
+// constantly. Attempts must never be delayed if the address refuses connections or completes handshakes.
 import type { EventEmitter } from "node:events";
 import type { Clock, Timer } from "../../ports/clock.ts";
 

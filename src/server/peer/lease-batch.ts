@@ -1,5 +1,5 @@
-// The bodies of POST /cairn/leases, which renews many leases at once (decision 344). The request is a list of lease ids,
-// and the response has a TTL for each of them. All are big-endian 64-bit integers.
+// The bodies of POST /cairn/leases, which renews many leases at once. The request is a list of lease ids, and the
+// response has a TTL for each of them. All are big-endian 64-bit integers.
 import { RENEWALS_PER_REQUEST } from "../../member/network/transport.ts";
 
 export const LEASE_BATCH_PATH = "/cairn/leases";

@@ -1,5 +1,5 @@
 // Keeps the newest bytes of a snapshot's body, which can be generated only once, so that a transfer can continue on
-// another connection where the receiver has stopped (decision 028).
+// another connection where the receiver has stopped.
 
 /** Covers what a broken connection can lose: by default, Linux buffers up to 4 MiB for sending and 6 MiB for receiving. */
 const WINDOW_BYTES = 16 << 20;

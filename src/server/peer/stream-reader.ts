@@ -1,6 +1,5 @@
 // Reads one stream from another member: dials it, decodes the messages for `deliver`, and dials again when it ends. A
-// silent stream is dialled again too, but is read until its successor works, because TCP may still deliver its data
-// (decision 340).
+// silent stream is dialled again too, but is read until its successor works, because TCP may still deliver its data.
 import type { MemberId } from "../../base/brand.ts";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";

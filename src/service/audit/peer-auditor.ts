@@ -1,5 +1,5 @@
-// Writes the audit lines of the peer port, whatever the policy says (decision 352). Repeats are counted, and a flood gets
-// ever less detailed lines, so that it cannot rotate the log away. A line may name too many keys, but never too few.
+// Writes the audit lines of the peer port, whatever the policy says. Repeats are counted, and a flood gets ever less
+// detailed lines, so that it cannot rotate the log away. A line may name too many keys, but never too few.
 import { ALL_KEYS } from "../../base/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { AuditSink } from "./auditor.ts";

@@ -41,8 +41,8 @@ export function checkSalvaged(
 }
 
 /**
- * If the store's first write is lost, the salvage applies the later ones, and warns that the state may never have existed
- * (decision 333). It must then name every key, and each must have a value that a client has sent for it.
+ * If the store's first write is lost, the salvage applies the later ones, and warns that the state may never have
+ * existed. It must then name every key, and each must have a value that a client has sent for it.
  */
 function checkLaterWrites(history: History, served: Audit, named: readonly string[]): void {
   const allowed = history.records

@@ -69,9 +69,9 @@ export const damageVoter: FaultKind = {
     const ahead = [leader, ...rest].map(({ id }) => id);
     network.partition([[...ahead, voter.id], behind]);
     const value = `voter.${sim.history.records.length}.`;
-    // The second write keeps this fault away from a case in which Cairn, like etcd, loses a committed write. If the last
-    // flush is damaged and the power fails before the flush mark is fsynced, recovery sees a torn write, and the member
-    // votes without the record. A later flush proves that the record was durable (decision 331).
+    // The second write keeps this fault away from a case in which Cairn, like etcd, loses a committed write. If the
+    // last flush is damaged and the power fails before the flush mark is fsynced, recovery sees a torn write, and the
+    // member votes without the record. A later flush proves that the record was durable.
     let isAcknowledged = true;
     for (const each of [value, value.replace("voter", "later")])
       isAcknowledged &&=

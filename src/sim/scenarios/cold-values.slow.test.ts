@@ -1,5 +1,5 @@
-// Goal: a value that is not in the page cache delays only the work that needs it, and changes no response (decision 380).
-// Method: simulated clusters in which one member's page cache is emptied, and each read of its disk takes long.
+// Goal: a value that is not in the page cache delays only the work that needs it, and changes no response. Method:
+// simulated clusters in which one member's page cache is emptied, and each read of its disk takes long.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
-// Goal: one degraded member does not hurt the cluster (decisions 018 and 381). Method: simulated members with slow or frozen
-// disks, or with a tenth of the CPU time, under a steady load.
+// Goal: one degraded member does not hurt the cluster. Method: simulated members with slow or frozen disks, or with a
+// tenth of the CPU time, under a steady load.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CANNOT_KEEP_UP, errors, NO_CONNECTION, SENT_AWAY_WITH_KEY } from "../../base/errors.ts";

@@ -1,5 +1,5 @@
-// Goal: a write through a follower takes one round trip, and no client notices that the follower has committed it before
-// its leader (decision 009). Method: simulated members in three zones, and a client that is much faster than their links.
+// Goal: a write through a follower takes one round trip, and no client notices that the follower has committed it
+// before its leader. Method: simulated members in three zones, and a client that is much faster than their links.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, latin1ToBytes } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
-// Goal: a pause costs no leader and no lease, and a leadership transfer loses no request (decision 018). Method:
-// simulated members that are paused, or hand over while requests arrive at every moment of the transfer.
+// Goal: a pause costs no leader and no lease, and a leadership transfer loses no request. Method: simulated members
+// that are paused, or hand over while requests arrive at every moment of the transfer.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LeaseId } from "../../base/brand.ts";

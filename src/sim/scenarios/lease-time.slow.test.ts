@@ -1,5 +1,5 @@
-// Goal: leases keep real time under a leader that runs in bursts or hands over (decision 018). Method: simulated members;
-// the life of a lease is compared with the time at which its last successful renewal was sent.
+// Goal: leases keep real time under a leader that runs in bursts or hands over. Method: simulated members; the life of
+// a lease is compared with the time at which its last successful renewal was sent.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LeaseId } from "../../base/brand.ts";

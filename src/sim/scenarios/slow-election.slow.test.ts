@@ -1,5 +1,5 @@
-// Goal: an election ends although the votes take longer than its timeout (decision 030). Method: simulated members with
-// slow fsyncs, of which so many are killed that the election needs every survivor.
+// Goal: an election ends although the votes take longer than its timeout. Method: simulated members with slow fsyncs,
+// of which so many are killed that the election needs every survivor.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { others, started } from "../testing/cluster.ts";

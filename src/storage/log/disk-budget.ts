@@ -9,7 +9,7 @@ export type LogLimits = {
   readonly cacheBytesMax: number;
   /** The memory for values that were read asynchronously and wait to be used. */
   readonly coldBytesMax: number;
-  /** How far a member may run ahead of its disk (decision 381). */
+  /** How far a member may run ahead of its disk. */
   readonly aheadBytesMax: number;
   /** Larger batches are flushed in the thread pool (see flush-pace.ts). */
   readonly inlineFlushBytesMax: number;

@@ -1,5 +1,4 @@
-// Pins protect the last good restore point before an accident from clean-ups. Only an operator can remove a pin
-// (decision 158).
+// Pins protect the last good restore point before an accident from clean-ups. Only an operator can remove a pin.
 import { printable } from "../../base/printable.ts";
 import { type Shell, sh } from "../../base/shell.ts";
 import type { Catalog } from "./catalog.ts";

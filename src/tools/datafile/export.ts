@@ -1,4 +1,4 @@
-// Writes a stopped member's data as a snapshot of etcd (decision 150). It never changes the data directory.
+// Writes a stopped member's data as a snapshot of etcd, from its whole log. It never changes the data directory.
 
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";

@@ -1,5 +1,5 @@
-// `cairn journal recover`: recovers from an alarm (decision 172). It never changes a data directory, and never drops
-// known writes without --accept-loss. It raises the revision unless it can prove that no write was lost.
+// `cairn journal recover`: recovers from an alarm. It never changes a data directory, and never drops known writes
+// without --accept-loss. It raises the revision unless it can prove that no write was lost.
 
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,6 @@
 // Prepares a data directory so that its next start joins a cluster under a new id, whatever the member's
-// --initial-cluster flags say. Cairn follows a marker file, and etcd an empty log (decision 221). Both are written, so
-// the command need not know which server will start. The old data is renamed, never deleted.
+// --initial-cluster flags say. Cairn follows a marker file, and etcd an empty log. Both are written, so the command
+// need not know which server will start. The old data is renamed, never deleted.
 import { hexId } from "../../core/cluster/ids.ts";
 import { namesIn } from "../../member/directory/layout.ts";
 import { type JoinMarker, writeJoinMarker } from "../../member/membership/join-marker.ts";

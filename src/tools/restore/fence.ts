@@ -1,5 +1,5 @@
-// The file that keeps Cairn and etcd from starting while a restore replaces their data (decision 155). It also stores
-// what the next attempt needs to finish the replacement, because the old data may by then have been moved.
+// The file that keeps Cairn and etcd from starting while a restore replaces their data. It also stores what the next
+// attempt needs to finish the replacement, because the old data may by then have been moved.
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { isBoolean, isText, matching, parseRecord, shape } from "../../base/record-shape.ts";

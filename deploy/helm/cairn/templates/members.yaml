@@ -143,7 +143,7 @@ spec:
             - --{{ . }}trusted-ca-file=/etc/cairn/member/ca.crt
             - --{{ . }}client-cert-auth
             {{- end }}
-            # A peer is identified by the name in its certificate, not by reverse DNS of its address (decision 198).
+            # A peer is identified by the name in its certificate, because the reverse DNS record of a pod appears late.
             - --peer-skip-client-san-verification
             - --peer-cert-allowed-hostname={{ $name }}-0.{{ include "cairn.domain" . }}
             {{- end }}

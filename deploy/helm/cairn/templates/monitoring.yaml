@@ -15,7 +15,7 @@ spec:
     - port: metrics
       interval: 15s
       relabelings:
-        # The jobs that the alerts expect (decision 197).
+        # The alerts take each job as a cluster, and expect its backup under the same name with -backup.
         - { action: replace, targetLabel: job, replacement: {{ $name }} }
         - action: replace
           sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]

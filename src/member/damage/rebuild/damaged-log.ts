@@ -1,5 +1,5 @@
-// Decides at startup whether a member may replace a damaged log with a copy from its leader (decision 304). It may only
-// if it has other voters, and its term and vote are known for certain. Otherwise the directory is not changed.
+// Decides at startup whether a member may replace a damaged log with a copy from its leader. It may only if it has
+// other voters, and its term and vote are known for certain. Otherwise the directory is not changed.
 import { FormatError } from "../../../base/format-error.ts";
 import type { LogEnd } from "../../../core/raft/lost-log.ts";
 import { type Disk, DiskError, withFile } from "../../../ports/disk.ts";

@@ -1,5 +1,5 @@
 // Reports to other members which entries this member can still read, in its current log and in the one that it has set
-// aside (decision 332). It ignores the logs of earlier rebuilds, because they may predate a restore.
+// aside. It ignores the logs of earlier rebuilds, because they may predate a restore.
 
 import type { Index } from "../../../base/brand.ts";
 import { errors } from "../../../base/errors.ts";

@@ -1,5 +1,5 @@
-// Plans and writes a reassembled log: the member's own checkpoint, followed by entries from any member (decision 332).
-// The result must be a log that some leader has had, and must include everything that this member knew to be committed.
+// Plans and writes a reassembled log: the member's own checkpoint, followed by entries from any member. The result must
+// be a log that some leader has had, and must include everything that this member knew to be committed.
 import { equalBytes } from "../../../base/bytes.ts";
 import { BOOTSTRAP_TERM } from "../../../core/cluster/term-history.ts";
 import { compareEnds, type EntryRange, type Piece, traceLog } from "../../../core/raft/log-matching.ts";

@@ -1,6 +1,5 @@
-// The part of a rebuild that a running Raft member does (decision 304): it records the members in the vote file, gives
-// up its log on request, and ends the rebuild once it has caught up. The voting rule is never lifted before the new log
-// is durable.
+// The part of a rebuild that a running Raft member does: it records the members in the vote file, gives up its log on
+// request, and ends the rebuild once it has caught up. The voting rule is never lifted before the new log is durable.
 
 import type { MemberId } from "../../../base/brand.ts";
 import { sh } from "../../../base/shell.ts";

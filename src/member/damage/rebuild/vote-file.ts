@@ -1,6 +1,6 @@
-// The vote file: what a member must still know when its log is damaged (decision 304). It has two copies, which are
-// overwritten in place, so that a full disk or one bad block never loses it. It is in the log's directory, so that it is
-// wiped and rolled back together with the log.
+// The vote file: what a member must still know when its log is damaged. It has two copies, which are overwritten in
+// place, so that a full disk or one bad block never loses it. It is in the log's directory, so that it is wiped and
+// rolled back together with the log.
 import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";

@@ -1,6 +1,6 @@
 // Holds back all acknowledgements of a Raft member while files of its log are deleted or moved, and recreates the
-// deleted ones (decision 331). It never stops the process, whose open files may be the only copy of the data, and it
-// never fills an emptied directory unless an operator asks for that: `kubeadm reset` deletes first, and stops later.
+// deleted ones. It never stops the process, whose open files may be the only copy of the data, and it never fills an
+// emptied directory unless an operator asks for that: `kubeadm reset` deletes first, and stops later.
 
 import { errorText } from "../../../base/error-text.ts";
 import { rescueFile, saveCommand } from "../../../base/rescue-file.ts";

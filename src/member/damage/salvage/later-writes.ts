@@ -1,5 +1,5 @@
 // The readable entries after a gap in the log. Their effect may depend on the lost ones, so they are either only named,
-// or applied to give a state that may never have existed (decision 333).
+// or applied to give a state that may never have existed.
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { rethrowUnlessDamage } from "../../../base/damaged-data.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";

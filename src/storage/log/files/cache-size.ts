@@ -1,6 +1,6 @@
-// Decides how many blocks the block cache may hold (decision 360). The kernel caches the same files, so a miss
-// costs only microseconds: the cache grows when that would avoid thousands of misses per second, and shrinks when
-// reads become rare. Scans must never make it grow, and writes only as far as RECENT_BYTES_MAX.
+// Decides how many blocks the block cache may hold. The kernel caches the same files, so a miss costs only
+// microseconds: the cache grows when that would avoid thousands of misses per second, and shrinks when reads become
+// rare. Scans must never make it grow, and writes only as far as RECENT_BYTES_MAX.
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import { BLOCK_BYTES, type LogFile } from "./log-file.ts";
 

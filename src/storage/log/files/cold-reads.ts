@@ -1,7 +1,7 @@
-// Reads cold values in the thread pool, verifies them, and holds them until they are used (decision 380). Reading ahead
-// must never use up the memory or the threads that applying, Raft or a get needs, so fetches wait in lanes. Memory is
-// bounded by `bytesMax` and one more fetch in each lane, apart from urgent and small fetches. A fetch exceeds half of
-// `bytesMax` only by what its waiter has copied in one turn.
+// Reads cold values in the thread pool, verifies them, and holds them until they are used. Reading ahead must never use
+// up the memory or the threads that applying, Raft or a get needs, so fetches wait in lanes. Memory is bounded by
+// `bytesMax` and one more fetch in each lane, apart from urgent and small fetches. A fetch exceeds half of `bytesMax`
+// only by what its waiter has copied in one turn.
 import type { ColdCall } from "../../../base/cold-data.ts";
 import { RoundRobin } from "../../../base/round-robin.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";

@@ -1,5 +1,5 @@
-// The second copy of a sealed file's footer. Without its page checksums, no value of a run could be verified, so one bad
-// page would cost the whole file (decision 330). It is a seal whose frame has only a crc32 and the seal's offset.
+// The second copy of a sealed file's footer. Without its page checksums, no value of a run could be verified, so one
+// bad page would cost the whole file. It is a seal whose frame has only a crc32 and the seal's offset.
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";

@@ -1,5 +1,5 @@
 // Deletes the files that a checkpoint has replaced, after a delay. Some disks report a flush before they have done it.
-// A power cut could then keep the deletion and lose the new files, and with them data of any age (decision 330).
+// A power cut could then keep the deletion and lose the new files, and with them data of any age.
 import { errorText } from "../../../base/error-text.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Disk } from "../../../ports/disk.ts";

@@ -1,5 +1,5 @@
 // Chooses the checkpoint that a start continues from. If the files of the newest one are damaged, an earlier one or the
-// start of the log takes its place, but only if the log from there on has all that the newest included (decision 330).
+// start of the log takes its place, but only if the log from there on has all that the newest included.
 import type { Index } from "../../../base/brand.ts";
 import { withFile } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";

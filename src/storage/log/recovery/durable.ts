@@ -1,5 +1,5 @@
-// Makes the disk agree with what recovery has read (decision 331). After a failed fsync, Linux keeps the pages in its
-// cache and marks them clean. The next process reads them, and no fsync stores them unless they are written again.
+// Makes the disk agree with what recovery has read. After a failed fsync, Linux keeps the pages in its cache and marks
+// them clean. The next process reads them, and no fsync stores them unless they are written again.
 import type { Digest } from "../../../ports/digest.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import { copyRange } from "../files/copy-range.ts";

@@ -1,6 +1,6 @@
 // Lets a start continue past damaged records if the records around them prove what the log contained: the index and
-// term of every entry after the checkpoint, and the newest term and vote. The member then fetches only the missing bytes,
-// which works even if every member is damaged. Anything that is not proved is refused (decision 302).
+// term of every entry after the checkpoint, and the newest term and vote. The member then fetches only the missing
+// bytes, which works even if every member is damaged. Anything that is not proved is refused.
 import type { CorruptionError } from "../errors.ts";
 import type { EntryTable } from "../files/entry-table.ts";
 import { FileDamage, pageParts } from "../files/file-damage.ts";

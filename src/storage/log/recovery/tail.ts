@@ -1,7 +1,6 @@
-// Decides what follows the last good record of the newest segment: nothing, a torn flush that was never
-// acknowledged (to be cleared), or damage to acknowledged data (an error with file and offset). It only
-// reads. The rules follow from what a crash and a failing disk can do;
-// see docs/design/storage.md and decision 013.
+// Decides what follows the last good record of the newest segment: nothing, a torn flush that was never acknowledged
+// (to be cleared), or damage to acknowledged data (an error with file and offset). It only reads. The rules follow from
+// what a crash and a failing disk can do; see docs/design/storage.md.
 //
 //   1. The bad record is before the position of the flush mark, so it was fsynced: damage. The mark is exact,
 //      unless the power failed before the mark itself was fsynced.

@@ -1,5 +1,5 @@
-// Copies the checkpoint of a damaged log, with the files of its values, as the start of a new log (decision 332). Headers
-// and footers are written again. A page that no checksum confirms must get a wrong one, so that its values are repaired.
+// Copies the checkpoint of a damaged log, with the files of its values, as the start of a new log. Headers and footers
+// are written again. A page that no checksum confirms must get a wrong one, so that its values are repaired.
 
 import { withFile } from "../../../ports/disk.ts";
 import { pageParts } from "../files/file-damage.ts";

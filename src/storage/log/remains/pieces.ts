@@ -1,5 +1,5 @@
-// Finds the checkpoint and the entries that are still readable in a log that was set aside (decision 332). It never
-// writes, and never claims that one entry follows another if damage or a snapshot may lie between them.
+// Finds the checkpoint and the entries that are still readable in a log that was set aside. It never writes, and never
+// claims that one entry follows another if damage or a snapshot may lie between them.
 
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { EntryRange, Piece } from "../../../core/raft/log-matching.ts";

@@ -1,5 +1,5 @@
-// Notices that open files of the log were deleted, moved or replaced, and writes them again from their descriptors
-// (decision 331). It must never change a directory that has become somebody else's.
+// Notices that open files of the log were deleted, moved or replaced, and writes them again from their descriptors. It
+// must never change a directory that has become somebody else's.
 import { type Disk, DiskError, type DiskFile, withFile } from "../../../ports/disk.ts";
 import { copyRange } from "../files/copy-range.ts";
 import type { FileSet } from "../files/file-set.ts";

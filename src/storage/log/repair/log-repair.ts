@@ -1,5 +1,5 @@
-// The log's side of a repair (decision 302): verifies files, lists the entries that a damaged file has lost, and replaces
-// the file. Where sound bytes come from is up to the member. A file stays in use as long as it has a live value.
+// The log's side of a repair: verifies files, lists the entries that a damaged file has lost, and replaces the file.
+// Where sound bytes come from is up to the member. A file stays in use as long as it has a live value.
 
 import type { Index } from "../../../base/brand.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";

@@ -28,7 +28,7 @@ import { writeImage } from "./image.ts";
 const CHECKPOINT_LOG_BYTES_MIN = 16 << 20;
 /** An image this small may be written whenever the number of entries makes a checkpoint due. */
 const SMALL_IMAGE_BYTES = 1 << 20;
-/** A hole after the checkpoint costs all later writes, so a quiet store does not wait for enough entries (decision 333). */
+/** A hole after the checkpoint costs all later writes, so a quiet store does not wait for enough entries. */
 const CHECKPOINT_AGE_MILLIS_MAX = 300_000;
 /**
  * Above this mean entry size, the log may grow proportionally larger between checkpoints, up to a limit, because replay
@@ -37,7 +37,7 @@ const CHECKPOINT_AGE_MILLIS_MAX = 300_000;
 const SMALL_ENTRY_BYTES = 512;
 const LOG_PER_IMAGE_MAX = 4;
 
-/** The number of log bytes that justifies writing an image (decision 003). `entryBytes` is the mean entry size. */
+/** The log bytes that justify an image, so that images at most double the writes. `entryBytes` is the mean size. */
 export function logBytesPerImage(imageBytes: number, entryBytes: number): number {
   if (imageBytes <= CHECKPOINT_LOG_BYTES_MIN) return imageBytes;
   return imageBytes * Math.min(LOG_PER_IMAGE_MAX, Math.max(1, entryBytes / SMALL_ENTRY_BYTES));

@@ -1,5 +1,5 @@
 // How objects are stored: as gzip, inside an age file if there is a key. Each object must be readable with only the
-// `age` and `gunzip` commands (decision 158).
+// `age` and `gunzip` commands, because a backup may be needed where Cairn is not installed.
 
 import { createHash } from "node:crypto";
 import { Readable, Writable } from "node:stream";

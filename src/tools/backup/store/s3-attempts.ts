@@ -1,6 +1,6 @@
 // Retries a request to an S3 server that has stalled. The timeout doubles on each attempt, so a hung connection is
-// abandoned quickly and a slow server still succeeds (docs/decisions/128). No request may wait forever, and none may be
-// abandoned while its bytes move.
+// abandoned quickly and a slow server still succeeds. No request may wait forever, and none may be abandoned while its
+// bytes move.
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Agent } from "node:http";
 import type { Socket } from "node:net";

@@ -1,5 +1,5 @@
 // Creates objects in a bucket: small ones with one request, large ones in parts that are retried individually. It must
-// never replace an object, even on a server that ignores or rejects If-None-Match (docs/decisions/128).
+// never replace an object, even on a server that ignores or rejects If-None-Match.
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import type { Readable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";

@@ -1,5 +1,5 @@
-// Decides whether a cluster with another id may continue a backup store (decision 220). Retention then deletes the old
-// cluster's backup over time, and that cluster is no longer backed up. A restored test copy must never do this unasked.
+// Decides whether a cluster with another id may continue a backup store. Retention then deletes the old cluster's
+// backup over time, and that cluster is no longer backed up. A restored test copy must never do this unasked.
 
 import { systemClock } from "../../../client/clock.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";

@@ -1,6 +1,5 @@
 // The overview of one cluster. All browsers share one sample. While no page is open, a timer reads only the metrics, so
-// that the plots have the last hour (decision 120). A sample never holds keys, values or anything else that depends on
-// a user's roles (decision 120).
+// that the plots have the last hour. A sample never holds keys, values or anything else that depends on a user's roles.
 
 import { withoutScheme } from "../../doctor/addresses.ts";
 import type { MemberView, Target } from "../../doctor/observation.ts";

@@ -1,5 +1,5 @@
 // Folder listing, search and usage. Each request runs one short step at a fixed revision and returns a continuation
-// key. The server therefore keeps no state, and a scan stops when the browser stops sending requests (decision 120).
+// key. The server therefore keeps no state, and a scan stops when the browser stops sending requests.
 
 import { Code } from "../../../base/errors.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../base/key-range.ts";

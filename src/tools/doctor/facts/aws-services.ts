@@ -1,6 +1,5 @@
-// The AWS services that are called for an EKS cluster, with their packages and clients. The packages are not
-// installed with Cairn (docs/decisions/070), so their names must stay strings that neither compiler nor
-// bundler resolves.
+// The AWS services that are called for an EKS cluster, with their packages and clients. The packages are not installed
+// with Cairn, so their names must stay strings that neither compiler nor bundler resolves.
 
 export type ServiceName = "eks" | "cloudwatch" | "health" | "support" | "logs";
 

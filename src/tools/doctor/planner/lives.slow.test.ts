@@ -13,7 +13,7 @@ import { hideHost } from "./testing/product.ts";
 
 const test = testWith(linuxOnly("cairn restore"));
 
-/** This only guards against a regression. The goal of 90 % is not reached: seeds 1 to 2,000 give 87 % (decision 165). */
+/** This only guards against a regression. The planner reaches about 87 %, and its goal is 90 %. */
 const PROPOSED_SHARE_MIN = 0.8;
 /** Among fewer lives, the share says more about the seeds than about the doctor. */
 const SHARE_LIVES_MIN = 400;

@@ -91,7 +91,7 @@ function apply(world: Box[], action: Action): boolean {
     for (const one of world) if (one.disk?.cluster === via.disk!.cluster) one.disk!.voters = voters;
   };
   assert.ok(!("loss" in action && action.loss?.isChosen), "a loss is accepted for the operator");
-  // The commands refuse as the table of decision 301 says.
+  // The commands refuse while a voter is unreachable that could matter to them.
   assert.ok(!box.isCutOff, "a command for a machine that cannot be reached");
   const gone = [
     ...(("gone" in action && action.gone) || []),

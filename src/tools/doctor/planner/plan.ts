@@ -56,7 +56,7 @@ type FromBackup = { readonly backup?: Backup; readonly loss?: Loss | undefined }
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
   | { readonly do: "stop"; readonly on: string }
-  /** The commands refuse to run while a voter is cut off, unless it is named in --gone (decision 301). */
+  /** The commands refuse to run while a voter is cut off, unless it is named in --gone. */
   | {
       readonly do: "start";
       readonly on: string;
@@ -150,7 +150,7 @@ export function choose(copies: readonly Copy[]): Action {
 
 /**
  * The intact majority comes first, unless it was rolled back. Among equal groups, the one with the newest data comes
- * first (decision 165).
+ * first.
  */
 function leastLossFirst(first: readonly Copy[], second: readonly Copy[]): number {
   const [a, b] = [first[0]!, second[0]!];

@@ -99,8 +99,8 @@ export function quorumPortions(
 }
 
 /**
- * Under a Cairn leader, a write waits for the fastest disks that form a quorum, and only an etcd member also waits for its
- * own (decision 381). Undefined under an etcd leader, and on a journal.
+ * Under a Cairn leader, a write waits for the fastest disks that form a quorum, and only an etcd member also waits for
+ * its own. Undefined under an etcd leader, and on a journal.
  */
 export function quorumFsync(observation: Observation, member: MemberView): Portion | undefined {
   const { up, leader, quorum } = cluster(observation);

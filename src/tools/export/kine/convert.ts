@@ -1,6 +1,6 @@
-// `cairn export --kine-endpoint`: each key's newest row in kine's table becomes a row of an etcd snapshot, with its id as
-// the revision (decision 171). The snapshot file is kept only if it matches a second read of the table, and the table
-// has not changed.
+// `cairn export --kine-endpoint`: each key's newest row in kine's table becomes a row of an etcd snapshot, with its id
+// as the revision. The snapshot file is kept only if it matches a second read of the table, and the table has not
+// changed.
 import { setTimeout as delay } from "node:timers/promises";
 import { compareBytes, EMPTY } from "../../../base/bytes.ts";
 import type { ByteSource } from "../../../storage/bbolt/reader.ts";

@@ -1,5 +1,5 @@
 // Runs read-only queries on kine's database, PostgreSQL or SQLite. SQLite is read from a copy, because our SQLite
-// library does not use the same locks as kine (decision 171).
+// library does not use the same locks as kine.
 import * as fs from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";

@@ -76,8 +76,7 @@ export function knownFault(version: string): string | undefined {
 }
 
 /**
- * By minor version, the first patch release that checks the permissions and the quota of a nested txn as Cairn does
- * (decision 310).
+ * By minor version, the first patch release that checks the permissions and the quota of a nested txn as Cairn does.
  */
 const FIRST_TO_AGREE: Readonly<Record<number, number>> = { 5: 33, 6: 14, 7: 1 };
 

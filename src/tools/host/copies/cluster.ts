@@ -96,7 +96,7 @@ export function memberCopy(client: ServiceClient, peer: Peer, access: Access): C
   const name = `member ${nameOf(peer)}`;
   return async () => {
     const conditions = peer.state === "serving" ? [] : (await withConditions(peer, access)).conditions;
-    // Its reads would wait for a leader until they time out (decision 381).
+    // Its reads would wait for a leader until they time out.
     if (!conditions?.includes("starting")) return clusterCopy(client, { name, serializable: true })();
     const problem = `it has restarted at revision ${peer.status?.revision}, and serves no reads until it has a leader`;
     return { copy: { name, condition: "unreadable", problem } };

@@ -1,5 +1,5 @@
-// Reads a data directory of Cairn or etcd, even while it is in use (decision 150). Never changes a file, and reports
-// problems with the directory instead of throwing.
+// Reads a data directory of Cairn or etcd, even while it is in use. Never changes a file, and reports problems with the
+// directory instead of throwing.
 
 import { type BigIntStats, existsSync, lstatSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";

@@ -1,5 +1,5 @@
-// Checks, before data goes to etcd, that it fits into that etcd's quota (decision 004). Cairn counts live bytes and etcd
-// the pages of its file, and one etcd member above its quota makes the whole cluster refuse writes.
+// Checks, before data goes to etcd, that it fits into that etcd's quota. Cairn counts live bytes and etcd the pages of
+// its file, and one etcd member above its quota makes the whole cluster refuse writes.
 
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { parseInteger } from "../../../base/go/values.ts";

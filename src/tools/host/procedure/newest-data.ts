@@ -1,5 +1,5 @@
-// A member that cannot flush still applies what the others commit (decision 381). If they are then lost, the newest data
-// exists only in its memory, and no command may stop it before a snapshot is saved.
+// A member that cannot flush still applies what the others commit. If they are then lost, the newest data exists only
+// in its memory, and no command may stop it before a snapshot is saved.
 import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { sh } from "../../../base/shell.ts";
 import type { Access } from "../cluster/ask.ts";

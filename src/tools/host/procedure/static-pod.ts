@@ -1,4 +1,4 @@
-// Stops and starts a static pod by moving its manifest, and removes what would make the kubelet wait (decision 221).
+// Stops and starts a static pod by moving its manifest, and removes what would make the kubelet wait.
 import { existsSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";

@@ -1,5 +1,5 @@
-// Limits the paths in flags that the member's own user can choose (decision 385). Through them, that user must never get root
-// to use a key or to write in a directory that is out of the user's own reach.
+// Limits the paths in flags that the member's own user can choose. Through them, that user must never get root to use a
+// key or to write in a directory that is out of the user's own reach.
 import { closeSync, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { statSync } from "../../../node/guarded/files.ts";

@@ -1,6 +1,6 @@
-// Gives a member a node of its own: files, processes, network and host name (decision 170). All namespaces are unnamed
-// and belong to the lab's user namespace, so they disappear with their processes. Nothing is ever mounted or linked in
-// the host's namespaces.
+// Gives a member a node of its own: files, processes, network and host name. All namespaces are unnamed and belong to
+// the lab's user namespace, so they disappear with their processes. Nothing is ever mounted or linked in the host's
+// namespaces.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

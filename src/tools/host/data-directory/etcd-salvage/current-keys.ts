@@ -1,5 +1,5 @@
-// Salvages the current keys from a damaged data directory of etcd, and says what is lost or unknown (decision 334). It
-// never changes a file, and never returns a value that it knows to be wrong or outdated without saying so.
+// Salvages the current keys from a damaged data directory of etcd, and says what is lost or unknown. It never changes a
+// file, and never returns a value that it knows to be wrong or outdated without saying so.
 
 import { clusterId, memberId } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes } from "../../../../base/bytes.ts";

@@ -1,6 +1,6 @@
-// Continues a snapshot with the WAL of a directory of etcd whose database is lost (decision 334). Like a forced start, it
-// applies every entry, committed or not, unless a later term has replaced it. It never applies an entry behind a gap, or
-// to a snapshot that contradicts the WAL, and never changes a file.
+// Continues a snapshot with the WAL of a directory of etcd whose database is lost. Like a forced start, it applies
+// every entry, committed or not, unless a later term has replaced it. It never applies an entry behind a gap, or to a
+// snapshot that contradicts the WAL, and never changes a file.
 import { revision as revisionOf } from "../../../../base/brand.ts";
 import { FormatError } from "../../../../base/format-error.ts";
 import { InapplicableError } from "../../../../base/inapplicable.ts";

@@ -1,6 +1,6 @@
-// Puts the readable rows of etcd's database and the readable entries of its WAL together (decision 334). A sound database
-// is only continued from its consistent index. For a damaged one, replays fill in what is missing. A replay is never used
-// if it contradicts a readable row, unless that row is proven to be wrong.
+// Puts the readable rows of etcd's database and the readable entries of its WAL together. A sound database is only
+// continued from its consistent index. For a damaged one, replays fill in what is missing. A replay is never used if it
+// contradicts a readable row, unless that row is proven to be wrong.
 import type { LeaseId, Revision } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes, latin1ToBytes } from "../../../../base/bytes.ts";
 import { malformed } from "../../../../base/format-error.ts";
