@@ -5,6 +5,8 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { ServiceClient } from "../../src/client/services/service-client.ts";
 import { check, equal } from "../../test/framework/case.ts";
+import { CONTROL, Systemd, withControl } from "../../test/framework/machines/installation/supervisors.ts";
+import { type Run, type Shared, track } from "../../test/framework/machines/machine.ts";
 import {
   createLan,
   type Lan,
@@ -18,8 +20,6 @@ import { peer } from "../../test/framework/peers/go-programs.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
 import { until } from "../../test/framework/until.ts";
-import { CONTROL, Systemd, withControl } from "../operator-errors/installation/supervisors.ts";
-import { type Run, type Shared, track } from "../operator-errors/machine.ts";
 
 export type Server = "etcd" | "cairn";
 export const NAMES = ["cp1", "cp2", "cp3"];

@@ -5,12 +5,12 @@ import { readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
 import { type Ca, issue, makeCa, writePair } from "../../src/tools/lab-state/certificates.ts";
+import type { Cluster } from "../../test/framework/machines/installation/installation.ts";
+import { type Node as Machine, podLog } from "../../test/framework/machines/installation/node.ts";
 import { RUNNER } from "../../test/framework/namespaces.ts";
 import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
 import { type CommandResult, runCommand, tail } from "../../test/framework/process/command.ts";
 import { until } from "../../test/framework/until.ts";
-import type { Cluster } from "../operator-errors/installation/installation.ts";
-import { type Node as Machine, podLog } from "../operator-errors/installation/node.ts";
 import type { Hub } from "./hub.ts";
 
 const PKI = "/etc/kubernetes/pki";

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { shellWords } from "../../src/base/shell.ts";
 import type { FindingId } from "../../src/tools/host/finding-ids.ts";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
+import type { Node as Machine } from "../../test/framework/machines/installation/node.ts";
 import { ip } from "../../test/framework/namespaces.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
-import type { Node as Machine } from "../operator-errors/installation/node.ts";
 import type { ControlPlane, Load } from "./control-plane.ts";
 import { on, SIGNS_OF_SLOWNESS, type Truths } from "./reports.ts";
 

@@ -5,8 +5,8 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Cgroup } from "../../test/framework/cgroup.ts";
+import type { Node } from "../../test/framework/machines/installation/node.ts";
 import { realPeer } from "../../test/framework/peers/go-programs.ts";
-import type { Node } from "../operator-errors/installation/node.ts";
 
 /** Removes the cgroup $0 when its input closes, so that none is left even after a crash. */
 const CLEANER = `trap '' INT TERM; echo ready; cat; exec 2> /dev/null

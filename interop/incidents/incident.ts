@@ -3,9 +3,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { SeededRandom } from "../../src/sim/random.ts";
 import { check } from "../../test/framework/case.ts";
+import { withInstallation } from "../../test/framework/machines/installation/build.ts";
+import type { Node as Machine } from "../../test/framework/machines/installation/node.ts";
 import type { CommandResult } from "../../test/framework/process/command.ts";
-import { withInstallation } from "../operator-errors/installation/build.ts";
-import type { Node as Machine } from "../operator-errors/installation/node.ts";
 import { ControlPlane } from "./control-plane.ts";
 import { FAULTS, type Fault, type Scene, type Variant } from "./faults.ts";
 import { Hub } from "./hub.ts";

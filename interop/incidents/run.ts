@@ -1,8 +1,8 @@
 // `npm run campaign -- incidents`: injects one seeded fault into a real control plane, runs `cairn doctor` without flags on one of
 // its machines, judges the report, and follows its repair.
 import { inTurn, readCampaignLine, runCampaign } from "../../test/framework/campaign.ts";
+import { programsOf } from "../../test/framework/machines/installation/build.ts";
 import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
-import { programsOf } from "../operator-errors/installation/build.ts";
 import { FAULTS, type Fault, type Variant } from "./faults.ts";
 import { type Incident, incidentOf, mayLookDown, ROLES, runIncident } from "./incident.ts";
 import { CRITERIA, judge } from "./judge.ts";

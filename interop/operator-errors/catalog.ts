@@ -1,7 +1,6 @@
 // The catalog of operator errors. Each changes one step of a procedure.
-import type { Step } from "./page.ts";
-
-export type Pick = <T>(choices: readonly T[]) => T;
+import type { Step } from "../../test/framework/machines/machine.ts";
+import type { Pick } from "../../test/framework/random.ts";
 
 /** Something that happens between two commands: a machine reboots, and its unit starts the member. */
 export type Reboot = { readonly reboots: number };

@@ -3,13 +3,14 @@
 import { realpathSync } from "node:fs";
 import { followLines } from "../../src/tools/lab/follower.ts";
 import { check } from "../../test/framework/case.ts";
+import { type Accident, NEWEST } from "../../test/framework/machines/accidents.ts";
+import type { View } from "../../test/framework/machines/gateway.ts";
+import type { Step } from "../../test/framework/machines/machine.ts";
+import { LIMIT_MS, type Run } from "../../test/framework/machines/machine.ts";
+import { type Site, type, write } from "../../test/framework/machines/site.ts";
 import { until } from "../../test/framework/until.ts";
-import { type Accident, NEWEST } from "./accidents.ts";
 import type { Reboot } from "./catalog.ts";
-import type { View } from "./gateway.ts";
-import { LIMIT_MS, type Run } from "./machine.ts";
-import { nextSteps, procedures, type Step, saysWhatIsLeft } from "./page.ts";
-import { type Site, type, write } from "./site.ts";
+import { nextSteps, procedures, saysWhatIsLeft } from "./page.ts";
 
 export type Trial = {
   readonly name: string;

@@ -3,16 +3,7 @@
 
 import { nextLines } from "../../src/tools/lab/follower.ts";
 import { documentedProcedures } from "../../test/framework/documented.ts";
-
-export type Step = {
-  readonly command: string;
-  /** The index of the node: 0 for cp1. */
-  readonly on: number;
-  /** Runs the command without root's privileges. */
-  readonly isUnprivileged?: boolean;
-  /** Kills the command at its nth line of progress or change to the node's files, counted from 1. */
-  readonly killAt?: number;
-};
+import type { Step } from "../../test/framework/machines/machine.ts";
 
 /** The steps under each heading that has commands, for a cluster of this size. */
 export function procedures(size: number): Map<string, Step[]> {

@@ -1,12 +1,9 @@
 // One trial: a failure on some installation, and its recovery procedure with at most one mistake.
 import { check } from "../../test/framework/case.ts";
-import { random } from "../../test/framework/random.ts";
-import { ACCIDENTS, type Accident, NEWEST } from "./accidents.ts";
-import { OPERATOR_ERRORS, type Pick } from "./catalog.ts";
-import { programsOf, withInstallation } from "./installation/build.ts";
-import { describe, isSound, pickInstallation } from "./installation/choice.ts";
-import { Operator, type Trial } from "./operator.ts";
-import { procedures, type Step } from "./page.ts";
+import { ACCIDENTS, type Accident, NEWEST } from "../../test/framework/machines/accidents.ts";
+import { programsOf, withInstallation } from "../../test/framework/machines/installation/build.ts";
+import { describe, isSound, pickInstallation } from "../../test/framework/machines/installation/choice.ts";
+import type { Step } from "../../test/framework/machines/machine.ts";
 import {
   bePatient,
   dataFiles,
@@ -16,7 +13,11 @@ import {
   succeed,
   transcript,
   withSite,
-} from "./site.ts";
+} from "../../test/framework/machines/site.ts";
+import { type Pick, random } from "../../test/framework/random.ts";
+import { OPERATOR_ERRORS } from "./catalog.ts";
+import { Operator, type Trial } from "./operator.ts";
+import { procedures } from "./page.ts";
 
 export const LAST_SECTION = "Check the result";
 

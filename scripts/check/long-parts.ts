@@ -130,7 +130,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   },
   {
     schedule: "weekly/operator-errors",
-    covers: ["interop/operator-errors/"],
+    covers: ["interop/operator-errors/", "test/framework/machines/"],
     needs: needs.NETWORK,
     steps: [seeded("operator-errors --loopback --seeds 40"), seeded("operator-errors --seeds 60")],
     sample: seeded("operator-errors --loopback --seeds 1"),

@@ -5,3 +5,5 @@ export function random(seed: number): () => number {
   const generator = new SeededRandom(seed);
   return () => generator.fraction();
 }
+
+export type Pick = <T>(choices: readonly T[]) => T;

@@ -1,7 +1,7 @@
 // Runs the commands of docs/recovery.md as printed, and again with a fixed set of operator errors. `npm run
 // operator-errors` runs hundreds of random errors.
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
-import { ACCIDENTS, type Accident } from "../../operator-errors/accidents.ts";
+import { ACCIDENTS, type Accident } from "../../../test/framework/machines/accidents.ts";
 import { procedures } from "../../operator-errors/page.ts";
 import { LAST_SECTION, runAsPrinted, runTrial, trialOf } from "../../operator-errors/trial.ts";
 

@@ -2,10 +2,17 @@
 // recovery plans, and the states of a single member. Each is injected into a running cluster without keys.
 
 import type { Remedy } from "../../../test/framework/literal-operator.ts";
+import { ACCIDENTS, NEWEST } from "../../../test/framework/machines/accidents.ts";
+import { injectFault, PLANS, statesOf } from "../../../test/framework/machines/plans.ts";
+import {
+  dataFiles,
+  initialCluster,
+  type Site,
+  succeed,
+  wipe,
+  write,
+} from "../../../test/framework/machines/site.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { injectFault, PLANS, statesOf } from "../../cases/operations/plans.ts";
-import { ACCIDENTS, NEWEST } from "../../operator-errors/accidents.ts";
-import { dataFiles, initialCluster, type Site, succeed, wipe, write } from "../../operator-errors/site.ts";
 import { on, type Truths } from "../reports.ts";
 
 export type DataFault = {
@@ -114,7 +121,7 @@ const plans = PLANS.map(
       ? statesOf(plan).flatMap((_, at) => on(`cp${at + 1}`, "member.down"))
       : [],
     destroyed: /well|stopped/.test(plan) ? "" : plan.includes("behind") ? "c" : "bc",
-    inject: (site) => injectFault(site, statesOf(plan), plan.includes("+backup")),
+    inject: (site) => injectFault(site, plan),
   }),
 );
 

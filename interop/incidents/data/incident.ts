@@ -1,9 +1,9 @@
 // Plays one accident on machines of its own, reads the doctor's report of it, and has it repaired.
 
+import { withInstallation } from "../../../test/framework/machines/installation/build.ts";
+import { V3_7 } from "../../../test/framework/machines/installation/versions.ts";
+import { LIMIT_MS, type Machine } from "../../../test/framework/machines/machine.ts";
 import { until } from "../../../test/framework/until.ts";
-import { withInstallation } from "../../operator-errors/installation/build.ts";
-import { V3_7 } from "../../operator-errors/installation/versions.ts";
-import { LIMIT_MS, type Machine } from "../../operator-errors/machine.ts";
 import { repairAndJudge } from "../repair/outcome.ts";
 import { readReports } from "../reports.ts";
 import { type Judged, resultOf } from "../results.ts";

@@ -2,8 +2,8 @@
 // Cairn, follows its repair, and counts the outcomes.
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { inTurn, readCampaignLine, runCampaign } from "../../../test/framework/campaign.ts";
+import { programsOf } from "../../../test/framework/machines/installation/build.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { programsOf } from "../../operator-errors/installation/build.ts";
 import { keep, OPTIONS, OPTIONS_HELP, summarize } from "../results.ts";
 import { BEFORE_HELP, drawSetting, OWN_DATA } from "../setting.ts";
 import { DATA_FAULTS } from "./faults.ts";

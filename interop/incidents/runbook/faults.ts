@@ -3,9 +3,9 @@
 import { statfsSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { check } from "../../../test/framework/case.ts";
+import type { Volume } from "../../../test/framework/machines/installation/installation.ts";
+import type { Node as Machine } from "../../../test/framework/machines/installation/node.ts";
 import { until } from "../../../test/framework/until.ts";
-import type { Volume } from "../../operator-errors/installation/installation.ts";
-import type { Node as Machine } from "../../operator-errors/installation/node.ts";
 import type { ControlPlane, Load } from "../control-plane.ts";
 import { delayFsyncs, interceptFsyncs } from "../faults.ts";
 import { type Cell, type Injected, isOverload, needsLargeSnapshot, type Role } from "./cell.ts";

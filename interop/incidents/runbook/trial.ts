@@ -1,9 +1,9 @@
 // Runs one cell on a cluster of its own, and asks the doctor on the sick machine and on a sound one at the same time.
 import { setTimeout as pause } from "node:timers/promises";
+import { withInstallation } from "../../../test/framework/machines/installation/build.ts";
+import type { Installation } from "../../../test/framework/machines/installation/installation.ts";
+import type { Node as Machine } from "../../../test/framework/machines/installation/node.ts";
 import { until } from "../../../test/framework/until.ts";
-import { withInstallation } from "../../operator-errors/installation/build.ts";
-import type { Installation } from "../../operator-errors/installation/installation.ts";
-import type { Node as Machine } from "../../operator-errors/installation/node.ts";
 import { ControlPlane } from "../control-plane.ts";
 import { Hub } from "../hub.ts";
 import { OWN_SYS } from "../incident.ts";

@@ -1,7 +1,8 @@
 // Chooses an installation for an accident. The dimensions are independent, except where a combination cannot exist.
+
+import type { Pick } from "../../random.ts";
 import type { Accident } from "../accidents.ts";
-import type { Pick } from "../catalog.ts";
-import type { Step } from "../page.ts";
+import type { Step } from "../machine.ts";
 import { HISTORIES, UPGRADED, WITH_V2_KEYS } from "./histories.ts";
 import type { Flaw, History, Installation, Situation } from "./installation.ts";
 import { LAYOUTS } from "./layouts.ts";

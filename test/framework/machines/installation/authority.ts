@@ -2,7 +2,7 @@
 import { chmodSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
-import { mustRun } from "../../../test/framework/process/command.ts";
+import { mustRun } from "../../process/command.ts";
 
 export type Pair = readonly [certificate: string, key: string];
 

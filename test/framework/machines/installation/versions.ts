@@ -1,10 +1,10 @@
 // The servers that an installation may run.
 import { join } from "node:path";
-import { debianEtcdFiles } from "../../../test/framework/peers/debian-etcd.ts";
-import { type PeerName, realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { ownProgram } from "../../../test/framework/process/own-programs.ts";
+import { debianEtcdFiles } from "../../peers/debian-etcd.ts";
+import { type PeerName, realPeer } from "../../peers/go-programs.ts";
+import { ownProgram } from "../../process/own-programs.ts";
+import type { Pick } from "../../random.ts";
 import type { Accident } from "../accidents.ts";
-import type { Pick } from "../catalog.ts";
 
 export type Version = {
   readonly name: string;

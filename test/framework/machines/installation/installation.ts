@@ -1,8 +1,8 @@
 // The description of a generated installation, and the shapes of the choices that it consists of.
 
-import type { Lan } from "../../../test/framework/namespaces.ts";
+import type { Lan } from "../../namespaces.ts";
 import type { Accident } from "../accidents.ts";
-import type { Step } from "../page.ts";
+import type { Step } from "../machine.ts";
 import type { Obstacle, Site } from "../site.ts";
 import type { Authority } from "./authority.ts";
 import type { Flags, Layout } from "./layouts.ts";

@@ -2,19 +2,19 @@
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
-import { errorText } from "../../src/base/error-text.ts";
-import { check } from "../../test/framework/case.ts";
-import { keepLog } from "../../test/framework/failure-logs.ts";
-import { makeRunDir, removeRunDir } from "../../test/framework/paths.ts";
-import { realPeer } from "../../test/framework/peers/go-programs.ts";
-import { freePort } from "../../test/framework/ports.ts";
-import { tail } from "../../test/framework/process/command.ts";
-import { ownProgram } from "../../test/framework/process/own-programs.ts";
-import { until } from "../../test/framework/until.ts";
+import { errorText } from "../../../src/base/error-text.ts";
+import { check } from "../case.ts";
+import { keepLog } from "../failure-logs.ts";
+import { makeRunDir, removeRunDir } from "../paths.ts";
+import { realPeer } from "../peers/go-programs.ts";
+import { freePort } from "../ports.ts";
+import { tail } from "../process/command.ts";
+import { ownProgram } from "../process/own-programs.ts";
+import { until } from "../until.ts";
 import { CONTROL } from "./installation/supervisors.ts";
 import { LoopbackMachine } from "./loopback-machine.ts";
+import type { Step } from "./machine.ts";
 import { LIMIT_MS, type Machine, type Run, type Shared, USERS } from "./machine.ts";
-import type { Step } from "./page.ts";
 
 export type Layout = {
   readonly size: number;
@@ -109,7 +109,7 @@ export function initialCluster(machines: readonly Machine[]): string {
 
 /** What all sites have. Programs in its directory come first on the PATH. */
 export async function emptySite(): Promise<Omit<Site, "machines">> {
-  const directory = makeRunDir("operator-errors");
+  const directory = makeRunDir("machines");
   const programs = { etcd: await realPeer("etcd"), cairn: ownProgram("etcd") };
   const hasUsers = canChangeUser([programs.etcd, programs.cairn, process.execPath]);
   const variables: Record<string, string> = {

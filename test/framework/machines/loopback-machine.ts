@@ -3,11 +3,11 @@
 import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { until } from "../../test/framework/until.ts";
+import { until } from "../until.ts";
 import { type GatewayResponse, request, type View, viewOf } from "./gateway.ts";
 import { Systemd, withControl } from "./installation/supervisors.ts";
+import type { Step } from "./machine.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "./machine.ts";
-import type { Step } from "./page.ts";
 import { serviceOf, unitText } from "./unit-file.ts";
 
 /** These paths are those of the node's shell. The test finds them below the node's home. */

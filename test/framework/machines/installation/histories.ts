@@ -1,8 +1,8 @@
 // How a cluster came to be, by the procedures of etcd's operations guide and with etcd's own tools. Each history ends
 // with all members serving, and without keys.
 
-import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { until } from "../../../test/framework/until.ts";
+import { realPeer } from "../../peers/go-programs.ts";
+import { until } from "../../until.ts";
 import type { ListedMember } from "../gateway.ts";
 import { LIMIT_MS } from "../machine.ts";
 import { caughtUp, initialCluster, succeed, wipe } from "../site.ts";

@@ -2,10 +2,19 @@
 import type { ChildProcess } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { killOnExit } from "../../test/framework/process/children.ts";
-import { until } from "../../test/framework/until.ts";
+import { killOnExit } from "../process/children.ts";
+import { until } from "../until.ts";
 import type { GatewayResponse, View } from "./gateway.ts";
-import type { Step } from "./page.ts";
+
+export type Step = {
+  readonly command: string;
+  /** The index of the node: 0 for cp1. */
+  readonly on: number;
+  /** Runs the command without root's privileges. */
+  readonly isUnprivileged?: boolean;
+  /** Kills the command at its nth line of progress or change to the node's files, counted from 1. */
+  readonly killAt?: number;
+};
 
 export const USERS = { member: 65534, unprivileged: 65533 } as const;
 export const LIMIT_MS = 240_000;

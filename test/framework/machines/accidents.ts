@@ -2,9 +2,9 @@
 // keys "a", "b" and "c" are written in this order, and "c" is not in any backup.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { check } from "../../test/framework/case.ts";
-import { realPeer } from "../../test/framework/peers/go-programs.ts";
-import { until } from "../../test/framework/until.ts";
+import { check } from "../case.ts";
+import { realPeer } from "../peers/go-programs.ts";
+import { until } from "../until.ts";
 import { LIMIT_MS, type Machine } from "./machine.ts";
 import { caughtUp, dataFiles, dataOf, offsetOf, overwrite, type Site, succeed, wipe, write } from "./site.ts";
 
@@ -26,7 +26,7 @@ export type Accident = {
   readonly givenUp: readonly number[];
   /** Runs between the writes of "a" and "c", and writes "b". */
   prepare(site: Site): Promise<unknown>;
-  /** The state of each member after the strike, in the words of the recovery plans (cases/operations/plans.ts). */
+  /** The state of each member after the strike, in the words of the recovery plans (plans.ts). */
   readonly states?: string;
   /** Runs after the write of "c". */
   strike?(site: Site): Promise<unknown>;

@@ -1,5 +1,5 @@
 // What earlier repairs leave behind.
-import { until } from "../../../test/framework/until.ts";
+import { until } from "../../until.ts";
 import { LIMIT_MS } from "../machine.ts";
 import { addMember } from "./histories.ts";
 import type { Cluster, Leftover } from "./installation.ts";

@@ -1,9 +1,9 @@
 // Builds a generated installation on machines of its own, and lets it live through its history.
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { createLan, Namespaces, removeLan } from "../../../test/framework/namespaces.ts";
-import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { until } from "../../../test/framework/until.ts";
+import { createLan, Namespaces, removeLan } from "../../namespaces.ts";
+import { realPeer } from "../../peers/go-programs.ts";
+import { until } from "../../until.ts";
 import { LIMIT_MS, USERS } from "../machine.ts";
 import { caughtUp, closing, emptySite, type Site } from "../site.ts";
 import { createAuthority, type Pair } from "./authority.ts";

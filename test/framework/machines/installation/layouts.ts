@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { debianEtcdFiles } from "../../../test/framework/peers/debian-etcd.ts";
+import { debianEtcdFiles } from "../../peers/debian-etcd.ts";
 import { MANIFEST } from "./supervisors.ts";
 import type { Version } from "./versions.ts";
 

@@ -2,11 +2,11 @@
 // only from those files, and never from what Cairn makes of them.
 import * as fs from "node:fs";
 import { createInterface } from "node:readline";
-import { type Lan, type Namespaces, RUNNER, signalInside } from "../../../test/framework/namespaces.ts";
-import { until } from "../../../test/framework/until.ts";
+import { type Lan, type Namespaces, RUNNER, signalInside } from "../../namespaces.ts";
+import { until } from "../../until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
+import type { Step } from "../machine.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "../machine.ts";
-import type { Step } from "../page.ts";
 import { unitText } from "../unit-file.ts";
 import type { Authority } from "./authority.ts";
 import type { Flags, Layout } from "./layouts.ts";
