@@ -23,7 +23,7 @@ import { etcdRecordVersion } from "../../src/member/snapshot/etcd-claim.ts";
 import * as transfer from "../../src/member/testing/snapshots.ts";
 import { nodeClock } from "../../src/node/clock.ts";
 import { nodeDisk } from "../../src/node/disk.ts";
-import { requireFormat } from "../../src/node/postgres/database.ts";
+import { requireFormat } from "../../src/node/postgres/installation.ts";
 import { schemaSql } from "../../src/node/postgres/schema.ts";
 import { temporaryDirectory } from "../../src/node/testing/temporary-directory.ts";
 import { JOURNAL_FORMAT, type Journal } from "../../src/ports/journal.ts";

@@ -8,8 +8,9 @@ import type {
   SnapshotStore,
 } from "../../ports/journal.ts";
 import type { Columns, Value } from "./connection.ts";
-import { type Database, type Query, requireFormat } from "./database.ts";
+import type { Database, Query } from "./database.ts";
 import { isMissingTable } from "./failure.ts";
+import { requireFormat } from "./installation.ts";
 import { type Procedure, trimmedHashSql } from "./schema.ts";
 import type { Session } from "./session.ts";
 import { STANDBYS } from "./standby-proof.ts";
