@@ -255,7 +255,7 @@ export interface PeerClient {
     timeoutMillis: number,
     cancellation?: Cancellation,
   ): Promise<number>;
-  /** Resolves to undefined if the member does not know this request, because it runs etcd or an older Cairn. */
+  /** Resolves to undefined if the member does not know this request, because it runs etcd. */
   renewLeases(
     peerUrls: readonly string[],
     ids: readonly LeaseId[],

@@ -6,6 +6,7 @@ import { args, type CommandSpec } from "../../cli/command.ts";
 import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import { bool, int64, OUTPUT_FORMATS, uint64 } from "../../cli/specs.ts";
+import { shortVersion } from "../../core/cluster/versions.ts";
 import { MEMBER_FLAGS } from "../datafile/initial-cluster.ts";
 import { defrag } from "./defrag.ts";
 import { hashKv } from "./hash-kv.ts";
@@ -113,9 +114,7 @@ export const ETCDUTL: CommandSpec = {
       use: "version",
       short: "Prints the version of etcdutl",
       run: ({ output }) =>
-        output.out(
-          `etcdutl version: ${SERVER_VERSION}\nAPI version: ${SERVER_VERSION.split(".").slice(0, 2).join(".")}\n`,
-        ),
+        output.out(`etcdutl version: ${SERVER_VERSION}\nAPI version: ${shortVersion(SERVER_VERSION)}\n`),
     },
     {
       use: "completion [bash|zsh|fish|powershell]",

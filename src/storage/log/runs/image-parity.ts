@@ -1,5 +1,5 @@
 // The parity of an image, from which any one page, or up to 16 adjacent ones, can be computed again. It follows the end
-// record, where versions without it do not read, and shares no page with the records.
+// record, and shares no page with the records.
 //
 //   zeros up to a page boundary · parity pages · crc32 of each page · number of pages u32 · crc32 of all but the zeros
 import type { Digest } from "../../../ports/digest.ts";

@@ -1,12 +1,12 @@
 // The commands version and options, which need no cluster.
+
 import { SERVER_VERSION } from "../../../base/version.ts";
 import { flagUsages, listedFlags } from "../../../cli/flag.ts";
 import type { Run } from "../../../cli/specs.ts";
+import { shortVersion } from "../../../core/cluster/versions.ts";
 
 export const version: Run = ({ output }) => {
-  output.out(
-    `etcdctl version: ${SERVER_VERSION}\nAPI version: ${SERVER_VERSION.split(".").slice(0, 2).join(".")}\n`,
-  );
+  output.out(`etcdctl version: ${SERVER_VERSION}\nAPI version: ${shortVersion(SERVER_VERSION)}\n`);
 };
 
 export const options: Run = ({ command, output }) => {

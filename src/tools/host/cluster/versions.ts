@@ -2,7 +2,7 @@
 // them, and the commands warn of them. Cairn reports the newest version of etcd, so no row applies to it.
 
 import { RELEASE_WITHOUT_METRIC } from "../../../base/version.ts";
-import { parseVersion } from "../../../core/cluster/versions.ts";
+import { parseVersion, type Version } from "../../../core/cluster/versions.ts";
 
 export type KnownBug = {
   readonly minor: number;
@@ -56,8 +56,13 @@ export function releaseIn(metrics: string): string {
 
 /** The x of a version such as "3.x.16" or "v3.x.21-0". */
 export function minorOf(version: string): number | undefined {
-  const parsed = parseVersion(version.replace(/^v/, ""));
-  return parsed?.major === 3 ? parsed.minor : undefined;
+  return etcdVersion(version)?.minor;
+}
+
+/** Image tags begin with a "v". */
+function etcdVersion(text: string): Version | undefined {
+  const parsed = parseVersion(text.replace(/^v/, ""));
+  return parsed?.major === 3 ? parsed : undefined;
 }
 
 /** The worst bug of a version such as "3.5.16" or "3.5.21-k3s1", and the first version that has none of them. */
@@ -82,6 +87,6 @@ const FIRST_TO_AGREE: Readonly<Record<number, number>> = { 5: 33, 6: 14, 7: 1 };
 
 /** If this version of etcd applies requests that Cairn rejects, returns the first patch release that does not. */
 export function firstToAgree(version: string): string | undefined {
-  const [, minor = 0, patch = 0] = (/^v?3\.(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
+  const { minor = 0, patch = 0 } = etcdVersion(version) ?? {};
   return patch < (FIRST_TO_AGREE[minor] ?? 0) ? `3.${minor}.${FIRST_TO_AGREE[minor]}` : undefined;
 }

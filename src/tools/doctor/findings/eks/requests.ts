@@ -1,6 +1,8 @@
 // Findings about the requests to an EKS cluster's API server, from CloudWatch's metrics and the audit log.
+
 import { countOf } from "../../../../base/count-of.ts";
 import { type Shell, sh } from "../../../../base/shell.ts";
+import { parseTargetVersion } from "../../../../core/cluster/versions.ts";
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence, percentText, secondsText } from "../../evidence.ts";
@@ -234,7 +236,7 @@ function metricGap(metrics: EksMetrics, observation: Observation): Judgement {
   const { version = "", createdAt, status } = eksAnswers(observation).DescribeCluster ?? {};
   // A new cluster has no metrics yet.
   const isYoung = (daysUntil(observation, createdAt) ?? -1) > -1 / 24;
-  if (status !== "ACTIVE" || isYoung || !(Number(version.split(".")[1]) >= METRICS_MINOR_MIN))
+  if (status !== "ACTIVE" || isYoung || (parseTargetVersion(version)?.minor ?? 0) < METRICS_MINOR_MIN)
     return undefined;
   const times = STEADY_METRICS.flatMap((name) => (metrics[name] ?? []).map(([time]) => time));
   const minutes = (Date.parse(observation.takenAt) / 1000 - Math.max(...times)) / 60;
