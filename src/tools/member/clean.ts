@@ -17,7 +17,10 @@ export async function clean(procedure: Procedure): Promise<void> {
   if (local.peerUrls.length === 0) throw new Refusal("this node's member was not found: name its --data-dir");
   requireOwnDirectories(local, procedure.invocation.flags);
   const { superseded, setAside, linked } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
-  const steps = [...superseded, ...setAside].map(deletion);
+  const steps = [
+    ...superseded.map((path) => deletion(path, "which the member's present data has replaced")),
+    ...setAside.map((path) => deletion(path, "which a repair has kept")),
+  ];
   const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local })];
   for (const path of outside)
     print(
@@ -44,10 +47,10 @@ async function requireSoundData({ local }: Procedure): Promise<void> {
     refuse(`${local.dataDirectory} is ${condition}${problem ? `: ${problem}` : ""}`);
 }
 
-function deletion(path: string): Step {
+function deletion(path: string, what: string): Step {
   const remove = (): void => {
     rmSync(path, { recursive: true, force: true });
     syncDirectory(dirname(path));
   };
-  return { text: `Delete ${path}.`, run: async () => fileCall("remove", path, remove) };
+  return { text: `Delete ${path}, ${what}.`, run: async () => fileCall("remove", path, remove) };
 }

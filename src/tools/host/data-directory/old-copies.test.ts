@@ -41,8 +41,24 @@ test("etcd's files are listed after an import, and so are the copies of repairs"
   const others = [MARKER, `member/${SEGMENT}`, "set-aside/repairs", "member.bak/db", "member/snap/backup.db"];
   const root = tree([...old, ...others, ...copies.map((copy) => `${copy}/file`)]);
   assert.deepEqual(listed(root), [old, copies]);
-  assert.match(oldCopiesNotice({ dataDirectory: root, walDirectory: "" }) ?? "", /cairn member clean/);
 });
+
+test(
+  "only files that the data continues are recommended for removal, and never the copy of a repair",
+  POSIX,
+  () => {
+    const notice = (...more: string[]): string =>
+      oldCopiesNotice({ dataDirectory: tree([MARKER, `member/${SEGMENT}`, ...more]), walDirectory: "" }) ??
+      "";
+    assert.equal(notice(), "");
+    assert.match(notice(FROZEN), /To remove them, run "cairn member clean/);
+    for (const copy of ["member.before-restore-1", "member.healed-1", "set-aside/1-damaged"]) {
+      const text = notice(FROZEN, `${copy}/file`);
+      assert.ok(text.includes(`${copy} may be the only copy of writes`), text);
+      assert.match(text, /keep them.*restore-keys.*no key is missing, "cairn member clean/);
+    }
+  },
+);
 
 test("a --wal-dir is searched too", POSIX, () => {
   const root = tree([

@@ -67,11 +67,12 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDi
 export function oldCopiesNotice(directories: MemberDirectories): string | undefined {
   try {
     const { superseded, setAside, linked } = oldCopiesOf(directories);
-    const example = setAside[0] ?? linked[0] ?? superseded.at(-1);
-    return (
-      example &&
-      `Old files such as ${example} still have values that were deleted since. To remove them, run "${sh`cairn member clean --data-dir=${directories.dataDirectory}`}", and likewise on the other nodes.`
-    );
+    const clean = sh`cairn member clean --data-dir=${directories.dataDirectory}`;
+    const kept = setAside[0] ?? linked[0];
+    if (kept !== undefined)
+      return `Old files such as ${kept} may be the only copy of writes that a repair has given up, so keep them for now: cairn restore-keys --set-aside brings keys back. They also have values that were deleted since. Once the cluster has worked for a day and no key is missing, "${clean}" removes them.`;
+    if (superseded.length === 0) return undefined;
+    return `Old files such as ${superseded.at(-1)} still have values that were deleted since. To remove them, run "${clean}", and likewise on the other nodes.`;
   } catch (error) {
     if (codeOf(error) === "") throw error;
     return undefined;
