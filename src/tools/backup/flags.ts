@@ -9,7 +9,7 @@ import type { Run } from "../../cli/specs.ts";
 import { duration, uint } from "../../cli/specs.ts";
 import { decodeText } from "../../node/decode-text.ts";
 import { readFileOrOwnPipe } from "../../node/read-text.ts";
-import type { Recorder, Recording } from "../host/procedure/result.ts";
+import { type Recording, withoutResult } from "../host/procedure/result.ts";
 import { isExpected, withAdvice } from "./errors.ts";
 import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
@@ -18,10 +18,7 @@ import type { Retention } from "./retention.ts";
 import { storeFlagsOf } from "./store/flags.ts";
 import { openStore } from "./store/open.ts";
 
-export type PlainTask = Recording & {
-  readonly work: Work;
-  print(line: string): void;
-};
+export type PlainTask = Recording & { readonly work: Work };
 
 export type Task = PlainTask & { readonly repository: Repository };
 
@@ -76,15 +73,14 @@ export function withRepository(run: (task: Task) => Promise<void>): Run {
 
 /** Wraps a command that needs no repository, and gives it its flags, output and progress reporting. */
 export function withTask(run: (task: PlainTask) => Promise<void>): Run {
-  return async (invocation: Invocation & { readonly record?: Recorder }) => {
-    const { output, record = () => {} } = invocation;
+  return async (invocation: Invocation | Recording) => {
+    const { output } = invocation;
     const work = {
       signal: new AbortController().signal,
       progress: progressLines((line) => output.err(printableLine(line))),
     };
-    const print = (line: string): void => output.out(printableLine(line));
     try {
-      await run({ ...invocation, record, work, print });
+      await run({ ...withoutResult(invocation), ...invocation, work });
     } catch (error) {
       throw isExpected(error) ? new ExitError(Exit.Error, withAdvice(error)) : error;
     }

@@ -1,5 +1,5 @@
 // What the commands print: names and dates, the plan, and the next command.
-import { printable, printableLine } from "../../base/printable.ts";
+import { printable } from "../../base/printable.ts";
 import { shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
@@ -40,7 +40,7 @@ export function runChanges(
   node: string,
   next: Plan["next"],
 ): Promise<void> {
-  const { command, args, flags, output, record } = invocation;
+  const { command, args, flags, print, record } = invocation;
   const steps = changes.map(
     ({ file, text, summary }): Step => ({
       text: `Replace ${file.path}: ${summary} The current file is kept as ${keptPath(file)}.`,
@@ -58,7 +58,7 @@ export function runChanges(
   return runPlan(
     { steps, next },
     {
-      print: (line) => output.out(printableLine(line)),
+      print,
       record,
       applies: flags.bool("apply"),
       acceptsLoss: false,

@@ -218,10 +218,10 @@ async function requireHealthyOthers(run: Run): Promise<void> {
     });
 }
 
-function stop({ invocation: { output, record } }: Run, { text, next }: Left): never {
+function stop({ invocation: { output, print, record } }: Run, { text, next }: Left): never {
   record({ error: text.trim() });
   output.out(`Nothing was changed. ${text}`);
-  printNext(next, { print: (line) => output.out(printableLine(line)), record });
+  printNext(next, { print, record });
   throw new SilentExit(Exit.Error);
 }
 

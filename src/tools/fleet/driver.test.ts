@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { wordsOf } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, exitCodeOf } from "../../cli/execute.ts";
+import { type Line, MARK_VARIABLE } from "../host/procedure/lines.ts";
 import { NO_RESULT, type Result } from "../host/procedure/result.ts";
 import { ROOT as MEMBER } from "../member/main.ts";
 import { ROOT as RESTORE } from "../restore/main.ts";
@@ -19,7 +20,13 @@ type Rows = readonly (readonly [RegExp, object | "cut"])[];
 const urlsOf = (name: string): string[] => [`http://${name}:2380`];
 
 function answerOf(host: string, line: string): object {
-  const member = { name: host, peerUrls: urlsOf(host), endpoint: `http://${host}:2379`, runBy: "a unit" };
+  const member = {
+    name: host,
+    peerUrls: urlsOf(host),
+    endpoint: `http://${host}:2379`,
+    runBy: "a unit",
+    dataDirectory: "/own",
+  };
   return {
     ...{ ...NO_RESULT, cairn: CAIRN_RELEASE, changed: line.includes("--apply"), plan: ["A step."], member },
     ...{ clusterId: "1", members: [{ peerUrls: urlsOf(host), countsForQuorum: true }] },
@@ -29,12 +36,14 @@ function answerOf(host: string, line: string): object {
 }
 
 /** `acts` has the commands with --apply. */
-async function drive(words: string, rows: Rows = []) {
+async function drive(words: string, rows: Rows = [], lines: readonly Line[] = []) {
   const calls: { line: string; input: unknown }[] = [];
-  const transport: Transport = async (host, { text, args = [], input }) => {
+  const transport: Transport = async (host, { text, args = [], input, onLine }) => {
     if (text.includes("kubectl")) return { code: 0, stdout: "a Ready", problem: "" };
     const line = [host, ...args.flatMap((part) => wordsOf(part)!)].join(" ").replace(" --output=json", "");
     calls.push({ line, input });
+    if (text.includes(`${MARK_VARIABLE}=1 cairn`))
+      for (const { kind, text } of lines) onLine?.({ kind, text: `${text} of <${line}>` });
     const change = rows.find(([pattern]) => pattern.test(line))?.[1];
     if (change === "cut") return { code: 255, stdout: "", problem: "timed out" };
     const stdout = `Welcome\n${JSON.stringify({ ...answerOf(host, line), ...change }, undefined, 2)}\n`;
@@ -49,14 +58,18 @@ async function drive(words: string, rows: Rows = []) {
   const out = (text: string | Uint8Array): void => {
     json += text;
   };
+  let printed = "";
+  const err = (text: string): void => {
+    printed += text;
+  };
   const hosts = words.includes("--ssh") ? [] : ["--ssh=a,b,c"];
   const code = await exitCodeOf(
     commandTree({ use: "cairn", commands }),
     [...words.split(" "), ...hosts, "-o=json"],
-    { out, err() {} },
+    { out, err },
   );
   const acts = calls.flatMap(({ line }) => (line.includes(" --apply") ? line.replace(" --apply", "") : []));
-  return { code, acts, calls, ...(JSON.parse(json) as Result) };
+  return { code, acts, calls, printed, ...(JSON.parse(json) as Result) };
 }
 
 const FILE = "restore /on/the/host.db";
@@ -73,6 +86,10 @@ test("a restore stops the others, restores the first host and joins them, but on
 
 test("nothing is stopped unless every host is known, belongs to the cluster, and has no newer data", async () => {
   const newer = { copies: [{ path: "/data", modified: "2027-01-01T00:00:00Z", revision: 6 }] };
+  const forked = (path: string) => ({
+    copies: [{ path, modified: "2027-01-01T00:00:00Z", revision: 3, rows: { "2.0": 2 } }],
+  });
+  const SOURCE = { source: { revision: 5, rows: { "2.0": 1 } } };
   const stranger = { member: { name: "c", peerUrls: urlsOf("x"), runBy: "a unit" } };
   const rows: [string, Rows, RegExp][] = [
     [FILE, [[/^c version/, "cut"]], /^c cannot be reached: timed out/],
@@ -82,6 +99,14 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
     [FILE, [[/^c restore/, answerOf("b", "")]], /^b and c have the same member/],
     [`${FILE} --ssh=a,b`, [], /^no host of --ssh has the member c/],
     [FILE, [[/^c restore/, newer]], /needs --accept-loss/],
+    [
+      FILE,
+      [
+        [/^c restore/, forked("/own")],
+        [/^a restore \//, SOURCE],
+      ],
+      /needs --accept-loss/,
+    ],
     [FILE, [[/^a restore \//, { loss: "A key." }]], /needs --accept-loss/],
     [FILE, [[/^c member stop/, { error: "only in its memory" }]], /^c: only in its memory/],
     ["member restart", [[/^c member list/, { clusterId: "2" }]], /^a and c belong to different clusters/],
@@ -98,6 +123,11 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
     assert.deepEqual([code, acts, changed], [1, [], false], `${error}`);
   }
   assert.equal((await drive(`${FILE} --ssh=a,b --gone=c --apply`)).code, 0);
+  const neighbour: Rows = [
+    [/^c restore/, forked("/other.db")],
+    [/^a restore \//, SOURCE],
+  ];
+  assert.equal((await drive(`${FILE} --apply`, neighbour)).code, 0);
 });
 
 test("the others are started again if the restore has refused, and never if it may go on", async () => {
@@ -144,6 +174,19 @@ test("a rolling command begins with a member that is down, and names the hosts t
     [cut.code, cut.acts.length, cut.next[0]!.text],
     [1, 2, "cairn member restart --apply --ssh=b,c"],
   );
+});
+
+test("a host's lines are shown by their kind, whatever they say", async () => {
+  const kinds = ["note", "copies", "plan", "loss", "progress", "waiting", "warning", "next"] as const;
+  const lines = kinds.map((kind) => ({ kind, text: `Error: ${kind}` }));
+  const printed =
+    (await drive(`${FILE} --apply`, [], lines)).printed + (await drive("member restart", [], lines)).printed;
+  const shown = (command: string): string =>
+    kinds.filter((kind) => printed.includes(`${command[0]}: Error: ${kind} of <${command}>`)).join(" ");
+  assert.equal(shown("b restore --evidence"), "waiting warning");
+  assert.equal(shown("b member restart"), "waiting warning");
+  assert.equal(shown(`a ${FILE} --evidence`), "note waiting warning");
+  assert.equal(shown(`a ${FILE} --apply`), "loss progress waiting warning");
 });
 
 test("a password reaches the hosts on stdin, and no command line or result", async () => {

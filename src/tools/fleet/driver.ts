@@ -1,7 +1,6 @@
 // The frame of a command with --ssh: it checks the hosts, and makes a plan whose steps are the commands of the nodes.
 // Whether a step is safe is decided by that command alone. The driver keeps no state, so it can always be run again.
 import { hostname } from "node:os";
-import { printableLine } from "../../base/printable.ts";
 import { type Shell, sh, shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
@@ -9,6 +8,7 @@ import { variableName } from "../../cli/connection/environment.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { KUBECONFIGS } from "../host/procedure/kubernetes.ts";
+import type { Line, LineKind } from "../host/procedure/lines.ts";
 import { type Next, type Print, Refusal, type Run, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type MemberJson, PROCEDURE_FLAGS } from "../host/procedure/procedure.ts";
 import { printError, printNext, type Recording, withResult } from "../host/procedure/result.ts";
@@ -61,7 +61,7 @@ export function withDriver(
 }
 
 function driverOf(invocation: Recording, hosts: readonly Host[]): Driver {
-  const { command, args, flags, output, record } = invocation;
+  const { command, args, flags, print, record } = invocation;
   const typed = typedFlags(flags);
   const flagsBut = (...without: readonly string[]): Shell[] =>
     typed((name) => ![...DRIVER_FLAGS, ...without].includes(name));
@@ -81,7 +81,7 @@ function driverOf(invocation: Recording, hosts: readonly Host[]): Driver {
     continueWith: (changes) => {
       replaced = changes;
     },
-    print: (line) => output.out(printableLine(line)),
+    print,
     record,
     applies: flags.bool("apply"),
     acceptsLoss: flags.lookup("accept-loss") !== undefined && flags.bool("accept-loss"),
@@ -90,20 +90,15 @@ function driverOf(invocation: Recording, hosts: readonly Host[]): Driver {
   };
 }
 
-/** Prints a line of a host's command under its name. What that command names as next is the driver's job. */
-export function relay({ name }: Host, print: Print): Print {
-  return (line) => {
-    if (line.trim() !== "" && !/^(Next, on |Error: |Once that is resolved)/.test(line))
-      print(`${name}: ${line}`);
+/**
+ * Prints the lines of a host's command under its name: warnings, waits, and those of the given kinds. The driver itself
+ * shows the plan and what is next.
+ */
+export function relay({ name }: Host, print: Print, ...kinds: readonly LineKind[]): (line: Line) => void {
+  const shown: readonly LineKind[] = ["warning", "waiting", ...kinds];
+  return ({ kind, text }) => {
+    if (shown.includes(kind) && text.trim() !== "") print(`${name}: ${text}`);
   };
-}
-
-/** Like `relay`, without the plan, which the driver has shown. */
-function relayProgress(host: Host, print: Print): Print {
-  return (line) =>
-    /^(\[\d| {6}|Wa|Lost|Done(?!\. Nothing)| {2}cairn |The lost)/.test(line)
-      ? relay(host, print)(line)
-      : undefined;
 }
 
 /** Runs a command with --apply, and returns its result even if it has failed. */
@@ -114,7 +109,7 @@ export async function apply<Own>(
   report: Print,
 ): Promise<Answer<Own>> {
   const answer = await host
-    .ask<Own>(sh`${[words]} --apply`, relayProgress(host, report))
+    .ask<Own>(sh`${[words]} --apply`, relay(host, report, "loss", "progress"))
     .catch((error: unknown) => {
       record({ changed: true });
       throw error;
@@ -152,7 +147,7 @@ const API_SERVER_SECONDS = 180;
 export function healthSteps({ hosts, memberFlags }: Driver): Step[] {
   const first = hosts[0]!;
   const members: Step["run"] = async (report) =>
-    void first.require(await first.ask(sh`member list ${memberFlags}`, relay(first, report)));
+    void first.require(await first.ask(sh`member list ${memberFlags}`, relay(first, report, "note")));
   const nodes: Step["run"] = (report) =>
     waitUntil(
       async () => {
@@ -162,7 +157,10 @@ export function healthSteps({ hosts, memberFlags }: Driver): Step[] {
             text: GET_NODES,
             args: [shellWords(KUBECONFIGS)],
           });
-          if (code === 0) return void stdout.split("\n").map(relay(host, report));
+          if (code === 0) {
+            for (const line of stdout.split("\n").filter(Boolean)) report(`${host.name}: ${line}`);
+            return undefined;
+          }
           if (code !== NO_KUBERNETES) problems.push(`kubectl get nodes fails on ${host.name}: ${problem}`);
         }
         return problems[0] ?? void report("No host has kubectl and a kubeconfig of kubeadm.");

@@ -2,7 +2,8 @@
 // must never be taken for one that is gone.
 import { type Shell, sh, shellWords } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
-import { type Next, type Print, Refusal } from "../host/procedure/plan.ts";
+import { MARK_VARIABLE, markOf } from "../host/procedure/lines.ts";
+import { type Next, Refusal } from "../host/procedure/plan.ts";
 import type { MemberJson } from "../host/procedure/procedure.ts";
 import type { NextJson, Result } from "../host/procedure/result.ts";
 import { type Ending, type Script, SSH_FAILED, type Transport } from "./ssh.ts";
@@ -19,8 +20,8 @@ const CAIRN = 'exec cairn "$@"';
  */
 const CAIRN_IN_TURN = [
   "mask=$(umask); umask 077; exec 9>>/run/cairn-ssh.lock; umask $mask",
-  "flock -n 9 || { echo Waiting for an earlier command on this host. >&2; flock 9; } || exit",
-  'cairn "$@" 9>&-; exit',
+  `flock -n 9 || { echo ${markOf("waiting")}Waiting for an earlier command on this host. >&2; flock 9; } || exit`,
+  `${MARK_VARIABLE}=1 cairn "$@" 9>&-; exit`,
 ].join("; ");
 const NOT_FOUND = 127;
 
@@ -57,7 +58,7 @@ export class Host {
   }
 
   /** Runs `cairn WORDS`, and returns its result even if it has failed. Throws a Refusal if there is no result. */
-  async ask<Own>(words: Shell, onLine?: Print): Promise<Answer<Own>> {
+  async ask<Own>(words: Shell, onLine?: Script["onLine"]): Promise<Answer<Own>> {
     const script = this.#script(CAIRN_IN_TURN, sh`${[words]} --output=json`);
     const { code, stdout, problem } = await this.run({ ...script, onLine });
     const answer = objectIn<Answer<Own>>(stdout);

@@ -2,7 +2,7 @@
 // again it must never restore a second time, which would give up the writes made since.
 import { type Shell, sh } from "../../base/shell.ts";
 import { sharesUrl } from "../host/cluster/peer.ts";
-import { type Candidate, type Data, mayBeAhead, mayHaveData } from "../host/copies/choice.ts";
+import { type Candidate, type Data, mayBeAhead, mayHaveData, relationOf } from "../host/copies/choice.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
 import { fullLines, summaryLines } from "../host/copies/lost-keys.ts";
 import type { Skipped } from "../host/copies/search.ts";
@@ -49,7 +49,7 @@ export async function restoreFleet(driver: Driver): Promise<void> {
   const { hosts, memberFlags, invocation, print } = driver;
   const found = await Promise.all(
     hosts.map(async (host) =>
-      host.require(await host.ask<Copies>(sh`restore --evidence ${memberFlags}`, waiting(host, print))),
+      host.require(await host.ask<Copies>(sh`restore --evidence ${memberFlags}`, relay(host, print))),
     ),
   );
   const members = membersOf(hosts, found);
@@ -58,10 +58,6 @@ export async function restoreFleet(driver: Driver): Promise<void> {
   const [file] = invocation.args;
   if (file === undefined) return await restore(driver, nodes, sh`restore`);
   await withFileOn(hosts[0]!, file, print, (path) => restore(driver, nodes, sh`restore ${path}`));
-}
-
-function waiting(host: Host, print: Print): Print {
-  return (line) => (line.startsWith("Waiting") ? relay(host, print)(line) : undefined);
 }
 
 async function restore(driver: Driver, nodes: readonly Node[], source: Shell): Promise<void> {
@@ -152,7 +148,9 @@ async function restore(driver: Driver, nodes: readonly Node[], source: Shell): P
       ...lossOf(
         driver,
         planned,
-        copies.filter(({ on }) => on !== host.name),
+        rest.flatMap(({ host, member, copies }) =>
+          copies.map((copy) => ({ ...copy, on: host.name, isOwn: copy.path === member.dataDirectory })),
+        ),
       ),
       next: () =>
         gone.map((name) => ({
@@ -166,11 +164,7 @@ async function restore(driver: Driver, nodes: readonly Node[], source: Shell): P
 
 /** Shows what the command says about the source. Its copies and its plan become part of the driver's. */
 function dryRun(host: Host, words: Shell, print: Print): Promise<Answer<Restoring>> {
-  let isPlan = false;
-  return host.ask<Restoring>(sh`${[words]} --evidence`, (line) => {
-    isPlan ||= line === "Plan:";
-    if (!isPlan && !/^(Found |Warning: all other members)/.test(line)) relay(host, print)(line);
-  });
+  return host.ask<Restoring>(sh`${[words]} --evidence`, relay(host, print, "note"));
 }
 
 /** A mistyped host must not lose its data to another cluster's restore, and a forgotten one must not keep serving. */
@@ -200,11 +194,13 @@ function requireWholeCluster(
 function lossOf(
   { invocation, again }: Driver,
   { loss, lostKeys, possibleLoss, source, alternative }: Answer<Restoring>,
-  elsewhere: readonly (Candidate & { readonly on: string })[],
+  elsewhere: readonly (Candidate & { readonly on: string; readonly isOwn: boolean })[],
 ): Partial<Plan> {
   const newer = elsewhere
+    .filter((one) => mayHaveData(one) && !one.distrust && !one.isSetAside)
+    // A file of another history stays where it is, but a join gives up its member's data.
     .filter(
-      (one) => source && mayHaveData(one) && !one.distrust && !one.isSetAside && mayBeAhead(one, source),
+      (one) => source && (mayBeAhead(one, source) || (one.isOwn && relationOf(one, source) === "other")),
     )
     .map(({ path, on, revision }) => `${path} on ${on} (revision ${revision})`);
   const more = newer.length === 0 ? null : `Any writes that are only in ${newer.join(", ")}.`;

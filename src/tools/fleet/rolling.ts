@@ -28,8 +28,7 @@ export async function roll(driver: Driver): Promise<void> {
   // kubeadm's configuration may name the new image only when all members have it.
   const wordsOn = (node: Node): Shell =>
     sh`${[shellWords(path), ...invocation.args.map((word) => sh`${word}`), ...flagsBut(...(node === nodes.at(-1) ? [] : ["record-image"]))]}`;
-  const warn = (host: Host) => (line: string) => (/^Wa/.test(line) ? relay(host, print)(line) : undefined);
-  const plans = await Promise.all(nodes.map((node) => node.host.ask(wordsOn(node), warn(node.host))));
+  const plans = await Promise.all(nodes.map((node) => node.host.ask(wordsOn(node), relay(node.host, print))));
   // The others refuse while a member is down, and are asked again when their turn has come.
   const isRepair = !nodes[0]!.isHealthy;
   for (const [at, { host }] of nodes.entries()) if (at === 0 || !isRepair) host.require(plans[at]!);

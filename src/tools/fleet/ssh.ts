@@ -6,6 +6,7 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { type Shell, sh } from "../../base/shell.ts";
 import { userEnvironment } from "../../node/process/node-variables.ts";
+import { type Line, parseLine } from "../host/procedure/lines.ts";
 
 export type Script = {
   /** One line for sh, which finds `args` in "$@". */
@@ -13,7 +14,7 @@ export type Script = {
   readonly args?: readonly Shell[];
   readonly input?: AsyncIterable<Uint8Array> | string | undefined;
   /** Called for each line of stderr, as it arrives. */
-  readonly onLine?: ((line: string) => void) | undefined;
+  readonly onLine?: ((line: Line) => void) | undefined;
 };
 
 /** `problem` is the end of stderr. The code is 255 if the connection has failed, and the script may then still run. */
@@ -41,8 +42,9 @@ export const ssh: Transport = (destination, { text, args = [], input = "", onLin
   const chunks: Buffer[] = [];
   let last: string[] = [];
   child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
-  createInterface({ input: child.stderr }).on("line", (line) => {
-    if (line !== "") last = [...last, line].slice(-PROBLEM_LINES);
+  createInterface({ input: child.stderr }).on("line", (raw: string) => {
+    const line = parseLine(raw);
+    if (line.text !== "") last = [...last, line.text].slice(-PROBLEM_LINES);
     onLine?.(line);
   });
   return new Promise((resolve) => {

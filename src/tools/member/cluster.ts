@@ -53,9 +53,10 @@ export async function lookAround(
   let peers = await look();
   while (await procedure.turn?.take(peers)) peers = await look();
   const releases = showsReleases ? await Promise.all(peers.map((peer) => releaseOf(access, peer))) : [];
-  for (const line of [...describePeers(peers, releases), ...healthWarnings(peers)]) print(line);
+  for (const line of describePeers(peers, releases)) print(line);
+  for (const line of healthWarnings(peers)) print(line, "warning");
   for (const fault of new Set(peers.flatMap(({ status }) => knownFault(status?.version ?? "") ?? [])))
-    print(`Warning: ${fault}.`);
+    print(`Warning: ${fault}.`, "warning");
   // Such a member would otherwise count as one without a quorum.
   const denied = peers.find(({ failure }) => failure?.kind === "login");
   if (denied !== undefined && !peers.some(({ state }) => state === "serving"))

@@ -65,7 +65,7 @@ export async function start(procedure: Procedure): Promise<void> {
     invocation.flags.lookup("bootstrap") !== undefined && invocation.flags.bool("bootstrap");
   if (isChecked && (facts.condition === "absent" || facts.condition === "empty")) {
     const { copies, skipped } = await inventoryOf(local);
-    for (const line of copyTable(copies, undefined, skipped)) procedure.print(`Found     ${line}`);
+    for (const line of copyTable(copies, undefined, skipped)) procedure.print(`Found     ${line}`, "copies");
   }
   if (isChecked) enforce(checkNoSplit(procedure, found.others, facts, { isBootstrap }));
   const copy = isChecked ? await beforeStartSteps(procedure, found.others, facts) : [];

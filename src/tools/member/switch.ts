@@ -337,6 +337,7 @@ async function executableOf(
   if (server === "cairn" && isEtcdPath(program))
     print(
       `Warning: a package or playbook that installs etcd will overwrite ${program}, and ${local.name} will then not start. Install Cairn as docs/install.md describes, and use --program=${CAIRN_PROGRAM}.`,
+      "warning",
     );
   const isManaged =
     server === "cairn" &&

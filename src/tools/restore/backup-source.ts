@@ -22,7 +22,7 @@ export async function withCatalog(
 ): Promise<void> {
   await withRepository(async (task) => {
     const catalog = await Catalog.existing(task.repository);
-    for (const line of catalog.damage) task.print(`Warning: ${line}, and is skipped.`);
+    for (const line of catalog.damage) task.print(`Warning: ${line}, and is skipped.`, "warning");
     await use(task, catalog).catch(adviseAround);
   })(invocation);
 }
@@ -61,6 +61,7 @@ export function backupSource(invocation: Invocation, wish: Wish, withStore = wit
           if (rebuilt.haveUsersChanged)
             task.print(
               "Warning: users, passwords or roles changed after this point. Make these changes again.",
+              "warning",
             );
           const bytes = rebuilt.snapshot;
           await use({
@@ -109,6 +110,7 @@ async function noteRestore(
     if (!isExpected(error)) throw error;
     print(
       `Warning: this restore could not be recorded in the store (${error.message}). If cairn backup run then refuses to continue, it says how to go on.`,
+      "warning",
     );
   }
 }

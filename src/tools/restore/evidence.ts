@@ -4,9 +4,8 @@ import { bool } from "../../cli/specs.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
 import type { Copies } from "../fleet/restore.ts";
 import type { Data } from "../host/copies/choice.ts";
-import { historyOf } from "../host/copies/history.ts";
 import { inventoryOf } from "../host/copies/inventory.ts";
-import { inspectLocal, isUsable } from "../host/procedure/local-data.ts";
+import { inspectLocalHistory, isUsable } from "../host/procedure/local-data.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 
 /** With a source, the result describes that instead. Its checksums of rows would bloat every other result. */
@@ -25,14 +24,17 @@ export function recordSource(
 
 export async function recordCopies(procedure: Procedure): Promise<void> {
   const { local, record } = procedure;
-  const [{ copies, skipped }, facts] = await Promise.all([inventoryOf(local), inspectLocal(procedure)]);
+  const [{ copies, skipped }, { facts, history }] = await Promise.all([
+    inventoryOf(local),
+    inspectLocalHistory(procedure),
+  ]);
   const hasData = facts.condition !== "absent" && facts.condition !== "empty";
   const written =
     facts.use.state === "in-use"
       ? undefined
       : unlessRefused(() => statSync(facts.logDirectory ?? local.dataDirectory).mtime);
   const own = {
-    ...historyOf(facts),
+    ...history,
     path: local.dataDirectory,
     modified: (written ?? new Date()).toISOString(),
     intact: isUsable(facts),

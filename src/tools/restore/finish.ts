@@ -52,7 +52,7 @@ export async function finishEarlierRestore(
     // This is no Refusal, which would name this command as the next one.
     const error = `${done}, and has been written to since. Nothing was changed. To restore once more, add --again`;
     procedure.record({ writtenSince: true });
-    printError(error, { output: invocation.output, record: procedure.record });
+    printError(error, { err: invocation.err, record: procedure.record });
     printNext(await next(), procedure);
     throw new SilentExit(Exit.Error);
   }

@@ -21,10 +21,15 @@ import { startTestServer } from "../../server/embed/testing/test-server.ts";
 import { HOUR } from "../backup/testing/memory-store.ts";
 import { Rig, runTool } from "../backup/testing/rig.ts";
 import { exportSnapshot } from "../datafile/export.ts";
+import { objectIn } from "../fleet/host.ts";
+import type { Copies } from "../fleet/restore.ts";
+import type { Data } from "../host/copies/choice.ts";
+import { copyTable } from "../host/copies/copy-table.ts";
 import { directoryCopy } from "../host/copies/directory.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import { inspectBeforeChange } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+import { MARK_VARIABLE, parseLine } from "../host/procedure/lines.ts";
 import { ROOT } from "./main.ts";
 
 const test = testWith(linuxOnly("cairn restore"));
@@ -136,6 +141,45 @@ test("the dry run on a running member names the stop that --apply needs", async 
     /dry run.*\nNext, .*: cairn member stop --accept-outage --apply .*\nNext, .*: cairn restore .* --apply\n$/,
   );
   assert.doesNotMatch((await member.restore("--from-member")).text, /member stop/);
+});
+
+test("the evidence for --ssh shows whether a snapshot has the history of a member, running or not", async (context) => {
+  const { directory } = new Rig(context);
+  const member = memberIn(context, directory);
+  const evidence = async <Own>(...args: string[]) =>
+    objectIn<Own>(`\n${(await member.restore("--evidence", "-o=json", ...args)).text}`)!;
+  const notes = async (source: Data): Promise<string> =>
+    copyTable((await evidence<Copies>()).copies, source).join("\n");
+  await member.running((client) => client.put("a", "saved"));
+  const { source } = await evidence<{ source: Data }>(await member.save());
+  assert.match(await notes(source), /data: the same state/);
+  await member.running(async (client) => {
+    await client.put("b", "later");
+    assert.match(await notes(source), /data: same history, may have later writes/);
+  });
+  rmSync(member.place.dataDirectory, { recursive: true });
+  await member.running((client) => client.put("a", "of another cluster"));
+  assert.match(await notes(source), /data: another history/);
+});
+
+test("for --ssh, each line of a command is marked with its kind", async (context) => {
+  const member = memberIn(context, new Rig(context).directory);
+  await member.running((client) => client.put("a", "saved"));
+  const file = await member.save();
+  await member.running((client) => client.put("b", "later"));
+  const kinds = async (...args: string[]): Promise<string> => {
+    process.env[MARK_VARIABLE] = "1";
+    const { text } = await member.restore(file, "--gone=nobody", "-o=json", ...args);
+    const lines = text.slice(0, text.lastIndexOf("\n{")).split("\n").filter(Boolean);
+    assert.deepEqual(
+      lines.filter((line) => parseLine(line).text === line),
+      [],
+    );
+    return [...new Set(lines.map((line) => parseLine(line).kind))].join(" ");
+  };
+  assert.equal(await kinds("--apply"), "note warning plan loss next");
+  assert.equal(await kinds("--apply", "--accept-loss"), "note warning plan loss progress next");
+  assert.equal(process.env[MARK_VARIABLE], undefined);
 });
 
 test("--bump-revision is added to the revision but never lowers it, and a large revision is restored again", async (context) => {

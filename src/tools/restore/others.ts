@@ -64,7 +64,7 @@ export async function requireOthersStopped(
   const running = await judgeRunning(procedure, { own, others: others.filter(isUp) }, facts, snapshot?.copy);
 
   for (const name of declared.filter((each) => !others.some((peer) => nameOf(peer) === each)))
-    print(`Warning: --gone names ${name}, which is not among the other members.`);
+    print(`Warning: --gone names ${name}, which is not among the other members.`, "warning");
   const gone = others.filter((peer) => declared.includes(nameOf(peer)));
   const unknown = others.filter((peer) => peer.state === "unreachable" && !gone.includes(peer));
   if (unknown.length > 0)
@@ -91,7 +91,7 @@ function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): She
   const first = chosen.name === local.name ? chosen.peerUrls[0] : chosen.name;
   const reason = `a restore runs on one node only, and this command cannot see whether ${first} was restored. If it was, start it, and let ${local.name} join it. If no other node is restored, add --only-here`;
   if (applies) throw new Refusal(reason, there(first!, sh`member list`), again(sh`--only-here`));
-  print(`Warning: ${reason}, as the command below does.`);
+  print(`Warning: ${reason}, as the command below does.`, "warning");
   return [sh`--only-here`];
 }
 
@@ -200,7 +200,7 @@ async function judgeRunning(
         : ` To keep the newer writes, run cairn restore --from-member on ${nameOf(best)} instead.`;
     const reason = `all other members must be stopped before a restore. Still running: ${names(running)}.${quorum}${keep}`;
     if (applies) throw new Refusal(reason, ...stop(running), again());
-    print(`Warning: ${reason}`);
+    print(`Warning: ${reason}`, "next");
     return { stops: stop(running), comparisons: snapshot === undefined ? [] : comparisons };
   }
   throw new Refusal(

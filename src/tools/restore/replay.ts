@@ -42,7 +42,7 @@ export async function withReplay(
   const target = invocation.flags.string(SAVE_LATER_KEYS.name);
   if (snapshot === undefined || format !== "etcd" || !isSalvageable || logDirectory === undefined) {
     if (target !== "")
-      print(`Warning: ${target} is not written, because there is no damaged directory of etcd.`);
+      print(`Warning: ${target} is not written, because there is no damaged directory of etcd.`, "warning");
     return await use(snapshot);
   }
   const directory = { ...facts, logDirectory, learnersMax: learnersMaxOf(local.settings) };

@@ -59,8 +59,7 @@ async function restore({ situation, facts = {}, snapshot, arrange, steps = 0, no
       if (left-- === 0) throw new Refusal("begins");
       procedure.onStep();
     };
-    const output = { out: () => {}, err: (text: unknown) => errors.push(text) };
-    const invocation = { ...procedure.invocation, output };
+    const invocation = { ...procedure.invocation, err: (text: string) => void errors.push(text) };
     await restoreCluster({ ...procedure, invocation, onStep }, source).catch((error: unknown) => {
       throw error instanceof SilentExit ? new Refusal(errors.join("")) : error;
     });

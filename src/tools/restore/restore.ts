@@ -115,10 +115,11 @@ class Restore {
     const inOtherCopies = this.#describeOtherCopies(await inventory);
     // A revision can never be lowered again, so its problems are reported before the member is stopped.
     for (const warning of this.#identity(revision ?? this.#highest, Date.now()).warnings)
-      print(`Warning: ${warning}`);
+      print(`Warning: ${warning}`, "warning");
     for (const link of linksIn(local))
       print(
         `Warning: ${link} is a symbolic link. It stays with the old data, and the new data is written to the volume of ${local.dataDirectory}.`,
+        "warning",
       );
     const {
       confirmations = [],
@@ -213,7 +214,7 @@ class Restore {
     recordSource(this.#procedure, this.#snapshot ? chosen : { ...chosen, path: this.#facts.dataDirectory });
     const isAlone = copies.every((one) => one === file && one.distrust === undefined);
     for (const line of copyTable(isAlone ? [] : copies, chosen, skipped))
-      this.#procedure.print(`Found     ${line}`);
+      this.#procedure.print(`Found     ${line}`, "copies");
     // If the member has data, that data shows which history is the cluster's.
     const hasData = this.#snapshot === undefined || (isUsable(this.#facts) && this.#facts.revision !== 1);
     // A restore from a store names what that has beyond the restored point.
@@ -306,7 +307,7 @@ class Restore {
     const { local, print } = this.#procedure;
     const { keys, bytes, revision } = await measure(file, this.#work);
     print(`Data      ${countOf(keys, "key")} at revision ${revision}, ${humanBytes(bytes)}`);
-    for (const line of userChanges(readTables(file), this.#facts.users ?? [])) print(line);
+    printUserChanges(readTables(file), this.#facts.users ?? [], print);
     requireRoom(local, roomForMember(bytes, this.#facts.format));
     await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);
     return revision;
@@ -399,12 +400,15 @@ class Restore {
   }
 }
 
-function* userChanges({ users, authEnabled }: BackendTables, old: readonly string[]): Generator<string> {
+function printUserChanges({ users, authEnabled }: BackendTables, old: readonly string[], print: Print): void {
   const restored = users.map(({ name }) => utf8FromBytes(name));
   const back = restored.filter((user) => !old.includes(user));
   const gone = old.filter((user) => !restored.includes(user));
-  if (back.length > 0) yield `Users     are restored, with their old passwords: ${back.join(", ")}`;
-  if (gone.length > 0) yield `Users     are lost: ${gone.join(", ")}`;
+  if (back.length > 0) print(`Users     are restored, with their old passwords: ${back.join(", ")}`);
+  if (gone.length > 0) print(`Users     are lost: ${gone.join(", ")}`);
   if (authEnabled !== true && old.length + restored.length > 0)
-    yield "Warning: authentication is disabled in the restored data. Enable it with etcdctl auth enable.";
+    print(
+      "Warning: authentication is disabled in the restored data. Enable it with etcdctl auth enable.",
+      "warning",
+    );
 }

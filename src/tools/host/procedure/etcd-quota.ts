@@ -48,7 +48,8 @@ export async function requireEtcdQuota(
   if (fileBytes === undefined) return;
   const problem = quotaProblem({ name, settings }, fileBytes);
   if (problem === undefined) return print(quotaAdvice(fileBytes));
-  if (server === undefined) return print(`Warning: if ${name} runs etcd and not Cairn, ${problem}.`);
+  if (server === undefined)
+    return print(`Warning: if ${name} runs etcd and not Cairn, ${problem}.`, "warning");
   throw new Refusal(`${problem}${shrinking === undefined ? "" : `. Or ${shrinking}`}`, asDryRun(again()));
 }
 

@@ -45,6 +45,7 @@ export function printWayBack(
   ];
   print(
     "\nThe lost keys are still in the old data. To bring them back once the cluster serves, begin with this dry run here:",
+    "progress",
   );
-  print(`  ${sh`cairn restore-keys ${words}`}`);
+  print(`  ${sh`cairn restore-keys ${words}`}`, "progress");
 }

@@ -48,7 +48,7 @@ export async function keepNewestData(
   if (!conditions.includes("diskStalled") && ((await inspectDirectory(local)).revision ?? 0) >= revision)
     return;
   const risk = `${impairmentOf(own)}, so its newest writes${status ? `, up to revision ${revision},` : ""} may exist only in its memory. No other member was seen to have them`;
-  if (acceptsLoss) return print(`Warning: ${risk}.`);
+  if (acceptsLoss) return print(`Warning: ${risk}.`, "warning");
   throw new Refusal(
     `${risk}. Before ${local.name} stops, save a snapshot. If ${RESCUE_DIRECTORY} is on the failing disk, choose a directory on another one`,
     rescueCommand(local, own),

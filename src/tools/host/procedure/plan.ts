@@ -5,12 +5,10 @@ import { errorText } from "../../../base/error-text.ts";
 import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { sleep, systemClock } from "../../../client/clock.ts";
 import { outliveTerminal } from "./hang-up.ts";
+import type { Print } from "./lines.ts";
 import { type Next, printNext, type Recorder } from "./result.ts";
 
-/** Prints one line. */
-export type Print = (line: string) => void;
-
-export type { Next };
+export type { Next, Print };
 
 export type Step = {
   /** A sentence in the imperative: "Stop the member." */
@@ -116,24 +114,25 @@ export async function runPlan(
   if (steps.length > 0) {
     const plan = steps.map(({ text }) => text);
     record({ plan, loss: loss ?? null, lostKeys, possibleLoss: unknownLoss ?? null });
-    print("\nPlan:");
+    const show = (line: string): void => print(line, "plan");
+    show("\nPlan:");
     if (alternative.length > 0) record({ alternative });
     for (const [at, text] of plan.entries()) {
-      print(`  ${at + 1}. ${text}`);
-      for (const line of steps[at]!.details ?? []) print(`       ${line}`);
+      show(`  ${at + 1}. ${text}`);
+      for (const line of steps[at]!.details ?? []) show(`       ${line}`);
     }
-    if (loss !== undefined) print(`Lost: ${loss}`);
-    for (const line of lossLines) print(line);
-    if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
-    if (isLossless) print("Nothing will be lost.");
-    if (!(applies && acceptsLoss)) for (const line of alternative) print(line);
+    if (loss !== undefined) print(`Lost: ${loss}`, "loss");
+    for (const line of lossLines) show(line);
+    if (unknownLoss !== undefined) show(`May be lost: ${unknownLoss}`);
+    if (isLossless) show("Nothing will be lost.");
+    if (!(applies && acceptsLoss)) for (const line of alternative) show(line);
     const confirmed = again(
       ...confirmations,
       ...(loss === undefined ? [] : [sh`--accept-loss`]),
       sh`--apply`,
     );
     if (!applies) {
-      print("\nThis was a dry run. Nothing was changed.");
+      show("\nThis was a dry run. Nothing was changed.");
       return printNext([...beforeApply, confirmed], { print, record });
     }
     if (loss !== undefined && !acceptsLoss)
@@ -146,8 +145,12 @@ export async function runPlan(
   if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
   const [caveat = warning] = steps.flatMap((step) => step.caveat?.() ?? []);
   if (caveat !== undefined) record({ warning: caveat });
-  if (caveat !== undefined) print(`\n${left.length === 0 ? "Done, but" : "Warning:"} ${caveat}`);
-  else print(left.length === 0 ? `\nDone. ${reminder?.() ?? "Nothing is left to do."}` : "");
+  if (caveat !== undefined) print(`\n${left.length === 0 ? "Done, but" : "Warning:"} ${caveat}`, "warning");
+  else if (left.length > 0) print("");
+  else {
+    const someDay = reminder?.();
+    print(`\nDone. ${someDay ?? "Nothing is left to do."}`, someDay === undefined ? "next" : "progress");
+  }
   printNext((await checked?.(left)) ?? left, { print, record });
 }
 
@@ -155,11 +158,11 @@ async function runSteps(
   steps: readonly Step[],
   { print, record, onStep }: Pick<Run, "print" | "record" | "onStep">,
 ): Promise<void> {
-  const report: Print = (line) => print(`      ${line}`);
+  const report: Print = (line) => print(`      ${line}`, "progress");
   let undos: NonNullable<Step["undo"]>[] = [];
   try {
     for (const [at, { text, run, undo, pointOfNoReturn, changesNothing }] of steps.entries()) {
-      print(`[${at + 1}/${steps.length}] ${text}`);
+      print(`[${at + 1}/${steps.length}] ${text}`, "progress");
       onStep();
       if (!changesNothing) record({ changed: true });
       if (pointOfNoReturn === "before") undos = [];
@@ -196,7 +199,7 @@ export async function waitUntil(
     const waited = systemClock.now() - start;
     if (waited > seconds * 1000) throw new Refusal(`after ${Math.round(waited / 1000)} s, ${missing}`);
     if (waited - reported > REPORT_MILLIS) {
-      report(`Waiting (${Math.round(waited / 1000)} s): ${missing}.`);
+      report(`Waiting (${Math.round(waited / 1000)} s): ${missing}.`, "waiting");
       reported = waited;
     }
     await sleep(POLL_MILLIS);

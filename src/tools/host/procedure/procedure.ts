@@ -2,7 +2,6 @@
 // cluster's lock. Each command adds its own checks, and passes its plan to `runPlan`.
 
 import { hostname } from "node:os";
-import { printableLine } from "../../../base/printable.ts";
 import { isRescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh, shellWords, withArguments } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
@@ -78,7 +77,7 @@ export type Reach = { readonly local: LocalMember; readonly access: Access };
 export type Procedure = Run &
   Omit<Caller, "local"> &
   Reach & {
-    readonly invocation: Invocation;
+    readonly invocation: Recording;
     /** Set if this run may stop or add a member. */
     readonly turn?: Turn | undefined;
   };
@@ -93,8 +92,7 @@ export function withLocalMember(
   body: (procedure: Procedure) => Promise<void>,
 ): (invocation: Invocation) => Promise<void> {
   return withResult(async (invocation) => {
-    const { flags, output, record } = invocation;
-    const print = (line: string): void => output.out(printableLine(line));
+    const { flags, print, record } = invocation;
     let procedure: Procedure | undefined;
     let hasBegun = false;
     const verb = subcommandOf(invocation.command.path().split(" ").slice(1));
@@ -130,7 +128,8 @@ export function withLocalMember(
       printError(`${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}`, invocation);
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
-      if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
+      if (named.length === 0 && isRepeatable)
+        print("Once that is resolved, the same command continues.", "next");
       const checked = (await procedure?.checked?.(named)) ?? named;
       printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : checked, { print, record });
       throw new SilentExit(Exit.Error);
@@ -190,7 +189,7 @@ export async function keepDeletedFiles(
 }
 
 async function openProcedure(invocation: Recording, need: Need, onStep: () => void): Promise<Procedure> {
-  const { flags, command, args, output, record } = invocation;
+  const { flags, command, args, print, record } = invocation;
   const words = typedFlags(flags);
   // Unlike in etcdctl, a flag overrides its variable, so that a printed command works in any shell.
   for (const { spec } of flags.all().filter(({ changed }) => changed))
@@ -247,7 +246,7 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
     access: { options: { ...options, ...(tls && { tls }) }, peerTls: peerTls ?? tls, timeoutMillis },
     endpoints: options.endpoints.filter(Boolean),
     gone: flags.lookup("gone") === undefined ? [] : flags.strings("gone"),
-    print: (text) => output.out(printableLine(text)),
+    print,
     record,
     onStep,
     applies: isSet("apply"),

@@ -2,11 +2,12 @@
 // same values, and goes to stderr then, so that stdout has one JSON object and nothing else.
 import { hostname } from "node:os";
 import { errorText } from "../../../base/error-text.ts";
-import { indented } from "../../../base/printable.ts";
+import { indented, printableLine } from "../../../base/printable.ts";
 import { type Shell, wordsOf } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { SilentExit } from "../../../cli/exit.ts";
 import { wantsJson } from "../../../cli/output-flag.ts";
+import { type LineKind, MARK_VARIABLE, marked, type Print } from "./lines.ts";
 
 /** What the operator does next: a command line, or a sentence for what no command of ours can do. */
 export type Next = {
@@ -41,7 +42,12 @@ export type Result = {
 /** Sets fields of the result. A command may add its own. */
 export type Recorder = (fields: Partial<Result> & { readonly [own: string]: unknown }) => void;
 
-export type Recording = Invocation & { readonly record: Recorder };
+export type Recording = Invocation & {
+  readonly record: Recorder;
+  readonly print: Print;
+  /** Writes text that is already laid out to stderr. */
+  readonly err: (text: string, kind: LineKind) => void;
+};
 
 export const NO_RESULT: Result = {
   changed: false,
@@ -53,17 +59,29 @@ export const NO_RESULT: Result = {
   error: null,
 };
 
+/** An invocation that prints only text. */
+export function withoutResult(invocation: Invocation): Recording {
+  const { output } = invocation;
+  const print: Print = (line) => output.out(printableLine(line));
+  return { ...invocation, record: () => {}, print, err: (text) => output.err(text) };
+}
+
 /** Wraps the body of a command that has `outputFlag()`. The object is also printed if the body fails. */
 export function withResult(
   body: (invocation: Recording) => void | Promise<void>,
 ): (invocation: Invocation) => Promise<void> {
   return async (invocation) => {
     const { flags, output } = invocation;
-    if (!wantsJson(flags)) return await body({ ...invocation, record: () => {} });
+    if (!wantsJson(flags)) return await body(withoutResult(invocation));
+    const isMarked = process.env[MARK_VARIABLE] !== undefined;
+    // The programs that this command starts do not print for the driver.
+    delete process.env[MARK_VARIABLE];
+    const err: Recording["err"] = (text, kind) => output.err(isMarked ? marked(text, kind) : text);
+    const print: Print = (line, kind = "note") => err(printableLine(line), kind);
     const result = { ...NO_RESULT };
     const record: Recorder = (fields) => void Object.assign(result, fields);
     try {
-      await body({ ...invocation, output: { ...output, out: output.err }, record });
+      await body({ ...invocation, output: { ...output, out: output.err }, record, print, err });
     } catch (error) {
       result.error ??= error instanceof SilentExit ? "the command has failed: see stderr" : errorText(error);
       throw error;
@@ -87,17 +105,17 @@ export function nextJson({ on, command, details }: Next): NextJson {
 }
 
 /** For a failure that is followed by `printNext` and a SilentExit. */
-export function printError(error: string, { output, record }: Pick<Recording, "output" | "record">): void {
+export function printError(error: string, { err, record }: Pick<Recording, "err" | "record">): void {
   record({ error });
-  output.err(`Error: ${indented(error)}\n`);
+  err(`Error: ${indented(error)}\n`, "next");
 }
 
 /** Prints and records the lines with which a command ends. */
 export function printNext(
   next: readonly (Next | NextJson)[],
-  { print, record }: { readonly print: (line: string) => void; readonly record: Recorder },
+  { print, record }: Pick<Recording, "print" | "record">,
 ): void {
   const lines = next.map((one) => ("node" in one ? one : nextJson(one)));
   record({ next: lines });
-  for (const { node, text } of lines) print(`Next, on ${node}: ${text}`);
+  for (const { node, text } of lines) print(`Next, on ${node}: ${text}`, "next");
 }

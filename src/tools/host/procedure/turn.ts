@@ -55,6 +55,7 @@ export class Turn {
     this.#attempts = failure.temporary ? this.#attempts + 1 : ATTEMPTS_MAX;
     this.#print(
       `Warning: the cluster's lock cannot be taken (${failure.message}). Run this command on one node at a time.`,
+      "warning",
     );
     if (failure.is(errors.noSpace)) await this.#stagger(cluster);
     return true;
@@ -75,7 +76,7 @@ export class Turn {
       const granted = await orProblem(client.lease.grant(TTL_SECONDS, { ...options, id: TURN_LEASE }));
       if (!(granted instanceof RpcError)) return void this.#hold(client, sent + TTL_SECONDS * 1000);
       if (granted.is(errors.leaseExist)) {
-        if (!isTaken) this.#print(`Waiting, because ${HELD}.`);
+        if (!isTaken) this.#print(`Waiting, because ${HELD}.`, "waiting");
         [isTaken, respondedMillis] = [true, waitedMillis];
         return HELD;
       }
@@ -108,7 +109,7 @@ export class Turn {
     const ordered = votersOf(members).toSorted((a, b) => (a.id < b.id ? -1 : 1));
     const millis = STAGGER_MILLIS * ordered.findIndex((member) => isLocal(member, this.#caller.local));
     if (millis <= 0) return;
-    this.#print(`Waiting ${millis / 1000} s, in case it runs on another node too.`);
+    this.#print(`Waiting ${millis / 1000} s, in case it runs on another node too.`, "waiting");
     await sleep(millis);
   }
 

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { crc32c } from "../../../base/crc32c.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
-import type { Invocation } from "../../../cli/command.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { readJoinMarker } from "../../../member/membership/join-marker.ts";
@@ -21,7 +20,7 @@ import { DirectoryRefusal } from "../../host/data-directory/guards.ts";
 import type { LocalMember } from "../../host/procedure/local-member.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
-import { NO_RESULT, type Recorder, type Result } from "../../host/procedure/result.ts";
+import { NO_RESULT, type Recorder, type Recording, type Result } from "../../host/procedure/result.ts";
 import type { MemberSettings } from "../../host/settings/member-settings.ts";
 import type { History } from "../../host/testing/history.ts";
 import {
@@ -167,7 +166,7 @@ export class LocalNode {
     const texts = { string: (name: string) => lookup(name) ?? "", strings: () => [] };
     const number = (name: string) => Number(lookup(name) ?? 0);
     return {
-      invocation: { args, flags: { ...given, ...texts, number } } as unknown as Invocation,
+      invocation: { args, flags: { ...given, ...texts, number } } as unknown as Recording,
       local: this.#local(),
       access: { options: {}, peerTls: undefined, timeoutMillis: 1000, network: this.cluster.network },
       ...{ applies: !isDryRun, acceptsLoss, gone, endpoints },
