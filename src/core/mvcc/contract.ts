@@ -33,6 +33,8 @@ export interface SlotView {
   fileOf(slot: Slot): FileNumber;
   offsetOf(slot: Slot): number;
   valueLengthOf(slot: Slot): number;
+  /** The CRC-32C of the value as a signed word, or NO_CHECKSUM. */
+  checksumOf(slot: Slot): number;
 }
 
 /** A growable list of slots. Reuse it, so that ranges create no garbage. */
@@ -151,6 +153,16 @@ export interface ValueReader {
    * CorruptionError on a checksum mismatch or a short read.
    */
   readValue(file: FileNumber, offset: number, length: number): Uint8Array;
-  /** Copies the bytes to `into` at `at`. */
-  copyValue(file: FileNumber, offset: number, length: number, into: Uint8Array, at: number): void;
+  /**
+   * Copies the bytes to `into` at `at`. Given the `checksum` of a whole value (SlotView.checksumOf), a reader may verify
+   * the value by it, and need not read the pages around it.
+   */
+  copyValue(
+    file: FileNumber,
+    offset: number,
+    length: number,
+    into: Uint8Array,
+    at: number,
+    checksum?: number,
+  ): void;
 }

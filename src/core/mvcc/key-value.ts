@@ -64,7 +64,7 @@ export function writeKeyValue(
   }
   const length = view.valueLengthOf(slot);
   if (length > 0) {
-    values.copyValue(view.fileOf(slot), view.offsetOf(slot), length, into, place);
+    values.copyValue(view.fileOf(slot), view.offsetOf(slot), length, into, place, view.checksumOf(slot));
     place += length;
   }
   return writeKeyValueTail(view, slot, into, place);

@@ -455,7 +455,6 @@ export class Store implements ReadView {
     return this.#tables.rows.word(slot, LENGTH) >>> 0;
   }
 
-  /** The CRC-32C of the row's value, or NO_CHECKSUM. */
   checksumOf(slot: Slot): number {
     return this.#tables.checksums.get(slot);
   }

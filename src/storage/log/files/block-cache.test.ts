@@ -2,6 +2,7 @@
 // Method: read a file in several access patterns, on a simulated clock. Each block is filled with its own number.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { crc32c } from "../../../base/crc32c.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
@@ -74,6 +75,36 @@ test("scattered values cost only their pages, and a scan about one read for each
   assert.deepEqual(reads.splice(0), Array(5).fill(PAGE_BYTES));
   for (let at = MIB; at < 2 * MIB - 1000; at += 1000) cache.readValue(file.number, at, 1000);
   assert.equal(reads.length, MIB / BLOCK_BYTES + 2);
+});
+
+/** The checksum of 1,000 bytes that begin at a block. */
+const checksumAt = (block: number): number => crc32c(new Uint8Array(1000).fill(block)) | 0;
+
+test("in a large log a scattered value is read alone, and its neighbour with its page", () => {
+  const { cache, file, reads } = setUp();
+  const into = new Uint8Array(1003);
+  for (const block of [7, 200, 31, 32]) {
+    cache.copyValue(file.number, block * BLOCK_BYTES, 1000, into, 3, checksumAt(block));
+    assert.deepEqual(into.subarray(3), new Uint8Array(1000).fill(block));
+  }
+  assert.deepEqual(reads, [1000, 1000, 1000, PAGE_BYTES]);
+});
+
+test("a log that the cache can hold is read in pages", () => {
+  const { cache, file, reads } = setUp(256 * MIB);
+  cache.copyValue(file.number, 7 * BLOCK_BYTES, 1000, new Uint8Array(1000), 0, checksumAt(7));
+  assert.deepEqual(reads, [PAGE_BYTES]);
+});
+
+test("a value that differs from its own checksum is judged by its page", () => {
+  const { cache, file } = setUp();
+  const copy = (block: number) =>
+    cache.copyValue(file.number, block * BLOCK_BYTES, 1000, new Uint8Array(1000), 0, checksumAt(block + 1));
+  copy(7);
+  assert.equal(file.damage, undefined);
+  file.pageCrcs.fill(1);
+  assert.throws(() => copy(100), { name: "CorruptionError", message: /checksum mismatch/ });
+  assert.notEqual(file.damage, undefined);
 });
 
 test("the cache does not grow beyond its limit", () => {

@@ -1,6 +1,7 @@
 // Reads values through a bounded cache of 64 KiB blocks. Every page is verified against its checksum after
 // it is read from disk; unverified bytes are never returned. Only the needed pages are read, unless the page
-// before them has been used, as in a scan: then the rest of the block is. The appender
+// before them has been used, as in a scan: then the rest of the block is. A small value far from the last one in a log
+// that is much larger than the cache is read alone, and verified against its own checksum. The appender
 // stages records directly in blocks of this cache, so the newest values are always in memory. A returned
 // view is valid until the next call. Every failed read of a segment or run is recorded here (`report`).
 // While the disk is slow, a value that is not cached throws a ColdDataError, and is read by cold-reads.ts.
@@ -8,8 +9,10 @@
 import { assert } from "../../../base/assert.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import type { ColdDataError } from "../../../base/cold-data.ts";
+import { crc32c } from "../../../base/crc32c.ts";
 import { Signal } from "../../../base/signal.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
+import { NO_CHECKSUM } from "../../../core/mvcc/value-checksums.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Cpu } from "../../../ports/cpu.ts";
 import type { Digest } from "../../../ports/digest.ts";
@@ -27,6 +30,9 @@ import { ReadPace } from "./read-pace.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const ALL_PAGES = 0xffff;
+/** A longer value is verified faster by its pages, whose checksum is computed natively. */
+const ALONE_BYTES_MAX = PAGE_BYTES;
+const LARGE_USES_MAX = 1000;
 
 /** Bit mask of the pages that [from, to) of a block overlaps. */
 function pagesOf(from: number, to: number): number {
@@ -72,6 +78,12 @@ export class BlockCache implements ValueReader {
   #last: LogFile | undefined;
   #spanning: Uint8Array = EMPTY;
   #misses = 0;
+  /** The end of the last value that was copied from a block which the cache lacked. */
+  #missedFile = -1;
+  #missedEnd = 0;
+  /** Whether the files had more than twice the bytes that the cache can hold, and how often that answer is still used. */
+  #wasLarge = false;
+  #largeUses = 0;
   #sums: PageSums | undefined = undefined;
 
   constructor(options: BlockCacheOptions) {
@@ -200,16 +212,56 @@ export class BlockCache implements ValueReader {
     return this.#spanning.subarray(0, length);
   }
 
-  copyValue(number: FileNumber, offset: number, length: number, into: Uint8Array, at: number): void {
+  copyValue(
+    number: FileNumber,
+    offset: number,
+    length: number,
+    into: Uint8Array,
+    at: number,
+    checksum: number = NO_CHECKSUM,
+  ): void {
     if (length === 0) return;
     const file = this.#fileFor(number, offset, length);
     const start = offset & BLOCK_MASK;
     if (start + length <= BLOCK_BYTES && file.damage === undefined && this.#isLoaded(file, offset, length)) {
       const slot = this.#slotFor(file, offset >>> BLOCK_SHIFT, start, start + length);
       into.set(this.#buffers[slot]!.subarray(start, start + length), at);
-    } else {
-      this.#copySpanning(file, offset, length, into, at);
+      return;
     }
+    const isAlone = checksum !== NO_CHECKSUM && this.#isBetterReadAlone(file, offset, length);
+    if (isAlone && this.#readAlone(file, offset, into.subarray(at, at + length), checksum)) return;
+    this.#copySpanning(file, offset, length, into, at);
+  }
+
+  /** The pages around a value would be evicted before they are used, unless the reader goes on to them. */
+  #isBetterReadAlone(file: LogFile, offset: number, length: number): boolean {
+    const isNear = file.number === this.#missedFile && Math.abs(offset - this.#missedEnd) <= BLOCK_BYTES;
+    this.#missedFile = file.number;
+    this.#missedEnd = offset + length;
+    if (isNear || length > ALONE_BYTES_MAX || file.damage !== undefined || this.isCold) return false;
+    return this.#isLarge && this.#durableEnd(file, offset, offset + length) === offset + length;
+  }
+
+  /** Files grow without notice, so the answer is only renewed now and then. */
+  get #isLarge(): boolean {
+    if (this.#largeUses-- > 0) return this.#wasLarge;
+    let bytes = 0;
+    for (const file of this.#files.values()) bytes += file.dataEnd;
+    this.#largeUses = LARGE_USES_MAX;
+    this.#wasLarge = bytes > 2 * this.#size.bytesMax;
+    return this.#wasLarge;
+  }
+
+  /** Returns false if the value is damaged. The read of its pages then finds and reports the place. */
+  #readAlone(file: LogFile, offset: number, into: Uint8Array, checksum: number): boolean {
+    this.#misses++;
+    try {
+      this.#readSync(file, into, offset);
+    } catch (error) {
+      if (error instanceof CorruptionError) return false;
+      throw error;
+    }
+    return (crc32c(into) | 0) === checksum;
   }
 
   /**

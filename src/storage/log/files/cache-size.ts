@@ -43,6 +43,10 @@ export class CacheSize {
     this.#trim = trim;
   }
 
+  get bytesMax(): number {
+    return this.#bytesMax();
+  }
+
   get #blocksMax(): number {
     return Math.max(BLOCKS_MIN, Math.floor(this.#bytesMax() / BLOCK_BYTES));
   }
