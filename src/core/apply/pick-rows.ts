@@ -151,7 +151,7 @@ class Rows {
   *sort(pace: Pace): Steps<void> {
     const { length, names } = this;
     if (this.#request.sortTarget === SortTarget.VALUE) {
-      const ranks = yield* rankValues(length, this.#readPart(pace), pace);
+      const ranks = yield* rankValues(length, this.#readPart(pace), (row) => this.#placeOf(row), pace);
       for (let i = 0; i < length; i++) this.#numbers[i] = this.#sign * ranks[i]!;
     }
     yield* goSortSteps(new Column(this.#numbers, names), length, pace);
@@ -177,6 +177,13 @@ class Rows {
     const numbers = new Float64Array(capacity);
     numbers.set(this.#numbers);
     this.#numbers = numbers;
+  }
+
+  /** Only an order of reads depends on it, so it need not be exact. */
+  #placeOf(row: number): number {
+    const { view, at, changes } = this.#source;
+    const slot = view.slotOf(this.names[row]! as KeyName, at, changes);
+    return view.fileOf(slot) * 2 ** 32 + view.offsetOf(slot);
   }
 
   #readPart(pace: Pace): ReadPart {

@@ -24,7 +24,7 @@ test("ranks follow the byte order of the values, and equal values have equal ran
   fc.assert(
     fc.property(fc.array(value, { maxLength: 60 }), fc.integer({ min: 1, max: 50 }), (values, perTurn) => {
       const read = (row: number, from: number, max: number) => values[row]!.subarray(from, from + max);
-      const ranks = finish(rankValues(values.length, read, UNPACED));
+      const ranks = finish(rankValues(values.length, read, (row) => -row, UNPACED));
       for (let a = 0; a < values.length; a++) {
         for (let b = 0; b < a; b++) {
           const order = Math.sign(compareBytes(values[a]!, values[b]!));
@@ -32,9 +32,31 @@ test("ranks follow the byte order of the values, and equal values have equal ran
         }
       }
       const pace = { left: 0 };
-      assert.deepEqual(runPaced(rankValues(values.length, read, pace), pace, perTurn).result, ranks);
+      assert.deepEqual(
+        runPaced(
+          rankValues(values.length, read, (row) => row, pace),
+          pace,
+          perTurn,
+        ).result,
+        ranks,
+      );
     }),
   );
+});
+
+test("many values are read in the order of their places", () => {
+  const count = 3000;
+  const placeOf = (row: number): number => (row * 1237) % count;
+  const values = Array.from({ length: count }, (_, row) =>
+    Buffer.from(`${(row * 7) % count}`.padStart(4, "0")),
+  );
+  const places: number[] = [];
+  const read = (row: number, from: number, max: number) => {
+    places.push(placeOf(row));
+    return values[row]!.subarray(from, from + max);
+  };
+  assert.deepEqual([...finish(rankValues(count, read, placeOf, UNPACED))], values.map(Number));
+  assert.deepEqual(places.slice(0, count), [...values.keys()]);
 });
 
 test("a sort in steps leaves equal elements in the same order as a sort without pauses", () => {

@@ -28,6 +28,8 @@ const COMMON_BYTES_MAX = 16 << 10;
  */
 const READ_COST = 8;
 const BYTES_PER_COST = 32;
+/** The values of fewer rows are seldom neighbours in the log. */
+const PLACED_ROWS_MIN = 1024;
 
 /** Numbers and their rows, sorted together. */
 export class Column implements Sortable {
@@ -59,8 +61,13 @@ export class Column implements Sortable {
   }
 }
 
-/** Ranks the values of rows 0 to `length`. */
-export function* rankValues(length: number, read: ReadPart, pace: Pace): Steps<Float64Array> {
+/** Ranks the values of rows 0 to `length`. Rows with close numbers from `placeOf` have their values close in the log. */
+export function* rankValues(
+  length: number,
+  read: ReadPart,
+  placeOf: (row: number) => number,
+  pace: Pace,
+): Steps<Float64Array> {
   const ranks = new Float64Array(length);
   const heads = new Float64Array(length);
   const rows = new Int32Array(length);
@@ -71,7 +78,9 @@ export function* rankValues(length: number, read: ReadPart, pace: Pace): Steps<F
     const known = groups.pop()!;
     const end = groups.pop()!;
     const begin = groups.pop()!;
-    const from = yield* readHeads({ rows, heads, begin, end }, known, read, pace);
+    const group = { rows, heads, begin, end };
+    if (end - begin >= PLACED_ROWS_MIN) yield* sortByPlace(group, placeOf, pace);
+    const from = yield* readHeads(group, known, read, pace);
     yield* goSortSteps(new Column(heads, rows, begin), end - begin, pace);
     for (let i = begin; i < end; ) {
       const head = heads[i]!;
@@ -92,6 +101,20 @@ type Group = {
   readonly begin: number;
   readonly end: number;
 };
+
+/** In the order of the log, one read serves many values. */
+function* sortByPlace(
+  { rows, heads, begin, end }: Group,
+  placeOf: (row: number) => number,
+  pace: Pace,
+): Steps<void> {
+  for (let i = begin; i < end; i++) {
+    heads[i] = placeOf(rows[i]!);
+    pace.left -= READ_COST;
+    if (pace.left <= 0) yield;
+  }
+  yield* goSortSteps(new Column(heads, rows, begin), end - begin, pace);
+}
 
 /**
  * Finds the first offset, at or after `known`, at which the values of a group may differ, and sets their heads from there.
