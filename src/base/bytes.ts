@@ -71,10 +71,14 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }
 
-export function concatBytes(chunks: readonly Uint8Array[]): Uint8Array {
+export function totalLength(chunks: readonly Uint8Array[]): number {
   let size = 0;
   for (const chunk of chunks) size += chunk.length;
-  const out = allocate(size);
+  return size;
+}
+
+export function concatBytes(chunks: readonly Uint8Array[]): Uint8Array {
+  const out = allocate(totalLength(chunks));
   let at = 0;
   for (const chunk of chunks) {
     out.set(chunk, at);

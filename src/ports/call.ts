@@ -156,9 +156,9 @@ export interface ServerCall {
   sendFrom(source: MessageSource): void;
   /**
    * Sends one message made of `head`, which is copied, and `tail`, which is shared and must never change. For
-   * watch responses, whose event bytes go to many watchers.
+   * watch responses, whose event bytes go to many watchers. A very long tail comes in parts.
    */
-  sendShared(head: Uint8Array, tail: Uint8Array): void;
+  sendShared(head: Uint8Array, tail: Uint8Array | readonly Uint8Array[]): void;
   /** Bytes accepted by send that are still waiting for flow control or the socket. */
   readonly bufferedBytes: number;
   /**

@@ -188,8 +188,8 @@ export class LocalCall implements ServerCall {
     this.#put(new Uint8Array(message));
   }
 
-  sendShared(head: Uint8Array, tail: Uint8Array): void {
-    this.#put(concatBytes([head, tail]));
+  sendShared(head: Uint8Array, tail: Uint8Array | readonly Uint8Array[]): void {
+    this.#put(concatBytes(tail instanceof Uint8Array ? [head, tail] : [head, ...tail]));
   }
 
   sendFrom(source: MessageSource): void {

@@ -295,6 +295,29 @@ test("the events of one revision are split only for watchers that accept fragmen
   assert.deepEqual(split!(), [4, 4]);
 });
 
+test("a revision too large to be joined arrives whole and in order", async () => {
+  const serving = await Serving.start();
+  const keys = Array.from({ length: 100 }, (_, n) => `k${100 + n}`);
+  for (const key of keys) await serving.put(key, key.repeat(15_000));
+  const streams = [false, true].map((fragment) => {
+    const stream = openStream(serving);
+    stream.create("k", { fragment, prevKv: true }, "l");
+    return stream;
+  });
+  await serving.pass(10);
+  await serving.call("KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("k", "l")), () => ({}));
+  await serving.pass(100);
+  for (const { call } of streams) {
+    const events = call.messages.flatMap((message) => decodeWatchResponse(message).events);
+    assert.ok(
+      events.length === 100 &&
+        events.every(({ prevKv }, n) => `${Buffer.from(prevKv!.value)}` === keys[n]!.repeat(15_000)),
+    );
+  }
+  assert.equal(streams[0]!.call.messages.length, 2);
+  assert.ok(streams[1]!.call.messages.every(({ length }) => length <= 2 << 20));
+});
+
 test("a large batch is split between events for watchers that accept fragments", async () => {
   const serving = await Serving.start({ requestBytesMax: 200_000 });
   const stream = openStream(serving);

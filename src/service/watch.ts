@@ -3,7 +3,7 @@
 // Its watchers later catch up from the store.
 
 import { assert } from "../base/assert.ts";
-import { concatBytes } from "../base/bytes.ts";
+import { concatBytes, totalLength } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { Code, codeName, type EtcdError, errors } from "../base/errors.ts";
@@ -465,7 +465,7 @@ class WatchStream implements RequestStream, WatchSink {
   #sendFragments(id: bigint, batch: EventBatch): void {
     const bytesMax = this.#replica.options.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
     const headBytes = this.#headSize(id, batch.revision);
-    if (headBytes + batch.bytes.length < bytesMax) {
+    if (headBytes + totalLength(batch.parts) < bytesMax) {
       this.#sendEvents(id, batch.revision, false, batch.bytes);
       return;
     }
@@ -490,7 +490,7 @@ class WatchStream implements RequestStream, WatchSink {
   /**
    * Writes header, watch id and fragment flag. The event bytes are shared between watchers and not copied.
    */
-  #sendEvents(id: bigint, revision: number, fragment: boolean, events: Uint8Array): void {
+  #sendEvents(id: bigint, revision: number, fragment: boolean, events: EventBatch["bytes"]): void {
     const head = this.#head;
     let at = this.#headers.write(revision, head, 0);
     if (id !== 0n) {

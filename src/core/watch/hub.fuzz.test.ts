@@ -63,7 +63,9 @@ class Client implements WatchSink {
 
   events({ state, prevKv }: Watcher, { bytes, revision }: EventBatch): void {
     assert.ok(!this.full && state !== "gone");
-    for (const event of text(bytes).split(";").slice(0, -1)) {
+    for (const event of text(Buffer.concat([bytes].flat()))
+      .split(";")
+      .slice(0, -1)) {
       const [name, previous] = event.split("/");
       const change = this.due.shift();
       assert.equal(name, change?.name);

@@ -60,7 +60,7 @@ class Sink implements WatchSink {
   readonly seen: string[] = [];
   readonly compactions: number[] = [];
   events(watcher: Watcher, batch: EventBatch): void {
-    assert.equal(Buffer.concat(batch.parts).toString(), Buffer.from(batch.bytes).toString());
+    assert.equal(Buffer.concat(batch.parts).toString(), Buffer.concat([batch.bytes].flat()).toString());
     for (const part of batch.parts) this.seen.push(`${watcher.id}:${Buffer.from(part).toString()}`);
   }
   compacted(_watcher: Watcher, compactedRevision: number): void {
@@ -141,7 +141,7 @@ test("watchers of one key share the same bytes", () => {
   write(["k", true]);
   hub.flush();
   assert.equal(batches.length, 3);
-  assert.equal(Buffer.from(batches[0]!.bytes).toString(), "k@2;k@4;");
+  assert.equal(Buffer.concat([batches[0]!.bytes].flat()).toString(), "k@2;k@4;");
   assert.equal(batches[0]!.revision, 4);
   assert.equal(batches[0]!.bytes, batches[1]!.bytes);
 });
@@ -250,7 +250,7 @@ test("a revision with very many events is encoded over several turns, and delive
   const sink: WatchSink = {
     full: false,
     events: (watcher, { bytes: all }) =>
-      void batches.push(Number(watcher.id), Buffer.from(all).toString().split(";").length - 1),
+      void batches.push(Number(watcher.id), Buffer.concat([all].flat()).toString().split(";").length - 1),
     compacted: () => assert.fail("nothing is compacted"),
     unreadable: (_, error) => assert.fail(error),
   };
@@ -298,7 +298,7 @@ test("watchers that get the same historical events share their bytes", () => {
   const bytesOf = new Map<bigint, Uint8Array>();
   const sink: WatchSink = {
     full: false,
-    events: (watcher, batch) => void bytesOf.set(watcher.id, batch.bytes),
+    events: (watcher, batch) => void bytesOf.set(watcher.id, batch.bytes as Uint8Array),
     compacted: () => assert.fail("nothing is compacted"),
     unreadable: (_, error) => assert.fail(error),
   };

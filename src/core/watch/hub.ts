@@ -50,8 +50,8 @@ export type EventBatch = {
    * between watchers and must not be modified.
    */
   readonly parts: readonly Uint8Array[];
-  /** All parts concatenated. Also shared between watchers. */
-  readonly bytes: Uint8Array;
+  /** All parts concatenated, and also shared between watchers. Those of a very large revision are left as they are. */
+  readonly bytes: Uint8Array | readonly Uint8Array[];
 };
 
 export type Watcher = {

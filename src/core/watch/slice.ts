@@ -12,13 +12,19 @@ type Watching = {
   readonly minRevision: number;
 };
 /** See EventBatch. */
-type Batch = { readonly revision: number; readonly parts: readonly Uint8Array[]; readonly bytes: Uint8Array };
+type Batch = {
+  readonly revision: number;
+  readonly parts: readonly Uint8Array[];
+  readonly bytes: Uint8Array | readonly Uint8Array[];
+};
 
 /**
  * At the end of a turn, encoded events are concatenated into parts of up to this size, which use less memory than many
  * small arrays. A part must fit into one fragment of a watch response.
  */
 const JOINED_BYTES_MAX = 256 << 10;
+/** Concatenating more than this would hold the thread, and need the memory of the events twice. */
+const WHOLE_BYTES_MAX = 4 << 20;
 
 /**
  * Watchers that need different events each get their own copy of those events. When the copies exceed this total size,
@@ -112,9 +118,7 @@ export class Slice<W extends Watching> {
     for (const collected of this.#collected.values()) {
       if (collected instanceof Error) continue;
       const { parts, settled } = collected;
-      let bytes = 0;
-      for (let i = settled; i < parts.length; i++) bytes += parts[i]!.length;
-      if (bytes <= JOINED_BYTES_MAX && parts.length > settled) parts.push(concatBytes(parts.splice(settled)));
+      parts.push(...joined(parts.splice(settled)));
       collected.settled = parts.length;
     }
   }
@@ -124,7 +128,8 @@ export class Slice<W extends Watching> {
     const collected = this.#collected.get(this.#twins.get(watcher) ?? watcher);
     if (collected === undefined || collected instanceof Error) return collected;
     const { parts, events } = collected;
-    collected.batch ??= { revision, parts, bytes: parts.length === 1 ? parts[0]! : concatBytes(parts) };
+    const isHuge = this.isLong && collected.bytes > WHOLE_BYTES_MAX;
+    collected.batch ??= { revision, parts, bytes: isHuge ? parts : whole(parts) };
     return { batch: collected.batch, events };
   }
 
@@ -136,6 +141,21 @@ export class Slice<W extends Watching> {
       return;
     }
   }
+}
+
+function whole(parts: readonly Uint8Array[]): Uint8Array {
+  return parts.length === 1 ? parts[0]! : concatBytes(parts);
+}
+
+/** Concatenates neighbours as far as JOINED_BYTES_MAX allows. */
+function joined(parts: readonly Uint8Array[]): Uint8Array[] {
+  const out: Uint8Array[] = [];
+  for (let from = 0, to = 1; from < parts.length; from = to++) {
+    let bytes = parts[from]!.length;
+    while (to < parts.length && bytes + parts[to]!.length <= JOINED_BYTES_MAX) bytes += parts[to++]!.length;
+    out.push(whole(parts.slice(from, to)));
+  }
+  return out;
 }
 
 /** Whether two watchers of the same group get the same events. */

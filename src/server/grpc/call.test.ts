@@ -12,6 +12,7 @@ const SENDS: readonly ((call: ServerCall) => void)[] = [
   (call) => call.send(BYTES),
   (call) => call.sendCopy(BYTES),
   (call) => call.sendShared(BYTES, BYTES),
+  (call) => call.sendShared(BYTES, [BYTES, BYTES]),
   (call) => call.sendFrom({ totalBytes: 1, next: () => BYTES, release() {} }),
 ];
 

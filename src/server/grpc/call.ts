@@ -1,6 +1,8 @@
 // One gRPC call on one HTTP/2 stream: parses request messages, calls the method, and sends its responses. This is the
 // server's hot path: it creates no closures, promises or timers per call, and always initializes all fields.
+
 import { gunzipSync } from "node:zlib";
+import { concatBytes, totalLength } from "../../base/bytes.ts";
 import { Cancellation } from "../../base/cancellation.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { CALL_BYTES } from "../../base/held-memory.ts";
@@ -449,15 +451,18 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     else sender.enqueue(this.#stream, Uint8Array.prototype.slice.call(message));
   }
 
-  sendShared(head: Uint8Array, tail: Uint8Array): void {
+  sendShared(head: Uint8Array, tail: Uint8Array | readonly Uint8Array[]): void {
     if (this.#finished) return;
     const sender = this.connection.sender;
-    if (this.#begin(head.length + tail.length)) {
+    const isWhole = tail instanceof Uint8Array;
+    if (this.#begin(head.length + (isWhole ? tail.length : totalLength(tail)))) {
+      const bytes = isWhole ? tail : concatBytes(tail);
       sender.output.copy(head, 0, head.length);
-      sender.output.put(tail, 0, tail.length);
+      sender.output.put(bytes, 0, bytes.length);
     } else {
       sender.enqueue(this.#stream, Uint8Array.prototype.slice.call(head));
-      sender.enqueue(this.#stream, tail);
+      if (isWhole) sender.enqueue(this.#stream, tail);
+      else for (const part of tail) sender.enqueue(this.#stream, part);
     }
   }
 
