@@ -7,25 +7,35 @@ import { hexId } from "../core/cluster/ids.ts";
 
 /** Part of the output. Strings are written as UTF-8, bytes unchanged. */
 export type Chunk = string | Uint8Array;
+/** A generator that has several short chunks at hand saves time by giving them together. */
+export type Chunks = Iterable<Chunk | readonly Chunk[]>;
 
 const PACKED_BYTES = 256 << 10;
 /** A UTF-16 unit takes at most this many bytes in UTF-8. */
 const BYTES_PER_UNIT_MAX = 3;
 
 /** Packs chunks into few buffers, so that a long output needs neither a write per chunk nor a copy of the whole. */
-export function* packChunks(chunks: Iterable<Chunk>): Generator<Uint8Array> {
+export function* packChunks(chunks: Chunks): Generator<Uint8Array> {
   let buffer = Buffer.allocUnsafe(0);
   let end = 0;
-  for (const chunk of chunks) {
-    const isText = typeof chunk === "string";
-    const bytesMax = isText ? BYTES_PER_UNIT_MAX * chunk.length : chunk.length;
-    if (end + bytesMax > buffer.length) {
-      if (end > 0) yield buffer.subarray(0, end);
-      buffer = Buffer.allocUnsafe(Math.max(PACKED_BYTES, bytesMax));
-      end = 0;
+  for (const given of chunks) {
+    const group = typeof given === "string" || given instanceof Uint8Array ? [given] : given;
+    for (let i = 0; i < group.length; i++) {
+      const chunk = group[i]!;
+      const isText = typeof chunk === "string";
+      const bytesMax = isText ? BYTES_PER_UNIT_MAX * chunk.length : chunk.length;
+      if (end + bytesMax > buffer.length) {
+        if (end > 0) yield buffer.subarray(0, end);
+        buffer = Buffer.allocUnsafe(Math.max(PACKED_BYTES, bytesMax));
+        end = 0;
+      }
+      if (isText) end += buffer.write(chunk, end);
+      else if (bytesMax === 1) buffer[end++] = chunk[0]!;
+      else if (bytesMax > 0) {
+        buffer.set(chunk, end);
+        end += bytesMax;
+      }
     }
-    if (!isText) buffer.set(chunk, end);
-    end += isText ? buffer.write(chunk, end) : chunk.length;
   }
   if (end > 0) yield buffer.subarray(0, end);
 }

@@ -24,6 +24,14 @@ function slowQuote(bytes: Buffer): string {
   return text + slowQuote(bytes.subarray(rune?.length ?? 1));
 }
 
+test("a long value is quoted like its characters", () => {
+  for (const rune of ["\0", "ä", "\u0080", "😀", "\u{e0001}"])
+    for (const start of ["", "\0", "\0\0", "\0\0\0"]) {
+      const text = start + rune.repeat(5000);
+      assert.equal(goQuoteBytes(Buffer.from(text)), goQuote(text));
+    }
+});
+
 test("exactly the sequences that are valid UTF-8 are quoted as characters", () => {
   const edges = fc.constantFrom(
     0x7f,

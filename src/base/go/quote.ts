@@ -1,6 +1,6 @@
 // Quotes text like Go's %q, which etcd's error messages and etcdctl's output use. Scripts compare the result character
 // by character.
-import { allocate, utf8ToBytes } from "../bytes.ts";
+import { utf8ToBytes } from "../bytes.ts";
 
 const ESCAPES = new Map<string, string>([
   ["\u0007", "\\a"],
@@ -43,10 +43,23 @@ export function goQuoteRune(rune: string): string {
 
 /** The longest escape for one byte: `\xNN`. */
 const ESCAPE_BYTES_MAX = 4;
-const QUOTE = 0x22;
+/** This many bytes are quoted at a time. The last character of a part may reach three bytes beyond it. */
+const PART_BYTES = 2048;
+const SCRATCH_BYTES = ESCAPE_BYTES_MAX * (PART_BYTES + 3);
+const PRINTABLE_KNOWN_MAX = 16_384;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-/** What stands for each byte that is not part of a longer UTF-8 sequence. Built at the first use. */
-let singleBytes: readonly Uint8Array[] | undefined;
+
+type Tables = {
+  /** What stands for each byte that is not part of a longer UTF-8 sequence, as a little-endian word, and its length. */
+  readonly words: Uint32Array;
+  readonly lengths: Uint8Array;
+  readonly out: Uint8Array;
+  readonly view: DataView;
+  /** Code points that have been found printable. */
+  readonly printable: Set<number>;
+};
+/** Built at the first use. */
+let tables: Tables | undefined;
 
 function escapeByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
@@ -65,32 +78,64 @@ function sequenceLength(bytes: Uint8Array, at: number): number {
   return length;
 }
 
+function newTables(): Tables {
+  const words = new Uint32Array(256);
+  const lengths = new Uint8Array(256);
+  for (let byte = 0; byte < 256; byte++) {
+    const text = byte < 0x80 ? escapeRune(String.fromCharCode(byte)) : escapeByte(byte);
+    lengths[byte] = text.length;
+    for (let i = 0; i < text.length; i++) words[byte]! |= text.charCodeAt(i) << (8 * i);
+  }
+  const out = new Uint8Array(SCRATCH_BYTES);
+  return { words, lengths, out, view: new DataView(out.buffer), printable: new Set() };
+}
+
 /** strconv.Quote, for any bytes. Bytes that are not valid UTF-8 become `\xNN`. */
 export function goQuoteBytes(bytes: Uint8Array): string {
-  singleBytes ??= Array.from({ length: 256 }, (_, byte) =>
-    utf8ToBytes(byte < 0x80 ? escapeRune(String.fromCharCode(byte)) : escapeByte(byte)),
-  );
+  tables ??= newTables();
   // A whole store may be printed, so the result is built as bytes, and not as a string per character.
-  const out = allocate(ESCAPE_BYTES_MAX * bytes.length + 2);
-  let end = 0;
-  out[end++] = QUOTE;
+  const { words, lengths, out, view } = tables;
+  let text = '"';
   for (let at = 0; at < bytes.length; ) {
-    const byte = bytes[at]!;
-    if (byte > 0x22 && byte < 0x7f && byte !== 0x5c) {
-      out[end++] = byte;
-      at++;
-      continue;
+    const stop = Math.min(bytes.length, at + PART_BYTES);
+    let end = 0;
+    while (at < stop) {
+      const byte = bytes[at]!;
+      const length = byte < 0xc2 ? 0 : sequenceLength(bytes, at);
+      if (length === 0) {
+        view.setUint32(end, words[byte]!, true);
+        end += lengths[byte]!;
+        at++;
+      } else {
+        end = quoteSequence(tables, bytes, at, length, end);
+        at += length;
+      }
     }
-    const length = sequenceLength(bytes, at);
-    const escaped =
-      length === 0
-        ? singleBytes[byte]!
-        : utf8ToBytes(escapeRune(decoder.decode(bytes.subarray(at, at + length))));
-    for (let i = 0; i < escaped.length; i++) out[end++] = escaped[i]!;
-    at += Math.max(1, length);
+    text += decoder.decode(out.subarray(0, end));
   }
-  out[end++] = QUOTE;
-  return decoder.decode(out.subarray(0, end));
+  return `${text}"`;
+}
+
+/** Writes a character of several bytes to `out` at `end`, and returns the offset after it. */
+function quoteSequence(
+  { out, printable }: Tables,
+  bytes: Uint8Array,
+  at: number,
+  length: number,
+  end: number,
+): number {
+  let code = bytes[at]! & (0x7f >> length);
+  for (let i = 1; i < length; i++) code = (code << 6) | (bytes[at + i]! & 0x3f);
+  if (!printable.has(code)) {
+    const escaped = escapeRune(String.fromCodePoint(code));
+    if (escaped.startsWith("\\")) {
+      for (let i = 0; i < escaped.length; i++) out[end + i] = escaped.charCodeAt(i);
+      return end + escaped.length;
+    }
+    if (printable.size < PRINTABLE_KNOWN_MAX) printable.add(code);
+  }
+  for (let i = 0; i < length; i++) out[end + i] = bytes[at + i]!;
+  return end + length;
 }
 
 /** Quotes like the errors of Go's time package: every non-ASCII byte becomes `\xNN`. */

@@ -1,11 +1,13 @@
 // etcd's services with the behaviour and the error messages of clientv3, for command lines and proxies. Programs use
 // ../client.ts.
 import { utf8ToBytes } from "../../base/bytes.ts";
+import { encodeRangeRequest, type RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import {
   decodeLeaderResponse,
   encodeLeaderRequest,
   type LeaderResponse,
 } from "../../wire/generated/v3electionpb.ts";
+import { decodeLazyRange, type LazyRange } from "../../wire/lazy-range.ts";
 import type { ClientClock } from "../clock.ts";
 import type { Bytes } from "../keys.ts";
 import { type CallOptions, type ClientOptions, Rpc } from "../transport/rpc.ts";
@@ -63,6 +65,11 @@ export class ServiceClient {
    */
   authenticate(): Promise<void> {
     return this.#rpc.authenticate();
+  }
+
+  /** Like `kv.range`, but each row is decoded only when it is used. */
+  lazyRange(request: RangeRequest, options?: CallOptions): Promise<LazyRange> {
+    return this.#rpc.unary("/etcdserverpb.KV/Range", encodeRangeRequest(request), decodeLazyRange, options);
   }
 
   /** Watches a key, or a range of keys with `options`. Errors are reported through the returned watcher. */

@@ -89,8 +89,11 @@ export function* jsonLine(typeName: string, message: object): Generator<string> 
     yield `${separator}"${field.name}":${field.repeated ? "[" : jsonValue(field, value)}`;
     separator = ",";
     if (!field.repeated) continue;
-    for (const [at, item] of (value as unknown[]).entries())
-      yield (at > 0 ? "," : "") + jsonValue(field, item);
+    let comma = "";
+    for (const item of value as Iterable<unknown>) {
+      yield comma + jsonValue(field, item);
+      comma = ",";
+    }
     yield "]";
   }
   yield "}\n";

@@ -4,7 +4,7 @@
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import type { Context, Format } from "../../cli/connection/context.ts";
 import { Exit, fail } from "../../cli/exit.ts";
-import { type Chunk, hexBytes, hexLease, integer, packChunks } from "../../cli/format.ts";
+import { type Chunk, type Chunks, hexBytes, hexLease, integer, packChunks } from "../../cli/format.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ResponseHeader } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
@@ -16,7 +16,7 @@ export type Shown = {
   /** Full name of the message type, for JSON and protobuf. */
   readonly type: string;
   readonly message: object;
-  simple?(): Iterable<Chunk>;
+  simple?(): Chunks;
   /** A long text is given in parts, because a string holds only 512 MB. */
   fields?(): string | Iterable<string>;
   table?(): string;
@@ -34,7 +34,7 @@ export function partsOf(text: string | Iterable<string>): Iterable<string> {
   return typeof text === "string" ? [text] : text;
 }
 
-async function render(format: Format, shown: Shown): Promise<Iterable<Chunk>> {
+async function render(format: Format, shown: Shown): Promise<Chunks> {
   switch (format) {
     case "simple":
       return shown.simple?.() ?? unsupported(format);

@@ -7,15 +7,17 @@ import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
+import { RpcError } from "../../../client/errors.ts";
 import type { Bytes } from "../../../client/keys.ts";
 import { type GetOptions, rangeRequest } from "../../../client/services/kv.ts";
+import { DecodeError, messageDecodeError } from "../../../wire/decode-error.ts";
 import {
   createRangeResponse,
   type RangeRequest,
-  type RangeResponse,
   SortOrder,
   SortTarget,
 } from "../../../wire/generated/etcdserverpb.ts";
+import type { LazyRange } from "../../../wire/lazy-range.ts";
 import { fieldsHeader, fieldsKv, type Shown, show, simpleKv } from "../show.ts";
 
 const ORDERS: Record<string, SortOrder> = {
@@ -109,12 +111,14 @@ function revisionBounds(flags: FlagSet): GetOptions {
   return bounds;
 }
 
-export function shownRange(context: Context, response: RangeResponse, valueOnly = false): Shown {
+export function shownRange(context: Context, response: LazyRange, valueOnly = false): Shown {
+  const type = "etcdserverpb.RangeResponse";
   return {
-    type: "etcdserverpb.RangeResponse",
+    type,
     message: response,
+    protobuf: () => ({ type, message: { ...response, kvs: [...response.kvs] } }),
     *simple() {
-      for (const kv of response.kvs) yield* simpleKv(context, kv, valueOnly);
+      for (const kv of response.kvs) yield simpleKv(context, kv, valueOnly);
     },
     *fields() {
       yield fieldsHeader(context, response.header);
@@ -129,8 +133,8 @@ export const run: Run = async (invocation) => {
   const context = await openContext(invocation);
   const client = await connect(context);
   const options = { timeoutMillis: context.timeoutMillis };
-  const read = async (): Promise<RangeResponse> => {
-    if (!context.flags.bool("stream")) return await client.kv.range(request, options);
+  const read = async (): Promise<LazyRange> => {
+    if (!context.flags.bool("stream")) return await client.lazyRange(request, options);
     const whole = createRangeResponse();
     for await (const part of client.kv.stream(request, options)) {
       whole.header = part.header ?? whole.header;
@@ -149,5 +153,9 @@ export const run: Run = async (invocation) => {
   if (valueOnly && context.format !== "simple") {
     fail(Exit.BadArgs, "print-value-only is only for `--write-out=simple`");
   }
-  await show(context, shownRange(context, response, valueOnly));
+  await show(context, shownRange(context, response, valueOnly)).catch((error: unknown) => {
+    if (!(error instanceof DecodeError)) throw error;
+    const { code, message } = messageDecodeError(error);
+    fail(Exit.Error, new RpcError(code, message).message);
+  });
 };

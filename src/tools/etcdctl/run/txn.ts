@@ -168,7 +168,7 @@ function simpleTxn(context: Context, response: TxnResponse): Chunk[] {
     chunks.push("\n");
     const shown = shownOperation(context, item);
     if (shown?.simple === undefined) chunks.push("unexpected response\n");
-    else for (const chunk of shown.simple()) chunks.push(chunk);
+    else for (const group of shown.simple()) chunks.push(...[group].flat());
   }
   return chunks;
 }
