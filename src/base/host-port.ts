@@ -18,6 +18,7 @@ export function hostOfAddress(address: string): string {
 
 /** Sockets write a mapped address as `::ffff:10.0.0.1`, and URLs as `::ffff:a00:1`. Both become `10.0.0.1`. */
 export function unmapped(host: string): string {
+  if (!host.startsWith("::")) return host;
   const [, dotted, high, low] = /^::ffff:(?:(\d+\.[\d.]+)|([\da-f]{1,4}):([\da-f]{1,4}))$/i.exec(host) ?? [];
   if (high === undefined) return dotted ?? host;
   const groups = [high, low!].map((group) => Number.parseInt(group, 16));

@@ -14,11 +14,13 @@ export type Charge = {
   bytes: number;
   /** The value of the account's #turnover when this charge last became nonzero. */
   since: number;
+  /** Its place among the account's charges, while `bytes` is not 0. */
+  index: number;
   isDropped: boolean;
 };
 
 export function newCharge(drop: () => void): Charge {
-  return { drop, bytes: 0, since: 0, isDropped: false };
+  return { drop, bytes: 0, since: 0, index: 0, isDropped: false };
 }
 
 export class InputAccount {
@@ -26,7 +28,8 @@ export class InputAccount {
   extraBytes = 0;
   readonly #bytesMax: () => number;
   readonly #onDropped: () => void;
-  readonly #charges = new Set<Charge>();
+  /** Not a Set, whose old storage would keep every finished request alive until a full collection (see id-table.ts). */
+  readonly #charges: Charge[] = [];
   #bytes = 0;
   /**
    * The total of all bytes ever charged. It replaces a clock: the age of a charge is the number of bytes charged since.
@@ -55,10 +58,13 @@ export class InputAccount {
   }
 
   #change(charge: Charge, bytes: number): void {
-    if (bytes === 0) this.#charges.delete(charge);
-    else if (charge.bytes === 0) {
+    if (bytes === 0) {
+      const last = this.#charges.pop()!;
+      last.index = charge.index;
+      if (last !== charge) this.#charges[charge.index] = last;
+    } else if (charge.bytes === 0) {
       charge.since = this.#turnover;
-      this.#charges.add(charge);
+      charge.index = this.#charges.push(charge) - 1;
     }
     this.#turnover += Math.max(0, bytes - charge.bytes);
     this.#bytes += bytes - charge.bytes;
@@ -72,7 +78,7 @@ export class InputAccount {
   #makeRoom(caller: Charge): void {
     const weight = ({ bytes, since }: Charge): number => bytes * (this.#turnover - since);
     const dropped: Charge[] = [];
-    for (const charge of [...this.#charges].sort((a, b) => weight(b) - weight(a))) {
+    for (const charge of [...this.#charges].sort((a, b) => weight(b) - weight(a) || a.since - b.since)) {
       if (this.#bytes <= this.#bytesMax() * (1 - FREED_FRACTION) + this.extraBytes) break;
       this.#change(charge, 0);
       charge.isDropped = true;

@@ -117,7 +117,7 @@ export class HttpConnection extends Duplex {
     // Go ignores Transfer-Encoding in an HTTP/1.0 request, and Node does not. A proxy could do either, so such a
     // request is ambiguous.
     const isAmbiguous = coding !== undefined && request.httpVersion !== "1.1";
-    if (isAmbiguous || (request.headersDistinct["host"]?.length ?? 0) > 1) return this.refuse(BAD_REQUEST);
+    if (isAmbiguous || hasSeveralHosts(request)) return this.refuse(BAD_REQUEST);
     if (coding !== undefined && coding.toLowerCase() !== "chunked") return this.refuse("501 Not Implemented");
     this.#body = coding === undefined ? new LengthFraming(Number(length)) : new ChunkedFraming();
     this.#response = response;
@@ -175,7 +175,7 @@ export class HttpConnection extends Duplex {
   #received(bytes: Buffer): void {
     if (!this.writable) return;
     if (this.#input.length === 0 && this.#head.heldBytes === 0) this.#timer.refresh();
-    this.#input.append(bytes);
+    this.#input.keep(bytes);
     this.#needsInput = false;
     this.#work();
   }
@@ -255,7 +255,8 @@ export class HttpConnection extends Duplex {
     this.#isWanted = true;
     // Defer the work: input that is pushed during this call would be parsed later, outside the input queue's time
     // budget.
-    process.nextTick(() => contain(this, () => this.#work()));
+    if (this.#input.length > 0 || this.#hasClientEnded)
+      process.nextTick(() => contain(this, () => this.#work()));
   }
 
   override _writev(chunks: { chunk: Buffer | string; encoding: BufferEncoding }[], done: Done): void {
@@ -266,10 +267,13 @@ export class HttpConnection extends Duplex {
       done(error);
     };
     this.#isWriting = true;
-    this.socket.cork();
-    for (const [index, { chunk, encoding }] of chunks.entries())
-      this.socket.write(chunk, encoding, index === chunks.length - 1 ? written : undefined);
-    this.socket.uncork();
+    // node:http ends a response with an empty chunk. Without it, most responses are one chunk, which needs no writev.
+    let last = chunks.length - 1;
+    while (last > 0 && chunks[last]!.chunk.length === 0) last--;
+    if (last > 0) this.socket.cork();
+    for (let at = 0; at <= last; at++)
+      this.socket.write(chunks[at]!.chunk, chunks[at]!.encoding, at === last ? written : undefined);
+    if (last > 0) this.socket.uncork();
   }
 
   override _final(done: Done): void {
@@ -284,6 +288,13 @@ export class HttpConnection extends Duplex {
     this.socket.destroy();
     done(error);
   }
+}
+
+function hasSeveralHosts({ rawHeaders }: IncomingMessage): boolean {
+  let hosts = 0;
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    if (rawHeaders[at]!.length === 4 && rawHeaders[at]!.toLowerCase() === "host") hosts++;
+  return hosts > 1;
 }
 
 function hasBody({ headers }: IncomingMessage): boolean {

@@ -14,6 +14,9 @@ const CHUNK_LINE_BYTES_MAX = 4096;
 /** Maximum number of body bytes that one step passes on. */
 const BODY_PART_BYTES = 64 << 10;
 
+const PLAIN_HEAD = /^[A-Z]+ [^\r\n]*\r\n(?:[^\r\n]+\r\n)*\r\n/;
+const PLAIN_HEAD_BYTES_MAX = 2048;
+
 const TAB = 0x09;
 const LF = 0x0a;
 const CR = 0x0d;
@@ -48,6 +51,8 @@ export class HeadFraming implements Framing {
   /** Only whole lines are passed on, because Node copies an unfinished line again whenever more of it arrives. */
   next(input: GrowingBuffer): Buffer | Refusal {
     const { bytes } = input;
+    const plain = this.#bytes === 0 && this.#searched === 0 ? this.#plainHead(bytes) : 0;
+    if (plain > 0) return input.take(plain);
     let text = "";
     let start = 0;
     while (!this.isComplete && start < bytes.length) {
@@ -69,6 +74,16 @@ export class HeadFraming implements Framing {
     this.#bytes += start;
     this.#searched = input.length;
     return Buffer.from(text, "latin1");
+  }
+
+  /** Returns the length of a head that has arrived whole and in canonical form, as nearly all do, or else 0. */
+  #plainHead(bytes: Buffer): number {
+    const head = PLAIN_HEAD.exec(bytes.toString("latin1", 0, PLAIN_HEAD_BYTES_MAX))?.[0];
+    if (head === undefined || /\nupgrade:/i.test(head)) return 0;
+    for (let at = head.indexOf("\n"); at >= 0; at = head.indexOf("\n", at + 1)) this.#lines++;
+    this.#bytes += head.length;
+    this.isComplete = true;
+    return head.length;
   }
 }
 

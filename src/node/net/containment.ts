@@ -13,7 +13,8 @@ import { remoteHostPort } from "./socket-address.ts";
 export type ExceptionHandler = (error: unknown, outermost?: Socket) => void;
 
 const HANDLER = Symbol("exception handler");
-type Contained = EventEmitter & { [HANDLER]?: ExceptionHandler };
+const EMIT = Symbol("emit without containment");
+type Contained = EventEmitter & { [HANDLER]?: ExceptionHandler; [EMIT]?: EventEmitter["emit"] };
 
 /** Handles and counts the exceptions of one listener's connections. */
 export class Containment {
@@ -71,16 +72,18 @@ export function contain(source: Contained, work: () => void): void {
 
 /** Catches exceptions thrown by any of the emitter's listeners, including listeners added later or by libraries. */
 export function containEvents(emitter: Contained, handler: ExceptionHandler): void {
-  const { emit } = emitter;
   emitter[HANDLER] = handler;
-  emitter.emit = (...event) => {
-    try {
-      return emit.apply(emitter, event);
-    } catch (error) {
-      handler(error);
-      return true;
-    }
-  };
+  emitter[EMIT] ??= emitter.emit;
+  emitter.emit = containedEmit;
+}
+
+function containedEmit(this: Contained, ...event: Parameters<EventEmitter["emit"]>): boolean {
+  try {
+    return this[EMIT]!.apply(this, event);
+  } catch (error) {
+    this[HANDLER]!(error);
+    return true;
+  }
 }
 
 /** Applies a connection's exception handling to the TLS socket that wraps the connection. */

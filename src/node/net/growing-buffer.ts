@@ -35,6 +35,15 @@ export class GrowingBuffer {
     this.#end += bytes.length;
   }
 
+  /** Like `append`, for bytes that never change. Copies them only if keeping them would hold more than their length. */
+  keep(bytes: Buffer): void {
+    if (this.length > 0 || bytes.length !== bytes.buffer.byteLength) this.append(bytes);
+    else {
+      this.#memory = bytes;
+      this.#end = bytes.length;
+    }
+  }
+
   /** Removes the first bytes, by default all, and returns them. */
   take(count: number = this.length): Buffer {
     const taken = this.#memory.subarray(this.#start, this.#start + count);

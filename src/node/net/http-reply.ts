@@ -31,10 +31,11 @@ export function sendJson(response: ServerResponse, status: number, json: string)
 }
 
 export function send(response: ServerResponse, status: number, body: string | Buffer): void {
-  const bytes = typeof body === "string" ? Buffer.from(body) : body;
-  response.setHeader("Content-Length", bytes.length);
+  const length = Buffer.byteLength(body);
+  response.setHeader("Content-Length", length);
   response.writeHead(status);
-  response.end(bytes);
+  // Node writes a text together with the headers and in its encoding, which for headers must be latin1.
+  response.end(length === body.length ? body : Buffer.from(body), "latin1");
 }
 
 export function sendNotFound(response: ServerResponse): void {
@@ -69,6 +70,7 @@ export function sendRedirect(request: IncomingMessage, response: ServerResponse,
 
 /** Go's path.Clean, but a trailing slash is kept, as in ServeMux. */
 export function cleanPath(path: string): string {
+  if (path.startsWith("/") && !/\/[./]/.test(path)) return path;
   const parts: string[] = [];
   for (const part of path.split("/")) {
     if (part === "" || part === ".") continue;

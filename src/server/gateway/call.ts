@@ -42,12 +42,21 @@ export class GatewayCall {
   readonly #exchange: Exchange;
   readonly #writer: ResponseWriter;
   readonly #messages: RequestMessages;
-  /** Resumes reading requests when the input queue schedules this call. */
-  #proceed = (): void => {};
+  // V8 allocates a function that is written in an assignment to a property in the old generation, where it would keep the
+  // whole call alive until a full collection. The initializer of a field is exempt.
+  readonly #onGone = (): void => this.#stop(errors.canceled, true);
+  readonly #onInput = (bytes: number): void => {
+    if (!this.#messages.isExhausted) this.#parts.uploads.received(this.#upload, bytes);
+  };
+  readonly #onDrain = (): void => {
+    this.#local?.resume();
+    this.#streamed?.work();
+  };
   readonly #upload = newUpload(() => this.#setReading(this.#wantsInput));
   readonly #unread = newCharge(() => this.#dropReader());
   /** False while the method of a stream accepts no requests. */
   #wantsInput = true;
+  #timeoutMillis = 0;
   #local: LocalCall | undefined;
   #streamed: StreamedRequests | undefined;
   #timer: Timer | undefined;
@@ -81,20 +90,20 @@ export class GatewayCall {
       refuse(exchange, isEtcdError(timeout) ? timeout : errors.deadlineExceeded);
       return;
     }
-    exchange.onGone = () => this.#stop(errors.canceled, true);
-    exchange.onInput = (bytes) => {
-      if (!this.#messages.isExhausted) this.#parts.uploads.received(this.#upload, bytes);
-    };
+    this.#timeoutMillis = timeout;
+    exchange.onGone = this.#onGone;
+    exchange.onInput = this.#onInput;
+    exchange.onDrain = this.#onDrain;
     if (timeout !== Number.POSITIVE_INFINITY)
       this.#timer = this.#parts.clock.after(Math.min(timeout, TIMER_MILLIS_MAX), () =>
         this.#stop(errors.deadlineExceeded, false),
       );
     const { method } = this.#route;
     if (method.kind === "bidi") {
-      const local = this.#begin(timeout);
+      const local = this.#begin();
       this.#readMany(local, method.open(local));
     } else {
-      this.#readOne((message) => method.handle(this.#begin(timeout), message));
+      this.#readOne();
     }
   }
 
@@ -110,13 +119,13 @@ export class GatewayCall {
   }
 
   /** Starts the method's side of the call. */
-  #begin(timeout: number): LocalCall {
+  #begin(): LocalCall {
     const { clock, memory, unread, traffic } = this.#parts;
     const { stats } = this.#route;
     const local: LocalCall = new LocalCall({
       metadata: metadataOf(this.#exchange.headers),
       relay: this.#exchange.relay,
-      deadline: clock.now() + timeout,
+      deadline: clock.now() + this.#timeoutMillis,
       memory,
       onPart: (part, last) => {
         traffic.bytesSent += part.length;
@@ -132,28 +141,14 @@ export class GatewayCall {
     });
     stats.started++;
     this.#local = local;
-    this.#exchange.onDrain = () => local.resume();
     return local;
   }
 
-  #readOne(handle: (message: Uint8Array) => void): void {
+  #readOne(): void {
     const messages = this.#messages;
     const data = (bytes: Buffer): void => {
       const refusal = messages.add(bytes);
       if (refusal !== undefined) this.#stop(refusal, false);
-    };
-    this.#proceed = () => {
-      if (this.#reason !== undefined || this.#local !== undefined) return;
-      // As in etcd, an empty body is an empty message, and what follows the first value is ignored.
-      const message = messages.next() ?? (messages.isExhausted ? new Uint8Array(0) : undefined);
-      if (message === undefined) return;
-      messages.release();
-      if (isEtcdError(message)) {
-        this.#stop(message, false);
-        return;
-      }
-      this.#countRequest(message.length);
-      handle(message);
     };
     const end = (): void => {
       messages.end();
@@ -161,6 +156,27 @@ export class GatewayCall {
       this.#proceed();
     };
     this.#exchange.read({ data, end }, true);
+  }
+
+  /** Goes on with the requests that have arrived. */
+  #proceed(): void {
+    const messages = this.#messages;
+    const { method } = this.#route;
+    if (method.kind === "bidi") {
+      this.#streamed?.work();
+      return;
+    }
+    if (this.#reason !== undefined || this.#local !== undefined) return;
+    // As in etcd, an empty body is an empty message, and what follows the first value is ignored.
+    const message = messages.next() ?? (messages.isExhausted ? new Uint8Array(0) : undefined);
+    if (message === undefined) return;
+    messages.release();
+    if (isEtcdError(message)) {
+      this.#stop(message, false);
+      return;
+    }
+    this.#countRequest(message.length);
+    method.handle(this.#begin(), message);
   }
 
   #readMany(local: LocalCall, requests: RequestStream): void {
@@ -177,11 +193,6 @@ export class GatewayCall {
       refuse: (error) => this.#stop(error, false),
     });
     this.#streamed = streamed;
-    this.#proceed = () => streamed.work();
-    exchange.onDrain = () => {
-      local.resume();
-      streamed.work();
-    };
     exchange.read(streamed, false);
   }
 

@@ -14,16 +14,17 @@ const UNIT_MILLIS: Readonly<Record<string, number>> = {
 };
 
 export function metadataOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
-  const metadata = new Map<string, string>();
-  for (const [name, value] of Object.entries(headers)) {
+  const metadata: Record<string, string> = {};
+  for (const name in headers) {
+    const value = headers[name];
     const text = Array.isArray(value) ? value[0] : value;
     if (text === undefined) continue;
-    if (name === "authorization") metadata.set(name, text);
-    else if (name.startsWith(PREFIX)) metadata.set(name.slice(PREFIX.length), text);
+    if (name === "authorization") metadata[name] = text;
+    else if (name.startsWith(PREFIX)) metadata[name.slice(PREFIX.length)] = text;
   }
   // Marks the call as coming from the gateway, so that the client's certificate is not used for authentication.
-  metadata.set("grpcgateway-accept", headers.accept ?? "*/*");
-  return Object.fromEntries(metadata);
+  metadata["grpcgateway-accept"] = headers.accept ?? "*/*";
+  return metadata;
 }
 
 /** Milliseconds from now; Infinity without a timeout. */

@@ -74,7 +74,7 @@ export class RequestMessages {
       this.release();
       return messageTooLarge(length, maxReceiveBytes);
     }
-    this.#body.append(bytes);
+    this.#body.keep(bytes);
     return this.#chargeMemory();
   }
 
@@ -148,6 +148,7 @@ export class RequestMessages {
   }
 
   #consume(bytes: number): void {
+    if (bytes === 0) return;
     this.#body.take(bytes);
     this.#scanner = new ValueScanner();
     this.#scanned = 0;

@@ -9,6 +9,7 @@ import { type JsonField, type MessageFields, messageFields } from "./message-fie
 
 const VARINT = 0;
 const DELIMITED = 2;
+const NO_BYTES = Buffer.alloc(0);
 
 /** A message that is being read. */
 type Open = {
@@ -24,7 +25,7 @@ export class ResponseJson {
   readonly #escapesHtml: boolean;
   readonly #open: Open[];
   /** Bytes that were received but do not complete a field. */
-  #bytes: Buffer = Buffer.alloc(0);
+  #bytes: Buffer = NO_BYTES;
   /** Offset of #bytes in the response. */
   #offset = 0;
   #at = 0;
@@ -34,7 +35,7 @@ export class ResponseJson {
    * base64 group.
    */
   #valueBytes = 0;
-  #carry: Buffer = Buffer.alloc(0);
+  #carry: Buffer = NO_BYTES;
   #low = 0;
   #high = 0;
 
@@ -51,7 +52,7 @@ export class ResponseJson {
     this.#bytes = this.#bytes.length === 0 ? bytes : Buffer.concat([this.#bytes, bytes]);
     this.#at = 0;
     while (this.#step());
-    this.#bytes = this.#bytes.subarray(this.#at);
+    this.#bytes = this.#at === this.#bytes.length ? NO_BYTES : this.#bytes.subarray(this.#at);
     this.#offset += this.#at;
     return this.#take();
   }
@@ -133,7 +134,8 @@ export class ResponseJson {
   }
 
   #number(field: JsonField): string {
-    const [low, high] = [this.#low, this.#high];
+    const low = this.#low;
+    const high = this.#high;
     switch (field.kind) {
       case "bool":
         return low === 0 && high === 0 ? "false" : "true";
@@ -169,6 +171,12 @@ export class ResponseJson {
   #value(): boolean {
     const end = Math.min(this.#at + this.#valueBytes, this.#bytes.length);
     if (end === this.#at) return false;
+    if (this.#carry.length === 0 && end - this.#at === this.#valueBytes) {
+      this.#out += `${this.#bytes.toString("base64", this.#at, end)}"`;
+      this.#valueBytes = 0;
+      this.#at = end;
+      return true;
+    }
     const arrived = this.#bytes.subarray(this.#at, end);
     const ready = this.#carry.length === 0 ? arrived : Buffer.concat([this.#carry, arrived]);
     this.#valueBytes -= arrived.length;

@@ -1,11 +1,12 @@
 // Builds a protobuf message from fields in any order, in one pass and without an object per nested message:
 // the fields go into one buffer, and the lengths of the nested messages are inserted at the end.
+import { allocate } from "../../base/bytes.ts";
 import { sizeVarint32, writeBigint, writeVarint32 } from "../../wire/writer.ts";
 
 const VARINT_BYTES_MAX = 10;
 
 export class WireBuilder {
-  #bytes = new Uint8Array(256);
+  #bytes = allocate(128);
   #end = 0;
   /** The offset at which each nested message's length must be inserted, and that length. */
   readonly #offsets: number[] = [];
@@ -54,7 +55,7 @@ export class WireBuilder {
   }
 
   finish(): Uint8Array {
-    const out = new Uint8Array(this.#end + this.#inserted);
+    const out = allocate(this.#end + this.#inserted);
     let from = 0;
     let at = 0;
     for (let i = 0; i < this.#offsets.length; i++) {
@@ -73,7 +74,7 @@ export class WireBuilder {
   #reserve(bytes: number): void {
     const wanted = this.#end + bytes;
     if (wanted <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(wanted, 2 * this.#bytes.length));
+    const larger = allocate(Math.max(wanted, 2 * this.#bytes.length));
     larger.set(this.#bytes.subarray(0, this.#end));
     this.#bytes = larger;
   }

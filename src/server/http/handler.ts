@@ -86,7 +86,6 @@ export function pathHandler(handlers: ReadonlyMap<string, Handler>): RequestHand
 
 type Target = {
   path: string;
-  readonly query: URLSearchParams;
   readonly rawQuery: string;
 };
 
@@ -97,9 +96,8 @@ function splitTarget(request: IncomingMessage): Target | undefined {
   const at = target.indexOf("?");
   const rawPath = (at < 0 ? target : target.slice(0, at)) || "/";
   const rawQuery = at < 0 ? "" : target.slice(at + 1);
-  const query = parseQuery(rawQuery);
   try {
-    return { path: decodeURIComponent(rawPath), query, rawQuery };
+    return { path: decodeURIComponent(rawPath), rawQuery };
   } catch {
     return undefined;
   }
@@ -128,7 +126,7 @@ function route(
     handlers.get(url.path) ??
     (url.path.startsWith("/debug/pprof/") ? handlers.get("/debug/pprof/") : undefined);
   if (handler === undefined) sendNotFound(response);
-  else handler(request, response, url.query);
+  else handler(request, response, parseQuery(url.rawQuery));
 }
 
 /** Checks that apply to all paths. Returns false if a response was already sent. */
@@ -140,8 +138,9 @@ function admit(
 ): boolean {
   const socket = socketOf(request);
   const secure = "encrypted" in socket;
-  const host = hostname(request.headers.host ?? "");
-  if (!secure && !allows(options.hostWhitelist, host)) {
+  const host =
+    secure || allows(options.hostWhitelist, "*") ? undefined : hostname(request.headers.host ?? "");
+  if (host !== undefined && !options.hostWhitelist.has(host)) {
     options.logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
     sendError(response, 421, rebindingText(host));
     return false;
