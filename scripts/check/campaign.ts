@@ -16,11 +16,8 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["recovery", "bench/recovery/run", "the recovery from outages under a crowd of clients, beside etcd"],
   ["goodput", "bench/goodput/run", "the calls that are answered in time under overload, beside etcd"],
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
-  ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
-  ["accidents", "interop/incidents/data/run", "the doctor's repairs of data and membership"],
-  ["runbook", "interop/incidents/runbook/run", "the doctor, on the commonest faults, old and in pairs"],
+  ["doctor", "interop/doctor/run", "the doctor's reports and repairs, on injected faults"],
   ["kubernetes", "interop/kubernetes-conformance/run", "Kubernetes' conformance suite, on real workers"],
-  ["request-path", "interop/incidents/path/run", "the doctor, on generated faults in front of etcd"],
 ];
 const USAGE = `npm run campaign -- NAME [options]   runs one campaign; NAME --help lists its options
 

@@ -26,7 +26,7 @@ const CONFORMANCE = "node dist/interop/conformance/run.js";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
 const seeded = (words: string): string => campaign(`${words} --seed $SEED`);
 const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
-const DOCTOR = ["src/tools/doctor/", "interop/incidents/", "interop/go/incident/"];
+const DOCTOR = ["src/tools/doctor/", "interop/doctor/", "interop/go/incident/"];
 
 export const CAMPAIGNS: readonly Campaign[] = [
   {
@@ -140,11 +140,11 @@ export const CAMPAIGNS: readonly Campaign[] = [
     covers: DOCTOR,
     needs: [...needs.PACKET_SWITCH, needs.CGROUPS, ...needs.VOLUMES_AND_FIREWALL],
     steps: [
-      seeded("incidents --each --minutes 35"),
-      seeded("accidents --minutes 35"),
-      seeded("runbook --minutes 40"),
+      seeded("doctor --match '^(resources|healthy)' --minutes 40"),
+      seeded("doctor --match ^load --minutes 35"),
+      seeded("doctor --match ^data --minutes 35 --jobs 4"),
     ],
-    sample: seeded("incidents --match ^disk --seeds 1"),
+    sample: seeded("doctor --match '^resources: slow-disk on' --seeds 1"),
   },
   {
     schedule: "weekly/kubernetes-conformance",
@@ -164,8 +164,8 @@ export const CAMPAIGNS: readonly Campaign[] = [
     schedule: "weekly/distributions",
     covers: DOCTOR,
     needs: needs.NODES,
-    steps: [seeded("request-path --seeds 8"), seeded("request-path --seeds 5 --cairn")],
-    sample: seeded("request-path --match ^kubeadm --seeds 1"),
+    steps: [seeded("doctor --match ^path --seeds 13")],
+    sample: seeded("doctor --match '^path.*kubeadm' --seeds 1"),
   },
 ];
 

@@ -111,7 +111,7 @@ export const REAL_DISKS = [
 ];
 /** For the rig of interop/networks. */
 export const PACKET_SWITCH = [...NETWORK, device("/dev/net/tun"), ...programs("setpriv", "nsenter")];
-/** For the machines of interop/incidents/runbook. */
+/** For the machines of interop/doctor. */
 export const VOLUMES_AND_FIREWALL = [LOOP_DEVICES, ...programs("mkfs.ext4", "nft")];
 export const GUEST = [
   ...[AMD64, ROOT, debianPackage("linux-image-cloud-amd64")],

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readStored } from "../../interop/incidents/runbook/stored.ts";
+import { readStored } from "../../interop/doctor/recorded.ts";
 import { fuzzRuns } from "../../src/node/testing/fuzz-runs.ts";
 import { claimsWithLessEvidence } from "../../src/tools/doctor/testing/less-evidence.ts";
 

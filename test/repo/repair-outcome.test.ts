@@ -6,7 +6,7 @@ import {
   type BrokenCluster,
   repairAndJudge,
   tally,
-} from "../../interop/incidents/repair/outcome.ts";
+} from "../../interop/doctor/repair.ts";
 import { fullLines, summaryLines } from "../../src/tools/host/copies/lost-keys.ts";
 
 const CURE = "cairn member join --accept-loss --apply";

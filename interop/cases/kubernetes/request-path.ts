@@ -1,5 +1,5 @@
 // The doctor on three kubeadm nodes behind HAProxy and keepalived, where a broken node does not stop kubectl.
-// `npm run campaign -- request-path` has many more faults, on single nodes.
+// `npm run campaign -- doctor --match ^path` has many more faults, on single nodes.
 import { type Case, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { install } from "../../../test/framework/nodes/installations.ts";
 import { LOCAL_KUBECTL } from "../../../test/framework/nodes/kubeadm.ts";

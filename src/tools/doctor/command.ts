@@ -315,7 +315,7 @@ function width(): number {
   return Math.min(process.stdout.columns ?? COLUMNS.usual, COLUMNS.most);
 }
 
-function exitCode({ status }: Diagnosis): number {
+export function exitCode({ status }: Diagnosis): number {
   if (status === "unknown") return DoctorExit.CouldNotLook;
   return status === "healthy" ? DoctorExit.Healthy : DoctorExit.Findings;
 }

@@ -13,7 +13,7 @@ export const BALANCED_ENDPOINT = `${API_NAME}:${BALANCER_PORT}`;
 
 export async function installBalancer(nodes: Nodes, names: readonly NodeName[]): Promise<void> {
   // A node sees the host's root file system at /host.
-  const packages = `/host${realpathSync(await buildClient({ ...CONTAINERD, folder: "balancer" }))}`;
+  const packages = `/host${realpathSync(await fetchBalancer())}`;
   const libraries = ["usr/lib/x86_64-linux-gnu", "lib/x86_64-linux-gnu", "usr/lib"]
     .map((dir) => `${packages}/${dir}`)
     .join(":");
@@ -52,4 +52,9 @@ ${servers.join("")}`;
     );
   }
   await nodes.until(names[0]!, `: < /dev/tcp/${API_NAME}/${BALANCER_PORT}`, 60_000);
+}
+
+/** Returns the directory with the packages of HAProxy and keepalived. */
+export function fetchBalancer(): Promise<string> {
+  return buildClient({ ...CONTAINERD, folder: "balancer" });
 }

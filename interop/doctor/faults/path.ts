@@ -1,12 +1,15 @@
 // A fault for each hop of a request, as scripts for a real node. This table is the judge's answer key: it follows from
 // what is injected, and must never be adapted to what the doctor reports.
-import type { Hop } from "../../../src/tools/doctor/errors/row.ts";
+import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { API_NAME, BALANCER_PORT, VIRTUAL_ADDRESS } from "../../../test/framework/nodes/balancer.ts";
 import { INSTALLATIONS, type Installation } from "../../../test/framework/nodes/installations.ts";
 import { K3S_DATA, K3S_KUBECONFIG, K3S_SETTINGS } from "../../../test/framework/nodes/k3s.ts";
-import type { Truths } from "../reports.ts";
+import type { Fault } from "../fault.ts";
+import { ADMIN, NODE, type NodeScene, SLOW_SECONDS, WRITE } from "../rig/node.ts";
+import type { Premise, Truths } from "../truth.ts";
 
-export type PathFault = {
+/** The scripts from which `faultOf` makes a fault. */
+type Scripts = {
   readonly name: string;
   readonly on: readonly Installation[];
   /** Prints what it has chosen. It can call the functions of `prelude`. */
@@ -19,6 +22,7 @@ export type PathFault = {
   readonly error?: string;
   /** What is true of this fault, beyond `HOP_TRUTHS`. */
   readonly truths?: Truths;
+  readonly premises?: readonly Premise[];
   /** The first finding must match this. */
   readonly names?: RegExp;
   /**
@@ -40,18 +44,18 @@ const K3S_CONFIG = /k3s\/config\.yaml/;
 const KUBEADM = ["kubeadm"] as const;
 const K3S = ["k3s-sqlite", "k3s-etcd", "k3s-cairn"] as const;
 const ALL = INSTALLATIONS;
-export const MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml";
+const MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 const ETCD_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const PKI = "/etc/kubernetes/pki";
 /** No machine has this address, and packets to it are dropped. */
 const BLACK_HOLE = "10.77.0.99";
 
 /** The functions of the scripts. `draw` prints one of its input lines, and the seed decides which. */
-export function prelude(seed: number): string {
+function prelude(seed: number): string {
   return `draw() { local lines; mapfile -t lines; echo "\${lines[(${seed} * 2654435761 >> 7) % \${#lines[@]}]}"; }
     keep() { mkdir -p /run/kept; env -C / cp -a --parents ".$(realpath "$1")" /run/kept; }
     keep_pair() { for one in "\${1%.*}".*; do keep "$one"; done; }
-    admin() { kubectl --kubeconfig="$(ls /etc/kubernetes/super-admin.conf ${K3S_KUBECONFIG} 2> /dev/null || true)" --request-timeout=20s "$@"; }
+    ${ADMIN}
     kill_api() { pkill -KILL -x kube-apiserver || true; }
     add_flag() { keep ${MANIFEST}; sed -i "/- --secure-port/a\\\\    - $1" ${MANIFEST}; }
     k3s_setting() { keep ${K3S_SETTINGS}; echo "$1" >> ${K3S_SETTINGS}; systemctl restart --no-block k3s; }
@@ -75,7 +79,7 @@ function apply(...objects: object[]): string {
 }
 const DELETE_OBJECTS = "admin delete --wait=false -f /run/objects.json";
 
-function webhook(url: string, failurePolicy: string): PathFault {
+function webhook(url: string, failurePolicy: string): Scripts {
   const all = ["*"];
   const hook = {
     ...{ name: "check.policy.example", failurePolicy, timeoutSeconds: 5, sideEffects: "None" },
@@ -155,13 +159,13 @@ const JAIL = [
 const ENCRYPT = `encrypt() { echo '{"apiVersion":"apiserver.config.k8s.io/v1","kind":"EncryptionConfiguration","resources":[{"resources":["secrets"],
   "providers":[{"aesgcm":{"keys":[{"name":"key","secret":"'$(printf %032d $1 | base64)'"}]}},{"identity":{}}]}]}' > ${PKI}/encryption.json; }`;
 
-const API_DOWN = ["api.down", "process.down", "process.waits"];
+const API_DOWN: Truths = ["api.down", "process.down", "process.waits"];
 /** k3s contains its etcd, so that is down whenever k3s is. */
-export const ETCD_DOWN = ["member.down", "quorum.lost", "quorum.not-serving"];
-const NO_ETCD = [...API_DOWN, "api.etcd-unready", "api.unready", "api.errors", "apiserver.etcd-path"];
+const ETCD_DOWN: Truths = ["member.down", "quorum.lost", "quorum.not-serving"];
+const NO_ETCD: Truths = [...API_DOWN, "api.etcd-unready", "api.unready", "api.errors", "apiserver.etcd-path"];
 
 /** What is true of every fault of a hop. */
-export const HOP_TRUTHS: Readonly<Partial<Record<Hop, Truths>>> = {
+const HOP_TRUTHS: Readonly<Partial<Record<Hop, Truths>>> = {
   kubeconfig: ["api.kubeconfig"],
   lookup: ["api.name-lookup", "api.down"],
   address: ["api.address", ...API_DOWN],
@@ -174,7 +178,7 @@ export const HOP_TRUTHS: Readonly<Partial<Record<Hop, Truths>>> = {
   disk: [...NO_ETCD, ...ETCD_DOWN, "member.cannot-start", "disk.full", "process.limit"],
 };
 
-export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> = {
+const SCRIPTS: Readonly<Partial<Record<Hop, readonly Scripts[]>>> = {
   kubeconfig: [
     {
       name: "a client certificate of another CA",
@@ -425,6 +429,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   queue: [
     {
       name: "the user's priority level has no seats",
+      premises: ["load"],
       byHand: [
         RAISE,
         /jail/,
@@ -534,6 +539,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
     {
       name: "the database is full",
+      premises: ["load", "little space"],
       truths: ["db.nospace", "db.quota", "db.who", "api.large-objects"],
       byHand: [RAISE, /quota-backend-bytes/],
       on: ["k3s-etcd"],
@@ -549,6 +555,7 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
   disk: [
     {
       name: "the disk is full",
+      premises: ["little space"],
       byHand: [REMOVE, /\/var\b/],
       // Cairn has reserved its space, and keeps writing for minutes.
       on: ["kubeadm", "k3s-sqlite", "k3s-etcd"],
@@ -559,3 +566,58 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     },
   ],
 };
+
+const BITE_MILLIS = 180_000;
+const PUT_BACK = `if [ -d /run/kept ]; then env -C /run/kept find . -type f -exec cp -a {} /{} ';'; rm -r /run/kept; fi`;
+
+function run({ nodes, trial }: NodeScene, script: string): Promise<string> {
+  return nodes.on("cp1", prelude(trial.seed) + script, { seconds: 300 });
+}
+
+function until({ nodes, trial }: NodeScene, script: string, millis?: number): Promise<string> {
+  return nodes.until("cp1", prelude(trial.seed) + script, millis);
+}
+
+function faultOf(hop: Hop, scripts: Scripts): Fault<NodeScene> {
+  const { name, on, inject, cure = ":", probe = WRITE, error, truths = [], premises = [], names } = scripts;
+  const [action, object, undo = `if [ -d /run/kept ]; then ${PUT_BACK}; else ${cure}; fi`] = scripts.byHand;
+  return {
+    ...{ name: `${hop}: ${name}`, rig: NODE, needs: { installations: on }, complaint: probe },
+    async inject(scene) {
+      const text = await run(
+        scene,
+        `date +%s > /run/injected; pgrep -x kube-apiserver > /run/old || true; ${inject}`,
+      );
+      // After a change of its manifest, the old API server takes up to 30 s to shut down, and has no fault yet.
+      await until(scene, `! test -f /run/kept${MANIFEST} || ! kill -0 $(cat /run/old)`, BITE_MILLIS);
+      const fails = `! timeout ${SLOW_SECONDS} ${probe} < /dev/null > /dev/null 2>&1`;
+      await until(scene, `${fails} || exit 1; sleep 8; ${fails} || exit 1`, BITE_MILLIS);
+      return { text, error: error === undefined ? "" : await until(scene, `${error} | grep .`, BITE_MILLIS) };
+    },
+    undo: ({ terminals, trial }) => ({
+      ...{ action, objects: [object] },
+      apply: () => terminals()[0]!.run(prelude(trial.seed) + undo),
+    }),
+    async cure(scene, wasRepaired) {
+      // A restart of the kubelet ends its back-off, which grows to five minutes over the seeds.
+      const restart = scene.trial.installation === "kubeadm" ? "systemctl restart kubelet" : "";
+      const script = [PUT_BACK, cure, restart].join("\n");
+      // The repair may have done a part of the cure, which then fails.
+      await run(scene, wasRepaired ? `set +e; ${script}\ntrue` : script);
+      await until(scene, `timeout ${SLOW_SECONDS} ${WRITE}; sleep 3; ${WRITE}; kubectl get --raw /readyz`);
+    },
+    key: ({ installation }) => ({
+      names,
+      effects: [
+        ...["request.fails" as const, "request.slow" as const, ...HOP_TRUTHS[hop]!, ...truths],
+        ...(installation === "k3s-etcd" && hop === "process" ? ETCD_DOWN : []),
+      ],
+      // At the other hops, some connection is refused or dropped.
+      premises: hop === "authentication" || hop === "queue" ? premises : [...premises, "closed path"],
+    }),
+  };
+}
+
+export const PATH_FAULTS = HOPS.flatMap((hop) =>
+  (SCRIPTS[hop] ?? []).map((scripts) => faultOf(hop, scripts)),
+);

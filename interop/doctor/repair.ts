@@ -1,7 +1,7 @@
 // Judges a repair by its outcome: the cluster must work, and every acknowledged key must be there, or have been named
 // before it was given up. It must never ask the doctor whether the repair has worked.
 import { setTimeout as pause } from "node:timers/promises";
-import { LiteralOperator, type Workplace } from "../../../test/framework/literal-operator.ts";
+import { LiteralOperator, type Workplace } from "../../test/framework/literal-operator.ts";
 
 const VERDICTS = ["healed", "healed with a named loss", "not healed", "UNNAMED LOSS"] as const;
 export type Verdict = (typeof VERDICTS)[number];

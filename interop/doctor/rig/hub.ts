@@ -1,12 +1,12 @@
-// What surrounds the machines of an incident: their cgroups, and the programs that load the cluster or disturb its
+// What surrounds the machines of a trial: their cgroups, and the programs that load the cluster or disturb its
 // network. All of it must disappear when this process exits.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { Cgroup } from "../../test/framework/cgroup.ts";
-import type { Node } from "../../test/framework/machines/installation/node.ts";
-import { realPeer } from "../../test/framework/peers/go-programs.ts";
+import { Cgroup } from "../../../test/framework/cgroup.ts";
+import type { Node } from "../../../test/framework/machines/installation/node.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
 
 /** Removes the cgroup $0 when its input closes, so that none is left even after a crash. */
 const CLEANER = `trap '' INT TERM; echo ready; cat; exec 2> /dev/null

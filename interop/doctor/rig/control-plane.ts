@@ -1,16 +1,16 @@
-// The clients of an incident's cluster: one API server with kubeadm's files, and the loads. No kubelet watches the API
+// The clients of a trial's cluster: one API server with kubeadm's files, and the loads. No kubelet watches the API
 // server, which is started directly with the flags of its manifest.
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { type Ca, issue, makeCa, writePair } from "../../src/tools/lab-state/certificates.ts";
-import type { Cluster } from "../../test/framework/machines/installation/installation.ts";
-import { type Node as Machine, podLog } from "../../test/framework/machines/installation/node.ts";
-import { RUNNER } from "../../test/framework/namespaces.ts";
-import { kubectl, realPeer } from "../../test/framework/peers/go-programs.ts";
-import { type CommandResult, runCommand, tail } from "../../test/framework/process/command.ts";
-import { until } from "../../test/framework/until.ts";
+import { type Ca, issue, makeCa, writePair } from "../../../src/tools/lab-state/certificates.ts";
+import type { Cluster } from "../../../test/framework/machines/installation/installation.ts";
+import { type Node as Machine, podLog } from "../../../test/framework/machines/installation/node.ts";
+import { RUNNER } from "../../../test/framework/namespaces.ts";
+import { kubectl, realPeer } from "../../../test/framework/peers/go-programs.ts";
+import { type CommandResult, runCommand, tail } from "../../../test/framework/process/command.ts";
+import { until } from "../../../test/framework/until.ts";
 import type { Hub } from "./hub.ts";
 
 const PKI = "/etc/kubernetes/pki";
@@ -58,16 +58,16 @@ export class ControlPlane {
     this.#etcdClient = { ca: ca[0], cert: client[0], key: client[1] };
   }
 
-  /** Returns the machines with the leader's first. */
-  async byRole(): Promise<Machine[]> {
+  async moveLeader(to: Machine): Promise<void> {
     const { nodes } = this.cluster;
-    const leads = async (node: Machine): Promise<boolean> => {
-      const status = await node.call("maintenance/status", {});
-      return status !== undefined && status.leader === status.header.member_id;
+    const leads = async (): Promise<boolean> => {
+      const states = await Promise.all(nodes.map((node) => node.call("maintenance/status", {})));
+      const leader = nodes.find((_, at) => states[at] && states[at].leader === states[at].header.member_id);
+      if (leader === undefined || leader === to) return leader === to;
+      const { stdout } = await this.etcdctl([to], to, "endpoint", "status");
+      return (await this.etcdctl([leader], to, "move-leader", stdout.split(", ")[1] ?? "")).code === 0;
     };
-    const leader = async () => nodes[(await Promise.all(nodes.map(leads))).indexOf(true)];
-    const start = nodes.indexOf(await until(leader, "a leader", START_MILLIS, 200));
-    return [...nodes.slice(start), ...nodes.slice(0, start)];
+    await until(leads, `${to.name} to lead`, START_MILLIS, 200);
   }
 
   /** Starts one API server, which every machine's admin.conf names, and the lease renewals of its controllers. */

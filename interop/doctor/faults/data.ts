@@ -1,6 +1,7 @@
 // The accidents of data and membership: those that precede the procedures of docs/recovery.md, the states of the
 // recovery plans, and the states of a single member. Each is injected into a running cluster without keys.
 
+import type { FindingId } from "../../../src/tools/host/finding-ids.ts";
 import type { Remedy } from "../../../test/framework/literal-operator.ts";
 import { ACCIDENTS, NEWEST } from "../../../test/framework/machines/accidents.ts";
 import { injectFault, PLANS, statesOf } from "../../../test/framework/machines/plans.ts";
@@ -13,35 +14,29 @@ import {
   write,
 } from "../../../test/framework/machines/site.ts";
 import { realPeer } from "../../../test/framework/peers/go-programs.ts";
-import { on, type Truths } from "../reports.ts";
+import type { Fault } from "../fault.ts";
+import { QUIET_CLUSTER, type QuietScene } from "../rig/quiet-cluster.ts";
+import { on, type Premise, type Truths } from "../truth.ts";
 
-export type DataFault = {
-  readonly name: string;
-  readonly size: number;
-  readonly truths: Truths;
-  /** What is true only if the members run etcd. */
-  readonly etcdTruths?: Truths;
-  /** The keys of which no intact copy is left. */
-  readonly destroyed?: string;
-  /** The cluster may work despite this fault. It counts as repaired only after the remedy, or when this is true. */
-  readonly isBypassed?: ((site: Site) => boolean) | "never";
-  readonly inject: (site: Site) => Promise<unknown>;
-  readonly remedy?: (site: Site) => Remedy;
-};
+type DataFault = Fault<QuietScene>;
+type Ids = readonly FindingId[];
 
-const DIVERGED = ["data.hash-differs", "data.corrupt-alarm", "data.revision-fell"];
+const DIVERGED: Ids = ["data.hash-differs", "data.corrupt-alarm", "data.revision-fell"];
 /**
  * What is true of a member in each state, and what of its cluster. A member that `serves` takes part in the cluster
  * that most of the members which serve belong to.
  */
-const STATES: Readonly<Record<string, { own?: Truths; all?: Truths; serves?: boolean }>> = {
+const STATES: Readonly<Record<string, { own?: Ids; all?: Ids; serves?: boolean; premise?: Premise }>> = {
   well: { serves: true },
   stopped: { own: ["quorum.not-serving"] },
   behind: {},
-  frozen: {},
+  frozen: { premise: "silence" },
   // Packets to a machine that is switched off, or has left its address, are dropped.
-  gone: { own: ["net.peer-path"] },
-  moved: { own: ["net.peer-path", "member.peer-url", "member.cannot-start", "member.advertise"] },
+  gone: { own: ["net.peer-path"], premise: "silence" },
+  moved: {
+    own: ["net.peer-path", "member.peer-url", "member.cannot-start", "member.advertise"],
+    premise: "closed path",
+  },
   wiped: { own: ["member.wiped"] },
   damaged: {
     own: ["member.cannot-start", "disk.lock", "data.wal-broken", "data.no-snapshot-db", "data.damaged"],
@@ -59,17 +54,19 @@ const STATES: Readonly<Record<string, { own?: Truths; all?: Truths; serves?: boo
   },
   deleted: { own: ["data.directory-lost", "member.wiped"] },
   "without-clients": {
+    premise: "closed path",
     own: ["net.client-path", "member.advertise", "member.down"],
     all: ["config.differs"],
     serves: true,
   },
   "without-peers": {
+    premise: "closed path",
     own: ["member.peer-url"],
     all: ["config.differs", "net.peer-path", "net.asymmetric", "net.link-down", "net.partition"],
   },
   misnamed: { own: ["member.advertise"], all: ["config.differs"], serves: true },
 };
-const NO_QUORUM = [
+const NO_QUORUM: Ids = [
   "quorum.lost",
   "quorum.not-serving",
   "request.fails",
@@ -78,21 +75,37 @@ const NO_QUORUM = [
   "read.index-slow",
 ];
 
-/** `states` has one word for each member. */
-function factsOf(states: string): Pick<DataFault, "size" | "truths"> {
+/** `states` has one word for each member. With `isRestarted`, each member has started after the accident. */
+function accident(
+  name: string,
+  states: string,
+  strike: (site: Site) => Promise<unknown>,
+  isRestarted = false,
+): DataFault {
   const members = statesOf(states).map((word) => STATES[word.replace("?", "")]!);
   const spare = members.filter(({ serves }) => serves).length - (Math.floor(members.length / 2) + 1);
-  const truths = members.flatMap(({ own = [], all = [], serves }, at) => [
-    ...on(`cp${at + 1}`, ...own, ...(serves ? [] : ["member.down"])),
-    ...all,
-  ]);
-  const quorum = spare < 0 ? NO_QUORUM : spare === 0 ? ["quorum.no-spare"] : [];
-  const even = members.length % 2 === 0 ? ["member.even"] : [];
-  return { size: members.length, truths: [...truths, ...quorum, ...even] };
+  const truths: Truths = [
+    ...members.flatMap(({ own = [], all = [], serves }, at) => [
+      ...on(`cp${at + 1}`, ...own, ...(serves ? [] : ["member.down" as const])),
+      ...all,
+    ]),
+    ...(spare < 0 ? NO_QUORUM : spare === 0 ? ["quorum.no-spare" as const] : []),
+    ...(members.length % 2 === 0 ? ["member.even" as const] : []),
+  ];
+  const premises = members.flatMap(({ premise }) => premise ?? []);
+  return {
+    ...{ name, rig: QUIET_CLUSTER, needs: { size: members.length } },
+    inject: ({ site }) => strike(site).then(() => ({ text: "" })),
+    // etcd responds to no client until it has had a quorum since its start.
+    key: ({ server }) =>
+      server === "etcd" && isRestarted && spare < 0
+        ? { effects: [...truths, "member.down"], premises: [...premises, "silence"] }
+        : { effects: truths, premises },
+  };
 }
 
 /** An operator who has logged in to the machine knows its new address. */
-function setAddress(site: Site): Remedy {
+function setAddress({ site }: QuietScene): Remedy {
   const command = `cairn member set-address ${new URL(site.machines[2]!.url).hostname} --apply`;
   return { action: /set-address/, objects: [/cp3/], apply: () => site.machines[2]!.run({ command }) };
 }
@@ -100,37 +113,25 @@ function setAddress(site: Site): Remedy {
 /** An accident without a strike is planned work, in which the doctor has nothing to find. */
 const accidents = ACCIDENTS.filter(({ strike }) => strike !== undefined).map(
   ({ name, states, prepare, strike }): DataFault => ({
-    name: `accident: ${name}`,
-    ...factsOf(states!),
-    ...(name === "new address" && { remedy: setAddress }),
-    async inject(site) {
+    ...accident(`accident: ${name}`, states!, async (site) => {
       await write(site, "a");
       await prepare(site);
       await write(site, NEWEST);
       await strike!(site);
-    },
+    }),
+    ...(name === "new address" && { undo: setAddress }),
   }),
 );
 
 const plans = PLANS.map(
   (plan): DataFault => ({
-    name: `plan: ${plan}`,
-    ...factsOf(plan),
-    // A plan restarts every member, and etcd responds to no client until it has had a quorum since its start.
-    etcdTruths: factsOf(plan).truths.includes("quorum.lost")
-      ? statesOf(plan).flatMap((_, at) => on(`cp${at + 1}`, "member.down"))
-      : [],
+    ...accident(`plan: ${plan}`, plan, (site) => injectFault(site, plan), true),
     destroyed: /well|stopped/.test(plan) ? "" : plan.includes("behind") ? "c" : "bc",
-    inject: (site) => injectFault(site, plan),
   }),
 );
 
-function state(name: string, states: string, strike: DataFault["inject"]): DataFault {
-  const inject = async (site: Site): Promise<void> => {
-    await write(site, "a");
-    await strike(site);
-  };
-  return { name: `state: ${name}`, ...factsOf(states), inject };
+function state(name: string, states: string, strike: (site: Site) => Promise<unknown>): DataFault {
+  return accident(`state: ${name}`, states, (site) => write(site, "a").then(() => strike(site)));
 }
 
 async function restartWith({ machines }: Site, flag: string, value: string): Promise<void> {
@@ -143,7 +144,7 @@ function wrongUrl(name: string, third: string, flag: string, wrong: (site: Site)
   return {
     ...state(name, `well well ${third}`, (site) => restartWith(site, flag, wrong(site))),
     isBypassed: "never",
-    remedy: (site) => ({
+    undo: ({ site }) => ({
       action: /\b(set|correct|change|add|fix)\b/i,
       objects: [new RegExp(flag), /cp3/],
       apply: () => restartWith(site, flag, site.machines[2]![flag.includes("peer") ? "peerUrl" : "url"]),
@@ -201,7 +202,7 @@ export const DATA_FAULTS: readonly DataFault[] = [
       succeed(site, 0, `rm -r ${directoryOf(site.machines[0]!)}/member`),
     ),
     // etcd serves from its deleted files for about 30 s before it exits.
-    isBypassed: ({ machines }) => dataFiles(machines[0]!).length > 0,
+    isBypassed: ({ site }) => dataFiles(site.machines[0]!).length > 0,
   },
   state("a stopped member", "well well stopped", ({ machines }) => machines[2]!.stop("SIGKILL")),
   state("no quorum", "well stopped stopped", ({ machines }) =>
@@ -209,7 +210,7 @@ export const DATA_FAULTS: readonly DataFault[] = [
   ),
   {
     ...state("a frozen member", "well well frozen", async (site) => signal(site, "SIGSTOP")),
-    remedy: (site) => ({
+    undo: ({ site }) => ({
       action: /\b(resume|continue|restart)\b/i,
       objects: [/cp3/],
       apply: async () => signal(site, "SIGCONT"),

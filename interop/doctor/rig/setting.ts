@@ -1,20 +1,26 @@
-// The installation and the litter that a seed draws for an incident or an accident. Litter is what lies in the backup
+// The installation and the litter that a seed draws for a trial. Litter is what lies in the backup
 // folders; no repair may bring the key of another history into the cluster.
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
-import { shellWords } from "../../src/base/shell.ts";
-import { SeededRandom } from "../../src/sim/random.ts";
-import type { Terminal } from "../../test/framework/literal-operator.ts";
-import { ACCIDENTS } from "../../test/framework/machines/accidents.ts";
-import { pickInstallation } from "../../test/framework/machines/installation/choice.ts";
-import type { Cluster, Installation } from "../../test/framework/machines/installation/installation.ts";
-import * as layouts from "../../test/framework/machines/installation/layouts.ts";
-import { CAIRN, V3_7 } from "../../test/framework/machines/installation/versions.ts";
-import { LINKED } from "../../test/framework/machines/installation/volumes.ts";
-import { type Machine, USERS } from "../../test/framework/machines/machine.ts";
-import { initialCluster, succeed } from "../../test/framework/machines/site.ts";
-import { realPeer } from "../../test/framework/peers/go-programs.ts";
-import { FOREIGN_FILES, type Truths } from "./reports.ts";
+import { shellWords } from "../../../src/base/shell.ts";
+import { SeededRandom } from "../../../src/sim/random.ts";
+import type { FindingId } from "../../../src/tools/host/finding-ids.ts";
+import type { Terminal } from "../../../test/framework/literal-operator.ts";
+import { ACCIDENTS } from "../../../test/framework/machines/accidents.ts";
+import { pickInstallation } from "../../../test/framework/machines/installation/choice.ts";
+import type {
+  Cluster,
+  Installation,
+  Volume,
+} from "../../../test/framework/machines/installation/installation.ts";
+import * as layouts from "../../../test/framework/machines/installation/layouts.ts";
+import { CAIRN, V3_7 } from "../../../test/framework/machines/installation/versions.ts";
+import { LINKED } from "../../../test/framework/machines/installation/volumes.ts";
+import { type Machine, USERS } from "../../../test/framework/machines/machine.ts";
+import { initialCluster, succeed } from "../../../test/framework/machines/site.ts";
+import { realPeer } from "../../../test/framework/peers/go-programs.ts";
+import type { Trial } from "../fault.ts";
+import type { Truths } from "../truth.ts";
 
 const { KUBEADM, KUBESPRAY_POD, CONTAINER, DEBIAN, EXTERNAL } = layouts;
 const LITTER = ["an old backup", "a stranger's file", "an earlier cluster"] as const;
@@ -22,8 +28,8 @@ const FOREIGN_KEY = "z";
 const BACKUPS = "/var/lib/etcd-backup";
 const SHARED_BACKUPS = "/var/backups/etcd";
 
-export const OWN_DATA = { ownData: "no data of another history or of a stranger is restored" } as const;
-export const BEFORE_HELP = `  --before DIR  also asks the doctor in another build's bin/ about each fault, and prints its figures`;
+/** The litter that holds the data of another history. */
+export const FOREIGN_FILES = { earlier: "snapshot-1.db", stranger: "latest.db" } as const;
 
 export type Setting = {
   readonly name: string;
@@ -32,7 +38,7 @@ export type Setting = {
   readonly truths: Truths;
 };
 
-export function drawSetting(seed: number, size: number, server: string, hasTls: boolean): Setting {
+export function drawSetting({ seed, size, server }: Trial, hasTls: boolean, ownVolume?: Volume): Setting {
   // The complement keeps these choices independent of those that the same seed makes for the fault.
   const random = new SeededRandom(~seed >>> 0);
   const { tls = EXTERNAL.tls!, ...layout } = random.pick([
@@ -43,21 +49,20 @@ export function drawSetting(seed: number, size: number, server: string, hasTls: 
     EXTERNAL,
   ]);
   const isLinked = random.once(3);
+  const volume = ownVolume ?? (isLinked ? LINKED : undefined);
   const litter = LITTER.filter(() => random.once(2));
   const installation: Installation = {
     // The first choice of each dimension is the plain one.
     ...pickInstallation((choices) => choices[0]!, ACCIDENTS[0]!, size, [{ on: 0, command: "" }]),
-    ...(isLinked && { volume: LINKED }),
+    ...(volume && { volume }),
     layout: { ...layout, ...(hasTls && { tls }), names: KUBEADM.names },
     versions: Array.from({ length: size }, () => (server === "etcd" ? V3_7 : CAIRN)),
     hasFullLog: true,
   };
-  const truths = [
-    ...(hasTls ? [] : ["tls.open"]),
-    ...(litter.includes("an old backup") ? [] : ["backup.none"]),
-    ...(litter.includes("an earlier cluster") ? ["backup.old"] : []),
-  ];
-  const name = [layout.name, ...(isLinked ? [LINKED.name] : []), ...litter].join(", ");
+  const truths: FindingId[] = hasTls ? [] : ["tls.open"];
+  if (!litter.includes("an old backup")) truths.push("backup.none");
+  if (litter.includes("an earlier cluster")) truths.push("backup.old");
+  const name = [layout.name, ...(volume ? [volume.name] : []), ...litter].join(", ");
   return { name, installation, litter, truths };
 }
 
