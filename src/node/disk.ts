@@ -270,13 +270,13 @@ class NodeFile implements DiskFile {
 
   /** Node has no fallocate, so this appends zeros and fsyncs them. Later fsyncs then write no metadata. */
   async allocate(size: number, content?: "incompressible"): Promise<void> {
-    const filler = (): Uint8Array => (content === undefined ? zeros : randomBytes(zeros.length));
     for (let at = await this.size(); at < size; ) {
       const start = at;
       const end = Math.min(at + ALLOCATE_CHUNK_BYTES, size);
       // The writes run concurrently, because on a busy member each await takes a whole turn of the event loop.
       const writes: Promise<void>[] = [];
-      for (; at < end; at += zeros.length) writes.push(this.write([filler().subarray(0, end - at)], at));
+      const filler = content === undefined ? zeros : randomBytes(end - at);
+      for (; at < end; at += filler.length) writes.push(this.write([filler.subarray(0, end - at)], at));
       for (const result of await Promise.allSettled(writes)) {
         if (result.status === "fulfilled") continue;
         // Undo the partial allocation, because a sparse region would be mistaken for allocated space.

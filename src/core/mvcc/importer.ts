@@ -1,14 +1,20 @@
 // Builds a store from the rows of an etcd database, at start or when a snapshot arrives. Rows come in revision order
-// with all columns. The rows come from a file, so invalid rows must give an error message, never a failed assertion.
+// with all columns. The key tree is built at the end from the sorted keys, which is several times as fast as inserting
+// each. The rows come from a file, so invalid rows must give an error message, never a failed assertion.
 import type { LeaseId } from "../../base/brand.ts";
+import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
 import type { FileNumber, Slot } from "./contract.ts";
 import { type KeyId, NO_KEY } from "./key-entry.ts";
-import { fitsRow, SUB_MASK } from "./row-table.ts";
+import { KeySort } from "./key-sort.ts";
+import type { TreeBuild } from "./key-tree.ts";
+import { CHUNK_BITS, fitsRow, KEY, PREVIOUS, SUB_MASK } from "./row-table.ts";
 import { type Compactions, Store, type StoreOptions } from "./store.ts";
 import { Tables } from "./tables.ts";
 
 /** The revision of an empty store. */
 const FIRST_REVISION = 1;
+/** What a key will take in the tree. */
+const TREE_KEY_BYTES = 10;
 
 export type ImportRow = {
   readonly main: number;
@@ -33,6 +39,7 @@ export class Importer {
   readonly compacted: number;
   #main = 0;
   #sub = 0;
+  #keys = 0;
 
   /**
    * `keysExpected` presizes the hash table; pass 0 if unknown. If `compacted` is given, the rows after that revision
@@ -45,14 +52,13 @@ export class Importer {
   }
 
   get memoryBytes(): number {
-    return this.#tables.memoryBytes + this.#tables.leases.heapBytes;
+    return this.#tables.memoryBytes + this.#tables.leases.heapBytes + this.#keys * TREE_KEY_BYTES;
   }
 
   /** Adds the next row and copies its key. Returns an error message when the row is invalid. */
   add(row: ImportRow): string | undefined {
     const tables = this.#tables;
-    const { arena, hash, tree } = tables;
-    const alive = !row.tombstone;
+    const { arena, hash } = tables;
     const code = arena.probe(row.key);
     let id = hash.find(code);
     const problem = this.#check(row) ?? (row.main > this.compacted ? this.#checkHistory(row, id) : undefined);
@@ -62,12 +68,9 @@ export class Importer {
     if (id === NO_KEY) {
       id = arena.addProbe();
       hash.add(code, id);
-      arena.setAlive(id, alive);
-      tree.add(id, alive);
-    } else if (arena.isAlive(id) !== alive) {
-      arena.setAlive(id, alive);
-      tree.adjust(alive ? 1 : -1);
+      this.#keys++;
     }
+    arena.setAlive(id, !row.tombstone);
     const slot = tables.addRow(id, row.main, row.sub, row.tombstone);
     tables.rows.setCreateAndVersion(
       slot,
@@ -81,10 +84,39 @@ export class Importer {
 
   /** Returns the store. As in etcd, the current revision is that of the last row or of a later compaction. */
   finish(compactions: Compactions): Store {
+    return finish(this.finishInSteps(compactions, UNPACED));
+  }
+
+  *finishInSteps(compactions: Compactions, pace: Pace): Steps<Store> {
     const tables = this.#tables;
+    const { arena, rows, tree } = tables;
+    const ids = new Int32Array(this.#keys);
+    let found = 0;
+    for (const chunk of rows.order) {
+      found = this.#addFirstRows(chunk, ids, found);
+      pace.left -= rows.used[chunk]!;
+      if (pace.left <= 0) yield;
+    }
+    const build: TreeBuild = { nodes: [], firsts: [], alive: [] };
+    yield* new KeySort(arena, ids, this.#options.seed).run(
+      (id) => tree.append(build, id, arena.isAlive(id)),
+      pace,
+    );
+    tree.seal(build);
     tables.current = Math.max(1, this.#main, compactions.finished, compactions.scheduled);
     tables.tip = tables.current;
     return new Store(this.#options, tables, compactions);
+  }
+
+  /** Stores the keys whose first row is in `chunk` from `ids[at]` on. Returns where they end. */
+  #addFirstRows(chunk: number, ids: Int32Array, at: number): number {
+    const { rows } = this.#tables;
+    let end = at;
+    for (let row = 0; row < rows.used[chunk]!; row++) {
+      const slot = ((chunk << CHUNK_BITS) | row) as Slot;
+      if (rows.word(slot, PREVIOUS) === -1) ids[end++] = rows.word(slot, KEY);
+    }
+    return end;
   }
 
   #check(row: ImportRow): string | undefined {

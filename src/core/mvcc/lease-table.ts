@@ -16,8 +16,13 @@ export class LeaseTable {
   /** Split into many small maps, because resizing a single large map would block the event loop. */
   readonly #buckets: (IdMap<LeaseId, number> | undefined)[] = new Array(BUCKETS).fill(undefined);
 
+  /** The number of leases that have rows. */
+  get size(): number {
+    return this.ids.length - 1 - this.#free.length;
+  }
+
   get heapBytes(): number {
-    return (this.ids.length - 1 - this.#free.length) * ID_HEAP_BYTES;
+    return this.size * ID_HEAP_BYTES;
   }
 
   /** Counts one more row with lease `id`, and returns the lease's table index. */

@@ -220,6 +220,7 @@ export class Store implements ReadView {
     leavesMax: number = Number.POSITIVE_INFINITY,
   ): number | undefined {
     const { arena, leases, rows, tree } = this.#tables;
+    if (leases.size === 0) return undefined;
     if (from === undefined) tree.seekFirst();
     let left = leavesMax;
     for (let leaf = from ?? tree.leaf; leaf !== NO_LEAF; leaf = tree.nextLeaf(leaf)) {

@@ -145,12 +145,16 @@ export type RecoveredState = Tables & {
   readonly applied: Index;
 };
 
-/** Reads the newest checkpoint, if any. The engine delivers later entries once they are known to be committed. */
+/**
+ * Reads the newest checkpoint, if any. The engine delivers later entries once they are known to be committed. `imported`
+ * is the store from which this start has just written the checkpoint.
+ */
 export async function recoverState(
   log: Log,
   membership: Membership,
   options: MemberOptions,
   world: World,
+  imported?: Store,
 ): Promise<RecoveredState> {
   const lessor = new Lessor(leaseSecondsMin(options), options.leaseCheckpoint);
   const alarms = new Alarms();
@@ -164,11 +168,9 @@ export async function recoverState(
   if (meta === undefined) {
     return { ...tables, store: new Store({ seed }), confState: EMPTY_CONF_STATE, applied: index(0) };
   }
-  const restorer = new Restorer({ seed });
-  for await (const chunk of log.imageChunks()) if (!restorer.push(chunk)) break;
-  const restored = restorer.finish();
-  if (!restored.ok) unusableCheckpoint(options, restored.problem);
-  const { store } = restored;
+  // The next start depends on the image, so its checksums are verified even if the store is at hand.
+  if (imported !== undefined) for await (const _ of log.imageChunks());
+  const store = imported ?? (await readStore(log, seed, options));
   log.requireFilesOf(store);
   try {
     restoreTables(meta.tables, tables, world.clock.now());
@@ -181,6 +183,14 @@ export async function recoverState(
     if (lessor.lookup(lease) !== undefined) lessor.attach(lease, keyFromBytes(key));
   });
   return { ...tables, store, confState: confStateFromBytes(meta.confState), applied: meta.appliedIndex };
+}
+
+async function readStore(log: Log, seed: number, options: MemberOptions): Promise<Store> {
+  const restorer = new Restorer({ seed });
+  for await (const chunk of log.imageChunks()) if (!restorer.push(chunk)) break;
+  const restored = restorer.finish();
+  if (!restored.ok) unusableCheckpoint(options, restored.problem);
+  return restored.store;
 }
 
 function unusableCheckpoint({ dataDirectory, walDirectory }: MemberOptions, problem: string): never {

@@ -5,6 +5,7 @@ import { utf8ToBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { newLineage, Origin } from "../../core/cluster/lineage.ts";
 import { type ClusterMember, Membership } from "../../core/cluster/membership.ts";
+import type { Store } from "../../core/mvcc/store.ts";
 import type { Digest } from "../../ports/digest.ts";
 import { encodeMember } from "../../storage/etcdfile/member-json.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
@@ -87,14 +88,14 @@ export async function openMember(options: MemberOptions, world: World): Promise<
     logger.warn("unlike etcd, Cairn stores all data in --wal-dir, not only recent writes", {
       path: directory,
     });
-  await importEtcdDirectory(directory, options, world);
-  const open = async (): Promise<Member> => {
+  const open = async (imported?: Store): Promise<Member> => {
     const { hasOtherVoters } = await resumeRebuild(options, world);
     const tolerates = toleranceOf(hasOtherVoters && options.forceNewCluster !== true);
-    return openOnLog(options, world, (opened) => openOn(opened, options, world), tolerates);
+    return openOnLog(options, world, (opened) => openOn(opened, imported, options, world), tolerates);
   };
+  const imported = await importEtcdDirectory(directory, options, world);
   try {
-    return await open();
+    return await open(imported);
   } catch (error) {
     if (!(error instanceof LogOpenError && (await isDamage(error, world.disk)))) throw error;
     await abandonLog(error, options, world);
@@ -127,9 +128,14 @@ type Recovered = OpenedLog & {
   readonly expected: readonly ClusterMember[];
 };
 
-async function openOn(opened: OpenedLog, options: MemberOptions, world: World): Promise<Member> {
+async function openOn(
+  opened: OpenedLog,
+  imported: Store | undefined,
+  options: MemberOptions,
+  world: World,
+): Promise<Member> {
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
-  const recovered = await recover(opened, options, world);
+  const recovered = await recover(opened, imported, options, world);
   const lineage = await checkHistory(recovered, options, world);
   if (!isFirst(recovered.start)) await prepareRestart(recovered, options, world);
   return startMember(recovered, { options, lineage, skippedEntries }, world);
@@ -146,7 +152,12 @@ function cannotOpen(directory: string): (error: unknown) => never {
 }
 
 /** Finds out what kind of start this is, reads the checkpoint, and starts the log. */
-async function recover(opened: OpenedLog, options: MemberOptions, world: World): Promise<Recovered> {
+async function recover(
+  opened: OpenedLog,
+  imported: Store | undefined,
+  options: MemberOptions,
+  world: World,
+): Promise<Recovered> {
   const { log, directory } = opened;
   const initial = initialCluster(options, world.digest);
   const found = await findVotes(log, options, world).catch(cannotOpen(directory));
@@ -160,7 +171,7 @@ async function recover(opened: OpenedLog, options: MemberOptions, world: World):
       throw new NoDataError(`${directory} contains no data yet`);
   }
   const membership = new Membership(identity.clusterId, identity.memberId, options.learnersMax);
-  const state = await recoverState(log, membership, options, world);
+  const state = await recoverState(log, membership, options, world, imported);
   if (isEmpty(log)) log.dropEntriesWithoutHardState();
   if (start !== "restart") membership.expect(expected);
   await log.start(identity);

@@ -37,18 +37,18 @@ import { smallTables } from "./small-tables.ts";
 const RESTORED_QUOTA_SHARE = 1.5;
 
 /**
- * Imports the directory if it has etcd data and no Cairn data. Returns true if it was imported. Throws an
- * EtcdDataError.
+ * Imports the directory if it has etcd data and no Cairn data. Returns the store that the new log's checkpoint
+ * describes, or undefined if there was nothing to import. Throws an EtcdDataError.
  */
 export async function importEtcdDirectory(
   target: string,
   options: MemberOptions,
   world: World,
-): Promise<boolean> {
+): Promise<Store | undefined> {
   const { disk, logger } = world;
   const { dataDirectory } = options;
-  if (await disk.exists(target)) return false;
-  if (!(await disk.exists(`${dataDirectory}/${DATABASE}`))) return false;
+  if (await disk.exists(target)) return undefined;
+  if (!(await disk.exists(`${dataDirectory}/${DATABASE}`))) return undefined;
   const started = world.clock.now();
   logger.info("importing the data directory of etcd; the original is kept", {
     "data-dir": dataDirectory,
@@ -58,9 +58,10 @@ export async function importEtcdDirectory(
     learnersMax: options.learnersMax,
     lock: world.lockDatabase,
   });
+  let store: Store;
   try {
     refuseUnsupported(data, dataDirectory);
-    await build(`${target}${IMPORT_SUFFIX}`, data, options, world);
+    store = await build(`${target}${IMPORT_SUFFIX}`, data, options, world);
     await recordImport(target, data, options, world);
   } catch (error) {
     // The staged log has the size of the data, and etcd may need that space.
@@ -76,7 +77,7 @@ export async function importEtcdDirectory(
   logger.info("imported the data directory of etcd", {
     took: `${Math.round(world.clock.now() - started)}ms`,
   });
-  return true;
+  return store;
 }
 
 function tooLittleMemory(
@@ -112,7 +113,7 @@ async function emptyStage(stage: string, disk: World["disk"]): Promise<void> {
     for (const name of await disk.list(stage)) await disk.remove(`${stage}/${name}`);
 }
 
-async function build(stage: string, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
+async function build(stage: string, data: EtcdData, options: MemberOptions, world: World): Promise<Store> {
   const { disk, clock, digest, logger } = world;
   await emptyStage(stage, disk);
   const log = await openLog({
@@ -126,17 +127,19 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
     onFatal: world.onFatal,
     onSpace: () => {},
   });
+  let store: Store;
   try {
     await log.start({ memberId: data.nodeId as MemberId, clusterId: data.clusterId as ClusterId });
-    await fill(log, data, options, world);
+    store = await fill(log, data, options, world);
   } catch (error) {
     await log.close().catch(() => undefined);
     throw error;
   }
   await log.close();
+  return store;
 }
 
-async function fill(log: Log, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
+async function fill(log: Log, data: EtcdData, options: MemberOptions, world: World): Promise<Store> {
   const rows = await importRows(data.keys(), data.tables, {
     log,
     timeBudget: new TimeBudget(world.clock),
@@ -153,6 +156,7 @@ async function fill(log: Log, data: EtcdData, options: MemberOptions, world: Wor
     throw error;
   }
   appendTail(log, data);
+  return rows.store;
 }
 
 async function install(

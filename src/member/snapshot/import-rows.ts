@@ -5,6 +5,7 @@
 import type { LeaseId } from "../../base/brand.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
 import { HEAP_WEIGHT } from "../../core/apply/memory-quota.ts";
 import { attachedKeyBytes } from "../../core/lease/attached-keys.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
@@ -19,8 +20,11 @@ import type { LogFile } from "../../storage/log/files/log-file.ts";
 import type { Log } from "../../storage/log/log.ts";
 import type { RunWriter } from "../../storage/log/runs/run.ts";
 
-/** Rows between two clock readings. */
-const ROWS_PER_READING = 32;
+/** Rows, and their bytes, between two clock readings. */
+const ROWS_PER_READING = 128;
+const BYTES_PER_READING = 256 << 10;
+/** Steps of the sort between two clock readings. */
+const SORT_STEPS_PER_READING = 8192;
 /** Rows between two log lines about the progress. */
 const ROWS_PER_REPORT = 500_000;
 
@@ -74,13 +78,26 @@ export async function importRows(
 ): Promise<ImportedRows> {
   const runs = options.log.newRuns();
   try {
-    const { importer, finish } = beginImport(cursor, tables, options);
+    const { importer, complete } = beginImport(cursor, tables, options);
     await addRows(cursor, importer, runs, options);
-    const files = await runs.finish();
-    return { store: finish(), files, discard: () => runs.discard() };
+    // The disk writes the last values while the keys are sorted.
+    const ends = [runs.finish(), inSlices(complete, options.timeBudget)] as const;
+    await Promise.allSettled(ends);
+    const [files, store] = await Promise.all(ends);
+    return { store, files, discard: () => runs.discard() };
   } catch (error) {
     await runs.discard();
     throw error;
+  }
+}
+
+async function inSlices<T>(start: (pace: Pace) => Steps<T>, timeBudget: TimeBudget): Promise<T> {
+  const pace: Pace = { left: 0 };
+  const steps = start(pace);
+  for (;;) {
+    pace.left = SORT_STEPS_PER_READING;
+    const step = await timeBudget.run("intake", () => steps.next());
+    if (step.done) return step.value;
   }
 }
 
@@ -100,24 +117,24 @@ export function indexRows(
   sink: ValueSink,
   options: IndexOptions,
 ): Store {
-  const { importer, finish } = beginImport(cursor, tables, options);
+  const { importer, complete } = beginImport(cursor, tables, options);
   const { rowCheck, until = Number.POSITIVE_INFINITY } = options;
   while (cursor.next() && cursor.revision.main <= until) addRow(cursor, importer, sink, rowCheck);
-  return finish();
+  return finish(complete(UNPACED));
 }
 
 function beginImport(
   cursor: KeyCursor,
   tables: BackendTables,
   { seed, rowCheck }: IndexOptions,
-): { importer: Importer; finish(): Store } {
+): { importer: Importer; complete(pace: Pace): Steps<Store> } {
   const finished = tables.finishedCompactRevision ?? NEVER;
   const scheduled = tables.scheduledCompactRevision ?? NEVER;
   const compacted = Math.max(finished, scheduled);
   const keysExpected = Math.min(KEYS_EXPECTED_MAX, Math.floor(cursor.fileBytes / BYTES_PER_KEY));
   const importer = new Importer({ seed }, keysExpected, compacted);
-  const finish = (): Store => {
-    const store = importer.finish({ finished, scheduled });
+  function* complete(pace: Pace): Steps<Store> {
+    const store = yield* importer.finishInSteps({ finished, scheduled }, pace);
     const wrong = rowCheck?.wrongRow(store.currentRevision);
     if (wrong !== undefined)
       throw new FormatError(
@@ -125,8 +142,8 @@ function beginImport(
         `revision ${wrong.main} does not match the write recorded in the log`,
       );
     return store;
-  };
-  return { importer, finish };
+  }
+  return { importer, complete };
 }
 
 async function addRows(
@@ -138,10 +155,11 @@ async function addRows(
   let rows = 0;
   /** Returns false after the last row. */
   const addBatch = (): boolean => {
-    while (cursor.next()) {
+    for (let bytes = 0; cursor.next(); ) {
       addRow(cursor, importer, runs, rowCheck);
+      bytes += cursor.fields.keyLength + cursor.fields.valueLength;
       if (++rows % ROWS_PER_REPORT === 0) logger.info("importing", { revisions: rows });
-      if (runs.full || rows % ROWS_PER_READING === 0) return true;
+      if (runs.full || bytes >= BYTES_PER_READING || rows % ROWS_PER_READING === 0) return true;
     }
     return false;
   };
@@ -173,14 +191,14 @@ function addRow(
   runs: ValueSink,
   rowCheck: RowCheck | undefined,
 ): void {
-  const { value } = fields;
+  const { key, value } = fields;
   const location = value.length === 0 ? NO_LOCATION : runs.add(value);
   const checksum = crc32c(value);
   const problem = importer.add({
     main: revision.main,
     sub: revision.sub,
     tombstone: revision.tombstone,
-    key: fields.key,
+    key,
     create: fields.createRevision,
     version: fields.version,
     lease: fields.lease as LeaseId,
@@ -191,5 +209,5 @@ function addRow(
   });
   if (problem !== undefined) throw new FormatError(offset, problem);
   const { main, tombstone } = revision;
-  rowCheck?.addRow({ main, tombstone, key: fields.key, sum: sumOf(fields, checksum), offset });
+  rowCheck?.addRow({ main, tombstone, key, sum: rowCheck.hasPuts ? sumOf(fields, checksum) : 0, offset });
 }

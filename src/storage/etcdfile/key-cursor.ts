@@ -30,7 +30,7 @@ export class KeyCursor {
   next(): boolean {
     const rows = this.#rows;
     if (rows === undefined || !rows.next()) return false;
-    this.revision = decodeRevision(rows.key());
+    this.revision = decodeRevision(rows.page, rows.keyAt, rows.keyLength);
     try {
       this.fields.read(rows.page, rows.valueAt, rows.valueAt + rows.valueLength);
     } catch (error) {
@@ -51,7 +51,7 @@ export class KeyCursor {
 
   /** Offset of `fields.value` in the file. */
   get valueOffset(): number {
-    return this.offset + this.fields.value.byteOffset - this.#rows!.page.byteOffset;
+    return this.offset + this.fields.valueAt;
   }
 
   /** CRC-32C of the row's key and value as stored in the file. HashKV is computed from these. */

@@ -41,15 +41,15 @@ export function encodeRevision(main: number, sub: number, tombstone = false): Ui
 
 export type RowRevision = { readonly main: number; readonly sub: number; readonly tombstone: boolean };
 
-/** Throws a FormatError when the bytes are not a revision, or one of its numbers is above 2^53. */
-export function decodeRevision(key: Uint8Array): RowRevision {
-  const tombstone = key.length === TOMBSTONE_REVISION_BYTES;
-  if (!tombstone && key.length !== REVISION_BYTES)
-    malformed(0, `a revision must have 17 or 18 bytes, not ${key.length}`);
-  if (key[8] !== SEPARATOR || (tombstone && key[17] !== TOMBSTONE))
+/** Throws a FormatError when the `length` bytes from `at` on are not a revision, or one of its numbers is above 2^53. */
+export function decodeRevision(bytes: Uint8Array, at = 0, length: number = bytes.length): RowRevision {
+  const tombstone = length === TOMBSTONE_REVISION_BYTES;
+  if (!tombstone && length !== REVISION_BYTES)
+    malformed(0, `a revision must have 17 or 18 bytes, not ${length}`);
+  if (bytes[at + 8] !== SEPARATOR || (tombstone && bytes[at + 17] !== TOMBSTONE))
     malformed(0, "a revision has an invalid separator or tombstone marker");
-  const main = readBig64(key, 0);
-  const sub = readBig64(key, 9);
+  const main = readBig64(bytes, at);
+  const sub = readBig64(bytes, at + 9);
   if (!Number.isSafeInteger(main) || !Number.isSafeInteger(sub)) malformed(0, "a revision is above 2^53");
   return { main, sub, tombstone };
 }
@@ -83,40 +83,67 @@ export function describeUnreadable(name: string, error: FormatError): string {
   return `${name} is ${state}: ${error.message}`;
 }
 
-/** Tags of the KeyValue's varint fields. */
+/** Tags of the KeyValue's fields. */
+const KEY_TAG = 0x0a;
+const VALUE_TAG = 0x2a;
 const CREATE_REVISION_TAG = 0x10;
 const MOD_REVISION_TAG = 0x18;
 const VERSION_TAG = 0x20;
 
-/** The fields of one KeyValue, as views of the bytes that were read. One instance is reused for all rows. */
+/** The fields of one KeyValue. One instance is reused for all rows. */
 export class KeyValueFields {
-  key: Uint8Array = EMPTY;
   createRevision = 0;
   modRevision = 0;
   version = 0;
   lease = 0n;
-  value: Uint8Array = EMPTY;
+  /** The bytes that were read, and where the key and the value are in them. */
+  bytes: Uint8Array = EMPTY;
+  keyAt = 0;
+  keyLength = 0;
+  valueAt = 0;
+  valueLength = 0;
+
+  /** A new view. A loop over many rows saves much of its time if it needs none. */
+  get key(): Uint8Array {
+    return this.bytes.subarray(this.keyAt, this.keyAt + this.keyLength);
+  }
+
+  get value(): Uint8Array {
+    return this.bytes.subarray(this.valueAt, this.valueAt + this.valueLength);
+  }
 
   /** Throws a DecodeError when the bytes are not a KeyValue. */
   read(bytes: Uint8Array, start: number, end: number): void {
-    this.key = EMPTY;
+    this.bytes = bytes;
+    this.keyAt = this.valueAt = start;
+    this.keyLength = this.valueLength = 0;
     this.createRevision = 0;
     this.modRevision = 0;
     this.version = 0;
     this.lease = 0n;
-    this.value = EMPTY;
     const at = end <= bytes.length ? this.#readFast(bytes, start, end) : start;
     if (at === end) return;
     const reader = new Reader(bytes, at, end);
     while (reader.at < end) {
       const tag = reader.tag();
-      if (tag === 0x0a) this.key = reader.bytesField();
-      else if (tag === CREATE_REVISION_TAG) this.createRevision = reader.int64Number();
+      if (tag === KEY_TAG || tag === VALUE_TAG) {
+        const { length } = reader.bytesField();
+        this.#place(tag, reader.at - length, length);
+      } else if (tag === CREATE_REVISION_TAG) this.createRevision = reader.int64Number();
       else if (tag === MOD_REVISION_TAG) this.modRevision = reader.int64Number();
       else if (tag === VERSION_TAG) this.version = reader.int64Number();
-      else if (tag === 0x2a) this.value = reader.bytesField();
       else if (tag === 0x30) this.lease = reader.int64Bigint();
       else reader.skip(tag);
+    }
+  }
+
+  #place(tag: number, at: number, length: number): void {
+    if (tag === KEY_TAG) {
+      this.keyAt = at;
+      this.keyLength = length;
+    } else {
+      this.valueAt = at;
+      this.valueLength = length;
     }
   }
 
@@ -142,11 +169,9 @@ export class KeyValueFields {
       else if (tag === MOD_REVISION_TAG) this.modRevision = number;
       else if (tag === VERSION_TAG) this.version = number;
       else {
-        if ((tag !== 0x0a && tag !== 0x2a) || number > end - next) return at;
-        const field = bytes.subarray(next, next + number);
+        if ((tag !== KEY_TAG && tag !== VALUE_TAG) || number > end - next) return at;
+        this.#place(tag, next, number);
         next += number;
-        if (tag === 0x0a) this.key = field;
-        else this.value = field;
       }
       at = next;
     }

@@ -193,6 +193,11 @@ export class RowCheck {
     this.#created.clear();
   }
 
+  /** Without a put in the WAL, as in a restored directory, nothing depends on the sum of a row. */
+  get hasPuts(): boolean {
+    return this.#sums !== undefined;
+  }
+
   addRow(row: Row): void {
     this.#lastRow = row;
     const key = this.#created.size === 0 ? "" : latin1FromBytes(row.key);
