@@ -22,8 +22,10 @@ export function hasChecksum(fileBytes: number): boolean {
   return fileBytes % SECTOR_BYTES === SHA256_BYTES;
 }
 
+export type Checksums = { readonly expected: Buffer; readonly actual: Buffer };
+
 /** Returns the stored and the computed checksum, or undefined if the file ends before `size`. */
-export function checksumsOf(fd: number, size: number): { expected: Buffer; actual: Buffer } | undefined {
+export function checksumsOf(fd: number, size: number): Checksums | undefined {
   const hash = createHash("sha256");
   const end = size - SHA256_BYTES;
   const buffer = new Uint8Array(READ_BYTES);

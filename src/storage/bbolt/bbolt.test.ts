@@ -6,6 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { compareBytes, concatBytes, copyBytes, equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { amend } from "./amend.ts";
 import { checkFile } from "./check.ts";
 import { encodeMetaPage, fnv64a } from "./meta.ts";
 import { PAGE_SIZE, PageFlag, writePageHeader, writeU64 } from "./page.ts";
@@ -71,6 +72,40 @@ function numbered(count: number, valueLength: (i: number) => number): Row[] {
     return { key, value: new Uint8Array(valueLength(i)).fill(i) };
   });
 }
+
+test("an amended file has the edited and appended rows, and all others as before", () => {
+  const last = { key: Uint8Array.of(255), value: new Uint8Array(0) };
+  const members = numbered(40, () => 300);
+  // No bucket, an inline one, one leaf, and two and three levels.
+  for (const count of [undefined, 0, 2, 10, 100, 2000]) {
+    const keys = numbered(count ?? 0, () => 300);
+    const content: Content = new Map([
+      ["alarm", numbered(2, () => 3)],
+      ["lease", numbered(500, () => 20)],
+      ["meta", numbered(3, () => 8)],
+      ["removed", numbered(200, () => 8)],
+    ]);
+    if (count !== undefined) content.set("key", keys);
+    const before = writeContent(content);
+    const edit = new Map<string, (rows: readonly Row[]) => Row[]>([
+      ["meta", (rows) => rows.slice(1)],
+      ["members", () => members.toReversed()],
+      ["removed", () => []],
+    ]);
+    const { head, tail } = amend(new BoltFile(bytesSource(before)), {
+      edit,
+      append: new Map([["key", last]]),
+    });
+    const after = concatBytes([head, before.subarray(head.length), tail]);
+    content
+      .set("key", [...keys, last])
+      .set("members", members)
+      .set("removed", []);
+    assertSame(read(after), sorted(content.set("meta", content.get("meta")!.slice(1))));
+    assert.deepEqual(checkFile(new BoltFile(bytesSource(after)), bytesSource(after)), []);
+    assert.ok(tail.length <= 10 * PAGE_SIZE);
+  }
+});
 
 const anyRows = fc.uniqueArray(
   fc.record(

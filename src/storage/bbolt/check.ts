@@ -1,5 +1,4 @@
 // bbolt's whole-file check: every row is readable and in order, and every page is either free or used exactly once.
-// Problems are returned as messages; damage in the file never throws.
 import { FormatError } from "../../base/format-error.ts";
 import {
   FIRST_DATA_PAGE,
@@ -24,18 +23,23 @@ export function checkFile(
   source: ByteSource,
   visit?: (bucket: Bucket, rows: BucketCursor) => void,
 ): string[] {
-  const reachable = new PageSet(file.meta.pageCount);
   try {
-    for (const bucket of file.buckets(reachable)) {
-      const rows = file.rows(bucket, reachable);
-      visit?.(bucket, rows);
-      while (rows.next());
-    }
-    return freelistFindings(file, source, reachable);
+    return freelistFindings(file, source, checkTrees(file, visit));
   } catch (error) {
     if (error instanceof FormatError) return [`${error.message} (offset ${error.offset})`];
     throw error;
   }
+}
+
+/** The check without the free list. Returns the pages in use, or throws a FormatError. */
+export function checkTrees(file: BoltFile, visit?: (bucket: Bucket, rows: BucketCursor) => void): PageSet {
+  const reachable = new PageSet(file.meta.pageCount);
+  for (const bucket of file.buckets(reachable)) {
+    const rows = file.rows(bucket, reachable);
+    visit?.(bucket, rows);
+    while (rows.next());
+  }
+  return reachable;
 }
 
 function freelistFindings(file: BoltFile, source: ByteSource, reachable: PageSet): string[] {

@@ -59,6 +59,13 @@ export function encodeMetaPage(meta: Meta, id: 0 | 1): Uint8Array {
   return page;
 }
 
+/** The first two pages of a file without a free list. bbolt writes each meta to page (transaction % 2). */
+export function encodeMetaPages(pageSize: number, root: number, pageCount: number): Uint8Array[] {
+  return ([0, 1] as const).map((id) =>
+    encodeMetaPage({ pageSize, root, freelist: undefined, pageCount, transaction: 2 - id }, id),
+  );
+}
+
 /** Decodes the meta at the start of a page. Returns bbolt's error message when it is invalid. */
 export function decodeMeta(page: Uint8Array): Meta | string {
   if (page.length < META_BYTES) return "file is too short";

@@ -15,6 +15,7 @@ import {
   readU32,
   readU64,
 } from "./page.ts";
+import type { Row } from "./rows.ts";
 
 /** A deeper tree must contain a cycle: even a binary tree of 2^40 pages is shallower. */
 const DEPTH_MAX = 48;
@@ -85,11 +86,11 @@ function readPageHeader(
 
 export class BoltFile {
   readonly meta: Meta;
-  readonly #source: ByteSource;
+  readonly source: ByteSource;
 
   /** Throws a FormatError when the file is not a bbolt file or both meta pages are invalid. `meta` overrides them. */
   constructor(source: ByteSource, meta?: Meta) {
-    this.#source = source;
+    this.source = source;
     const read = (offset: number, length: number): Uint8Array =>
       source.read(Math.min(offset, source.size), Math.max(0, Math.min(length, source.size - offset)));
     this.meta = meta ?? newestMeta(read, source.size);
@@ -114,13 +115,13 @@ export class BoltFile {
     if (!(id >= FIRST_DATA_PAGE && id < pageCount)) {
       malformed(0, `reference to page ${id} is out of range (${FIRST_DATA_PAGE} to ${pageCount - 1})`);
     }
-    let bytes = this.#source.read(offset, pageSize);
+    let bytes = this.source.read(offset, pageSize);
     const self = readU64(bytes, 0);
     if (self !== id) malformed(offset, `page ${id} identifies itself as page ${self}`);
     const overflow = readU32(bytes, 12);
     if (id + overflow >= pageCount)
       malformed(offset, `page ${id} has ${overflow} overflow pages, which extend beyond the last page`);
-    if (overflow > 0) bytes = this.#source.read(offset, (overflow + 1) * pageSize);
+    if (overflow > 0) bytes = this.source.read(offset, (overflow + 1) * pageSize);
     const { leaf, count } = readPageHeader(bytes, 0, offset, `page ${id}`);
     return { id, offset, bytes: leaf ? bytes : copyBytes(bytes), leaf, count, overflow };
   }
@@ -177,6 +178,12 @@ export function bucketName(bucket: Bucket): string {
   let text = "";
   for (const byte of bucket.name) text += String.fromCharCode(byte);
   return text;
+}
+
+export function copyRows(cursor: BucketCursor): Row[] {
+  const rows: Row[] = [];
+  while (cursor.next()) rows.push({ key: copyBytes(cursor.key()), value: copyBytes(cursor.value()) });
+  return rows;
 }
 
 type Frame = { readonly page: Page; index: number };

@@ -6,7 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import { ByteBuffer } from "../../base/byte-buffer.ts";
 import { compareBytes } from "../../base/bytes.ts";
-import { encodeMetaPage } from "./meta.ts";
+import { encodeMetaPages } from "./meta.ts";
 import {
   BUCKET_ELEMENT,
   BUCKET_HEADER_BYTES,
@@ -30,8 +30,6 @@ export type BoltWriterOptions = {
 };
 
 const CHUNK_BYTES = 256 * 1024;
-/** Transaction id of the newer meta page. bbolt writes each meta to page (transaction % 2). */
-const TRANSACTION = 2;
 const NO_KEY = new Uint8Array(0);
 /** Up to this length, a loop clears the rest of a page faster than a native call. */
 const LOOP_BYTES_MAX = 64;
@@ -127,12 +125,7 @@ export class BoltWriter {
     planner.step(rows.length + 1);
     this.#nextPage = planner.nextPage;
     this.#rootPlan = planner.plan;
-    const { root } = planner.plan;
-    for (const id of [0, 1] as const) {
-      const transaction = TRANSACTION - id;
-      const meta = { pageSize: PAGE_SIZE, root, freelist: undefined, pageCount: this.#nextPage, transaction };
-      this.#ready.push(encodeMetaPage(meta, id));
-    }
+    this.#ready.push(...encodeMetaPages(PAGE_SIZE, planner.plan.root, this.#nextPage));
   }
 
   /** Returns the length of the next page in the file, including its overflow pages; 0 at the end. */
@@ -169,7 +162,7 @@ export class BoltWriter {
     this.#rootDone = true;
     const rows = this.#plans.map((plan, i) => ({
       key: plan.source.name,
-      value: entryValue(plan, this.#inline[i]!),
+      value: bucketEntry(plan.root, this.#inline[i]!),
     }));
     const root = { ...this.#rootPlan!, source: bucketOfRows(NO_KEY, rows) };
     this.#bucketWriter = new BucketWriter(root, BUCKET_ELEMENT, (page) => this.#ready.push(page));
@@ -177,9 +170,10 @@ export class BoltWriter {
   }
 }
 
-function entryValue(plan: BucketPlan, inline: Uint8Array): Uint8Array {
+/** The value of a bucket's row in the root bucket. */
+export function bucketEntry(root: number, inline: Uint8Array = NO_KEY): Uint8Array {
   const value = new Uint8Array(BUCKET_HEADER_BYTES + inline.length);
-  writeU64(value, 0, plan.root);
+  writeU64(value, 0, root);
   value.set(inline, BUCKET_HEADER_BYTES);
   return value;
 }
@@ -201,7 +195,7 @@ function inlinePage(plan: BucketPlan): Uint8Array {
 }
 
 /** Writes the row's element, key and value. Returns the offset for the next row's data. */
-function writeRow(
+export function writeRow(
   page: ByteBuffer,
   start: number,
   index: number,

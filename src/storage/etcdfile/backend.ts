@@ -2,7 +2,7 @@
 // unreadable file causes a FormatError.
 
 import type { MemberId } from "../../base/brand.ts";
-import { copyBytes, latin1FromBytes, latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
+import { latin1FromBytes, latin1ToBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { FormatError, malformed } from "../../base/format-error.ts";
 import type { ClusterMember, DowngradeJob } from "../../core/cluster/membership.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
@@ -11,7 +11,7 @@ import { type AlarmMember, decodeAlarmMember } from "../../wire/generated/etcdse
 import { decodeLease, type Lease } from "../../wire/generated/leasepb.ts";
 import type { ConfState } from "../../wire/generated/raftpb.ts";
 import { Reader } from "../../wire/reader.ts";
-import { type BoltFile, type Bucket, bucketName } from "../bbolt/reader.ts";
+import { type BoltFile, type Bucket, bucketName, copyRows } from "../bbolt/reader.ts";
 import type { Row } from "../bbolt/rows.ts";
 import { decodeCompactRevision } from "./key-row.ts";
 import { decodeConfState, decodeDowngrade, decodeMember, memberIdFromHex } from "./member-json.ts";
@@ -75,14 +75,7 @@ function decodeUint64(value: Uint8Array, what: string): number {
 /** Copies a bucket's rows. A missing bucket has none. */
 function rowsOf(file: BoltFile, buckets: readonly Bucket[], name: string): Row[] {
   const bucket = buckets.find((each) => bucketName(each) === name);
-  return bucket === undefined ? [] : copyRows(file, bucket);
-}
-
-export function copyRows(file: BoltFile, bucket: Bucket): Row[] {
-  const rows: Row[] = [];
-  const cursor = file.rows(bucket);
-  while (cursor.next()) rows.push({ key: copyBytes(cursor.key()), value: copyBytes(cursor.value()) });
-  return rows;
+  return bucket === undefined ? [] : copyRows(file.rows(bucket));
 }
 
 /** Converts the rows of a bucket. An error names the bucket and the key. */

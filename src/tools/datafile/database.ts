@@ -23,6 +23,7 @@ const FILE_MODE = 0o600;
 
 export type OpenDatabase = {
   readonly path: string;
+  readonly fd: number;
   readonly source: ByteSource;
   readonly file: BoltFile;
   /** The same bytes, for a faster pass that keeps no view of them (see `FileSource.recycling`). */
@@ -34,7 +35,14 @@ export type OpenDatabase = {
 export function databaseAt(path: string, fd: number, close: () => Promise<void>): OpenDatabase {
   const readable = readOnlyFile(path, fd);
   const source = new FileSource(readable);
-  return { path, source, file: new BoltFile(source), recycling: () => FileSource.recycling(readable), close };
+  return {
+    path,
+    fd,
+    source,
+    file: new BoltFile(source),
+    recycling: () => FileSource.recycling(readable),
+    close,
+  };
 }
 
 /** Returns bbolt's error message for a file that it cannot open. */
@@ -95,11 +103,16 @@ export async function withDatabase<T>(
   }
 }
 
+/** Returns the descriptor of a new, empty file. */
+export function createDatabase(path: string): number {
+  return fileCall("open", path, () => guarded.openSync(path, "wx", FILE_MODE));
+}
+
 /** Writes these buckets to a new file, and fsyncs it. With `hash`, the file ends in its checksum, like a snapshot. */
 export function writeDatabase(path: string, buckets: readonly BucketSource[], hash?: Hash): void {
   const writer = new BoltWriter(buckets, { chunkBytes: 1 << 20 });
   while (!writer.plan(PLAN_ROWS));
-  const fd = fileCall("open", path, () => guarded.openSync(path, "wx", FILE_MODE));
+  const fd = createDatabase(path);
   try {
     fileCall("write", path, () => {
       let buffer = new Uint8Array(0);
@@ -117,8 +130,10 @@ export function writeDatabase(path: string, buckets: readonly BucketSource[], ha
   }
 }
 
-export function writeAll(fd: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) at += fs.writeSync(fd, bytes, at, bytes.length - at);
+/** Without a `position`, it writes at the descriptor's own. */
+export function writeAll(fd: number, bytes: Uint8Array, position?: number): void {
+  for (let at = 0; at < bytes.length; )
+    at += fs.writeSync(fd, bytes, at, bytes.length - at, position === undefined ? null : position + at);
 }
 
 /** Writes these bytes to a new file of `size` bytes, and fsyncs it. */

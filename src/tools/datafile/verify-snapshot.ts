@@ -2,13 +2,13 @@
 import * as fs from "node:fs";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import * as guarded from "../../node/guarded/files.ts";
-import { checksumsOf, hasChecksum, SHA256_BYTES } from "../../node/snapshot-file.ts";
+import { type Checksums, checksumsOf, hasChecksum, SHA256_BYTES } from "../../node/snapshot-file.ts";
 
-/**
- * Checks that the last 32 bytes are the SHA-256 of everything before them. Passes on advice for the operator, and then fails
- * with etcd's error message.
- */
-export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (step: string) => void): void {
+/** Receives advice for the operator, before the command fails with etcd's error message. */
+export type Advise = (step: string) => void;
+
+/** Checks that the last 32 bytes are the SHA-256 of everything before them. */
+export function verifySnapshot(path: string, skipHashCheck: boolean, advise: Advise): void {
   const fd = fileCall("open", path, () => guarded.openSync(path, "r"));
   try {
     const stats = fs.fstatSync(fd);
@@ -16,19 +16,21 @@ export function verifySnapshot(path: string, skipHashCheck: boolean, advise: (st
     const { size } = stats;
     if (size < SHA256_BYTES) fail(Exit.Error, `seek ${path}: invalid argument`);
     if (skipHashCheck) return;
-    if (!hasChecksum(size)) {
-      advise(
-        "The file is truncated, or is a copy of member/snap/db: use another snapshot, or --skip-hash-check",
-      );
-      fail(Exit.Error, "snapshot missing hash but --skip-hash-check=false");
-    }
-    const { expected, actual } =
-      checksumsOf(fd, size) ?? fail(Exit.Error, `${path} was truncated while it was being read`);
-    if (!expected.equals(actual)) {
-      advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
-      fail(Exit.Error, `expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
-    }
+    requireChecksum(size, advise);
+    const sums = checksumsOf(fd, size) ?? fail(Exit.Error, `${path} was truncated while it was being read`);
+    if (!sums.expected.equals(sums.actual)) failChecksum(sums, advise);
   } finally {
     fs.closeSync(fd);
   }
+}
+
+export function requireChecksum(fileBytes: number, advise: Advise): void {
+  if (hasChecksum(fileBytes)) return;
+  advise("The file is truncated, or is a copy of member/snap/db: use another snapshot, or --skip-hash-check");
+  fail(Exit.Error, "snapshot missing hash but --skip-hash-check=false");
+}
+
+export function failChecksum({ expected, actual }: Checksums, advise: Advise): never {
+  advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
+  fail(Exit.Error, `expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
 }

@@ -1,15 +1,18 @@
 // Writes the data directory of a new cluster's member from a database. Database, log and .snap file have
 // etcd's formats, so both etcd and Cairn can start with them.
+import { closeSync, fsyncSync, ftruncateSync } from "node:fs";
 import { join } from "node:path";
 import { latin1ToBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import { createDirectories } from "../../node/guarded/files.ts";
+import { amend, type Changes } from "../../storage/bbolt/amend.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { encodeUint64 } from "../../storage/etcdfile/backend-writer.ts";
+import { BLOCK_BYTES } from "../../storage/etcdfile/file-source.ts";
 import { FIRST_TERM, firstLog } from "../../storage/etcdfile/first-log.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { BUMPED_REVISION_MAX, encodeRevision } from "../../storage/etcdfile/key-row.ts";
@@ -17,8 +20,7 @@ import { encodeMember } from "../../storage/etcdfile/member-json.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { SEGMENT_BYTES } from "../../storage/etcdfile/wal-record.ts";
 import type { ConsoleLog } from "./console-log.ts";
-import { type Changes, copyBuckets } from "./copy-buckets.ts";
-import { syncDirectory, writeDatabase, writeFile } from "./database.ts";
+import { createDatabase, syncDirectory, writeAll, writeFile } from "./database.ts";
 
 const CALLER = "tools/datafile/write-member.ts";
 const DIRECTORY_MODE = 0o700;
@@ -90,18 +92,48 @@ function writeLog(target: Target, cluster: InitialCluster): void {
   syncDirectory(target.walDirectory);
 }
 
-/** Writes the database and the log of a new cluster's member. */
-export function writeMember(
+type NewMember = Target & { readonly cluster: InitialCluster; readonly bump: number };
+
+/** Writes the database and the log of a new cluster's member. The caller checks the database. */
+export function writeMember(file: BoltFile, target: NewMember, log: ConsoleLog): void {
+  const { path, fd } = beginMember(target);
+  try {
+    for (let at = 0; at < file.size; at += BLOCK_BYTES) {
+      const block = file.source.read(at, Math.min(BLOCK_BYTES, file.size - at));
+      fileCall("write", path, () => writeAll(fd, block));
+    }
+    completeMember(file, { path, fd }, target, log);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** The member's database file. Its creator closes it. */
+export type NewDatabase = { readonly path: string; readonly fd: number };
+
+/** Creates the directories and an empty database file, into which the caller copies a snapshot. */
+export function beginMember(target: Target): NewDatabase {
+  for (const directory of [target.snapDirectory, target.walDirectory])
+    fileCall("mkdir", directory, () => createDirectories(directory, DIRECTORY_MODE));
+  const path = join(target.snapDirectory, "db");
+  return { path, fd: createDatabase(path) };
+}
+
+/** Turns a copy of `file` into the member's database, and writes the log. As in etcd, the other pages stay as they are. */
+export function completeMember(
   file: BoltFile,
-  target: Target & { readonly cluster: InitialCluster; readonly bump: number },
+  { path, fd }: NewDatabase,
+  target: NewMember,
   log: ConsoleLog,
 ): void {
   const { cluster, bump } = target;
-  const changes = changesFor(file, cluster, bump, log);
-  for (const directory of [target.snapDirectory, target.walDirectory]) {
-    fileCall("mkdir", directory, () => createDirectories(directory, DIRECTORY_MODE));
-  }
-  writeDatabase(join(target.snapDirectory, "db"), copyBuckets(file, changes));
+  const { head, tail } = amend(file, changesFor(file, cluster, bump, log));
+  fileCall("write", path, () => {
+    writeAll(fd, tail, file.size);
+    writeAll(fd, head, 0);
+    ftruncateSync(fd, file.size + tail.length);
+    fsyncSync(fd);
+  });
   for (const member of cluster.members) {
     log("info", CALLER, "added member", {
       "cluster-id": hexId(cluster.clusterId),

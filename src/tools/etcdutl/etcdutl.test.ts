@@ -104,8 +104,8 @@ function keyRows(): Row[] {
   ];
 }
 
-function databaseBytes(): Uint8Array {
-  const writer = new BoltWriter(backendBuckets(TABLES, bucketOfRows(latin1ToBytes("key"), keyRows()).rows));
+function databaseBytes(rows: readonly Row[] = keyRows()): Uint8Array {
+  const writer = new BoltWriter(backendBuckets(TABLES, bucketOfRows(latin1ToBytes("key"), rows).rows));
   while (!writer.plan(100));
   const chunks: Uint8Array[] = [];
   for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) chunks.push(chunk);
@@ -188,6 +188,12 @@ test("hashkv matches the real etcdutl at every revision, around compaction, dele
   assert.equal((await etcdutl("hashkv", snapshot, "--rev=6", "-w=fields")).out, fields);
 });
 
+test("hashkv of the current revision knows that it has deleted a key and written it again", async () => {
+  const earlier = join(directory, "earlier.db");
+  writeFileSync(earlier, databaseBytes(keyRows().slice(0, -1)));
+  assert.equal((await etcdutl("hashkv", earlier)).out, `${HASHES[4]}\n`);
+});
+
 test("restore creates a data directory of the new cluster with the snapshot's keys", async () => {
   const target = join(directory, "restored");
   const { code, err } = await etcdutl("snapshot", "restore", snapshot, "--data-dir", target);
@@ -230,7 +236,7 @@ test("restore creates a data directory of the new cluster with the snapshot's ke
   assert.deepEqual([over.code, over.err], [1, `Error: wal-dir "${log}" exists\n`]);
 });
 
-test("restore rejects a snapshot with any flipped bit, names it, and writes nothing", async () => {
+test("restore rejects a snapshot with any flipped bit, names it, and leaves nothing", async () => {
   const damaged = join(directory, "damaged.db");
   const target = join(directory, "never");
   const bytes = readFileSync(snapshot);
@@ -248,6 +254,29 @@ test("restore rejects a snapshot with any flipped bit, names it, and writes noth
     assert.match(logged, /The file is damaged.*use another copy.*damaged\.db/);
     assert.equal(existsSync(target), false);
   }
+});
+
+test("restore copies a snapshot of many chunks, and rejects a damaged tree under a valid checksum", async () => {
+  const kv = { key: utf8ToBytes("/a"), createRevision: 2, value: new Uint8Array(3000).fill(7), lease: 0n };
+  const rows = Array.from({ length: 500 }, (_, n) => ({
+    key: encodeRevision(n + 2, 0),
+    value: encodeKeyValue({ ...kv, modRevision: n + 2, version: n + 1 }),
+  }));
+  const bytes = databaseBytes(rows);
+  const large = join(directory, "large.db");
+  const restore = (name: string): Promise<Ran> => {
+    writeFileSync(large, concatBytes([bytes, createHash("sha256").update(bytes).digest()]));
+    return etcdutl("snapshot", "restore", large, "--data-dir", join(directory, name));
+  };
+  assert.equal((await restore("large")).code, 0);
+  const copy = readFileSync(join(directory, "large", "member", "snap", "db"));
+  assert.ok(copy.subarray(8192, bytes.length).equals(bytes.subarray(8192)));
+  bytes[300 * 4096]! ^= 1;
+  assert.match(
+    (await restore("large-damaged")).err,
+    /is corrupt at offset 1228800: page 300 identifies itself/,
+  );
+  assert.ok(existsSync(join(directory, "large-damaged", RESTORE_UNFINISHED)));
 });
 
 test("restore of one of several members has the ids of the real etcdutl", async () => {

@@ -1,5 +1,7 @@
 // `etcdutl snapshot restore`: creates the data directory of a new cluster's member from a snapshot. The snapshot is
-// verified before any data is written. Until the restore has finished, neither etcd nor Cairn starts on the directory.
+// hashed while it is copied, and a wrong checksum leaves no file. Until the restore has finished, neither etcd nor Cairn
+// starts on the directory.
+import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { goQuote } from "../../base/go/quote.ts";
@@ -8,13 +10,22 @@ import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
+import { type Checksums, SHA256_BYTES } from "../../node/snapshot-file.ts";
+import { checkTrees } from "../../storage/bbolt/check.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { consoleLog } from "../datafile/console-log.ts";
+import { copyFile } from "../datafile/copy-file.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
 import { initialCluster } from "../datafile/initial-cluster.ts";
-import { verifySnapshot } from "../datafile/verify-snapshot.ts";
-import { requireHeadroom, type Target, writeMember } from "../datafile/write-member.ts";
+import { type Advise, failChecksum, requireChecksum, verifySnapshot } from "../datafile/verify-snapshot.ts";
+import {
+  beginMember,
+  completeMember,
+  type NewDatabase,
+  requireHeadroom,
+  type Target,
+} from "../datafile/write-member.ts";
 
 const CALLER = "tools/etcdutl/snapshot-restore.ts";
 
@@ -42,6 +53,34 @@ function removeDirectories(paths: readonly string[]): void {
     fileCall("remove", path, () => guarded.rmdirSync(path));
     syncDirectory(dirname(path));
   }
+}
+
+/** Reports the same problem first as etcdutl, which verifies the checksum before it opens the database. */
+async function openSnapshot(
+  path: string,
+  skipsHash: boolean,
+  timeoutMillis: number,
+  advise: Advise,
+): Promise<OpenDatabase> {
+  verifySnapshot(path, true, advise);
+  if (!skipsHash) requireChecksum(fileCall("stat", path, () => guarded.statSync(path)).size, advise);
+  try {
+    return await openDatabase(path, "shared", timeoutMillis, Exit.Panic);
+  } catch (error) {
+    verifySnapshot(path, skipsHash, advise);
+    throw error;
+  }
+}
+
+async function copySnapshot(
+  { fd, source, file }: OpenDatabase,
+  copy: NewDatabase,
+  skipsHash: boolean,
+): Promise<Checksums | undefined> {
+  const hash = skipsHash ? undefined : createHash("sha256");
+  const bytes = skipsHash ? file.size : source.size - SHA256_BYTES;
+  await copyFile(fd, copy, bytes, (chunk) => hash?.update(chunk));
+  return hash && { expected: Buffer.from(source.read(bytes, SHA256_BYTES)), actual: hash.digest() };
 }
 
 export async function snapshotRestore({ args, flags, output }: Invocation): Promise<void> {
@@ -75,21 +114,31 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   log("info", CALLER, "restoring snapshot", fields);
   // Create the marker before verifying the snapshot, because the verification is slow and may be interrupted.
   const made = makeDirectories(unfinished);
-  let database: OpenDatabase;
-  try {
-    database = await openCurrent(path, log, (file) => {
-      verifySnapshot(file, flags.bool("skip-hash-check"), (step) =>
-        log("error", CALLER, step, { path: file }),
-      );
-      return openDatabase(file, "shared", flags.durationMillis("timeout"), Exit.Panic);
-    });
-  } catch (error) {
+  const skipsHash = flags.bool("skip-hash-check");
+  const advise = (step: string): void => log("error", CALLER, step, { path });
+  const database = await openCurrent(path, log, (file) =>
+    openSnapshot(file, skipsHash, flags.durationMillis("timeout"), advise),
+  ).catch((error: unknown) => {
     removeDirectories(made);
     throw error;
-  }
-  await withDatabase(database, ({ recycling }) => {
-    makeDirectories(walDirectory);
-    writeMember(new BoltFile(recycling()), { ...target, cluster, bump }, log);
+  });
+  await withDatabase(database, async ({ recycling }) => {
+    const more = [walDirectory, target.snapDirectory].map(makeDirectories);
+    const copy = beginMember(target);
+    try {
+      const sums = await copySnapshot(database, copy, skipsHash);
+      if (sums !== undefined && !sums.actual.equals(sums.expected)) {
+        fileCall("remove", copy.path, () => guarded.unlinkSync(copy.path));
+        // The marker goes last.
+        for (const paths of [...more.reverse(), made]) removeDirectories(paths);
+        failChecksum(sums, advise);
+      }
+      const file = new BoltFile(recycling());
+      checkTrees(file);
+      completeMember(file, copy, { ...target, cluster, bump }, log);
+    } finally {
+      fs.closeSync(copy.fd);
+    }
   });
   removeDirectories([unfinished, dirname(unfinished)]);
   log("info", CALLER, "restored snapshot", fields);

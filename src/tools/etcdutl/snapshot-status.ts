@@ -23,10 +23,6 @@ import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
 import { NewestRows } from "../host/newest-rows.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
 
-/** The table of keys is sized for the file, because growing it costs more than filling it. */
-const BYTES_PER_KEY = 1024;
-const KEYS_EXPECTED_MAX = 1 << 20;
-
 type Counted = { hash: number; revision: number; readonly alive: NewestRows; version: string };
 
 function refuse(error: unknown, what: string): never {
@@ -38,7 +34,7 @@ function refuse(error: unknown, what: string): never {
 /** Counts one row of the bucket `key`. */
 function countKey(rows: BucketCursor, fields: KeyValueFields, counted: Counted): void {
   try {
-    const revision = decodeRevision(rows.key());
+    const revision = decodeRevision(rows.page, rows.keyAt, rows.keyLength);
     counted.revision = revision.main;
     fields.read(rows.page, rows.valueAt, rows.valueAt + rows.valueLength);
     counted.alive.add(fields.key, revision.tombstone);
@@ -65,7 +61,7 @@ function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void
 /** Checks and counts in one pass. As in etcd, damage to the tree is reported before a row that cannot be parsed. */
 function statusOf(source: ByteSource): SnapshotStatus {
   const file = new BoltFile(source);
-  const alive = new NewestRows(Math.min(KEYS_EXPECTED_MAX, file.size / BYTES_PER_KEY));
+  const alive = NewestRows.forFile(file.size);
   const counted: Counted = { hash: 0, revision: 0, alive, version: "" };
   let unparsed: ExitError | undefined;
   const findings = checkFile(file, source, (bucket, rows) => {

@@ -10,6 +10,8 @@ const PAGE_MASK = (1 << PAGE_BITS) - 1;
 /** Markers that are stored for a key instead of the position of its newest row. */
 const DELETED = -1;
 const EXCLUDED = -2;
+const BYTES_PER_KEY = 1024;
+const KEYS_EXPECTED_MAX = 1 << 20;
 
 export class NewestRows {
   /** The number of keys that exist. */
@@ -19,6 +21,11 @@ export class NewestRows {
   /** One byte per row, which is 1 for the newest row of a key that exists. */
   readonly #pages: Uint8Array[] = [];
   #rows = 0;
+
+  /** The table of keys is sized for a database file, because growing it costs more than filling it. */
+  static forFile(fileBytes: number): NewestRows {
+    return new NewestRows(Math.min(KEYS_EXPECTED_MAX, fileBytes / BYTES_PER_KEY));
+  }
 
   constructor(keysExpected = 0) {
     this.#hash = new KeyHash(this.#arena, keysExpected);
