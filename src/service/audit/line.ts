@@ -182,10 +182,10 @@ export function parseLine(text: string): RequestLine | GapLine | EventLine | "da
   const isRevision = Number.isSafeInteger(line["revision"] ?? line["atRevision"]);
   if (!areTexts(method, result) || !isRevision || !Array.isArray(keys) || !keys.every(isUse))
     return "damaged";
-  const uses = keys.map(({ key, end, ...rest }: KeyUse) => ({
-    ...rest,
-    key: unescapeKey(key),
-    ...(end === undefined ? {} : { end: unescapeKey(end) }),
-  }));
-  return { ...(line as RequestLine), keys: uses };
+  for (const use of keys as { key: string; end?: string }[]) {
+    use.key = unescapeKey(use.key);
+    if (use.end !== undefined) use.end = unescapeKey(use.end);
+  }
+  line["keys"] = keys;
+  return line as RequestLine;
 }

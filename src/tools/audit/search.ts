@@ -128,8 +128,10 @@ class Findings implements Found {
     if (line === "damaged") this.problem(`Line ${number} of ${file} is incomplete or damaged.`);
     if (typeof line !== "object") return;
     const { member, time } = line;
-    const { first = time, last = time } = this.members.get(member) ?? {};
-    this.members.set(member, spanning(first, last, time, time));
+    const span = this.members.get(member);
+    if (span === undefined) this.members.set(member, { first: time, last: time });
+    else if (time > span.last) span.last = time;
+    else if (time < span.first) span.first = time;
     const millis = Date.parse(time);
     const { since, until, matches } = this.#filter;
     if ("event" in line) {
@@ -144,7 +146,7 @@ class Findings implements Found {
     this.revisions.add(line, millis);
     if (line.details?.["ttl"] !== undefined) this.#addGrant(line);
     const isLasting = line.watch !== undefined || isPeerStream(line);
-    if ((millis < since && !isLasting) || beginningOf(line) > until) return;
+    if ((millis < since && !isLasting) || (millis > until && beginningOf(line) > until)) return;
     if (line.method === UNLISTED) this.unlisted += Number(line.count);
     if (!matches(line)) return;
     // A slice would keep the whole chunk of the file in memory.
