@@ -8,6 +8,12 @@ import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 import { BufferPool } from "./buffer-pool.ts";
 import { type RunFileOptions, RunFiles, runHeader } from "./run-files.ts";
 
+/**
+ * Adjacent pages are joined up to this size. Linux caches a write of 2 MiB in a huge page, which takes ten times as long
+ * on a virtual machine that returns its free memory to the host.
+ */
+const WRITE_BYTES = 512 << 10;
+
 /** Pages that are waiting to be written. */
 type PageRange = { readonly position: number; readonly bytes: Uint8Array };
 
@@ -120,7 +126,7 @@ export class RunCopies {
       const chunks: Uint8Array[] = [];
       let end = position;
       let next = from;
-      for (; next < ranges.length && ranges[next]!.position === end; next++) {
+      for (; next < ranges.length && ranges[next]!.position === end && end - position < WRITE_BYTES; next++) {
         chunks.push(ranges[next]!.bytes);
         end += ranges[next]!.bytes.length;
       }
