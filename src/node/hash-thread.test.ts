@@ -3,10 +3,13 @@
 // data URLs.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { closeSync, openSync, writeSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
-import { hashThread } from "./hash-thread.ts";
+import { checksumsInBackground, hashThread } from "./hash-thread.ts";
 import { moduleUrl } from "./process/module-url.ts";
+import { temporaryDirectory } from "./testing/temporary-directory.ts";
 
 function program(source: string): URL {
   return new URL(`data:text/javascript,${encodeURIComponent(source)}`);
@@ -32,6 +35,18 @@ const failureOf = (open: Digest["sha256Stream"]): Promise<Error> =>
     feed(stream, 1, 3);
     stream.finish(() => assert.fail("a failed stream has no digest"));
   });
+
+test("a large file is hashed on a thread, and here if that thread fails", async (t) => {
+  const bytes = 32 << 20;
+  const fd = openSync(join(temporaryDirectory(), "sparse"), "w+");
+  t.after(() => closeSync(fd));
+  const size = bytes + writeSync(fd, Buffer.alloc(32, 7), 0, 32, bytes);
+  const actual = createHash("sha256").update(new Uint8Array(bytes)).digest();
+  // Only a result that was cloned from another thread is no Buffer.
+  const sums = { expected: new Uint8Array(32).fill(7), actual: new Uint8Array(actual) };
+  assert.deepEqual(await checksumsInBackground({ fd, size }), sums);
+  assert.deepEqual((await checksumsInBackground({ fd, size }, program("throw 1")))?.actual, actual);
+});
 
 test("concurrent streams get their own digests and count their chunks", async () => {
   const open = hashThread();

@@ -3,8 +3,34 @@
 // shared memory and not copied. If the thread fails, each of its streams gets one error, and the next stream starts a
 // new thread.
 import type { Digest, StreamDigest } from "../ports/digest.ts";
-import type { HashCommand, HashResult } from "./hash-worker.ts";
+import type { FileToHash, HashCommand, HashResult } from "./hash-worker.ts";
 import { startThread, type Thread, type ThreadProgram, threadProgram } from "./process/thread.ts";
+import { type Checksums, checksumsOf } from "./snapshot-file.ts";
+
+/** A smaller file is hashed before a thread would have started. */
+const THREAD_BYTES_MIN = 32 << 20;
+
+/**
+ * Like checksumsOf, but leaves this thread free for other work. The file must stay open until the promise settles. If
+ * the host refuses a thread, or a read fails there, this thread does the work.
+ */
+export async function checksumsInBackground(
+  file: FileToHash,
+  worker?: ThreadProgram,
+): Promise<Checksums | undefined> {
+  const computed =
+    file.size < THREAD_BYTES_MIN
+      ? undefined
+      : await new Promise<Checksums | undefined>((resolve) =>
+          startThread(worker ?? threadProgram("./hash-worker.ts", import.meta.url), {
+            name: "hashing",
+            data: file,
+            onMessage: resolve,
+            onEnd: () => resolve(undefined),
+          }),
+        );
+  return computed ?? checksumsOf(file.fd, file.size);
+}
 
 /** Returns the sha256Stream function of the Digest port. Tests pass a `worker` script that fails. */
 export function hashThread(

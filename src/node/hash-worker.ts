@@ -1,7 +1,8 @@
 // The entry point of the hash thread (see hash-thread.ts). It hashes chunks of shared memory in the order of the
-// commands and must never write to them.
+// commands and must never write to them. A thread that is started with a FileToHash reads that file instead.
 import { createHash, type Hash } from "node:crypto";
-import { parentPort } from "node:worker_threads";
+import { parentPort, workerData } from "node:worker_threads";
+import { checksumsOf } from "./snapshot-file.ts";
 
 /**
  * `memory` is set only if the chunk is in a different buffer than the previous chunk. No command follows finish or
@@ -19,6 +20,8 @@ export type HashCommand =
   | { readonly kind: "finish" | "cancel"; readonly stream: number };
 
 export type HashResult = { readonly stream: number; readonly digest: Uint8Array };
+
+export type FileToHash = { readonly fd: number; readonly size: number };
 
 type Stream = { readonly hash: Hash; readonly counter: Int32Array; memory: ArrayBufferLike };
 
@@ -45,4 +48,6 @@ function execute(command: HashCommand): void {
     parentPort!.postMessage({ stream, digest: state.hash.digest() } satisfies HashResult);
 }
 
-parentPort!.on("message", execute);
+const file = workerData as FileToHash | undefined;
+if (file === undefined) parentPort!.on("message", execute);
+else parentPort!.postMessage(checksumsOf(file.fd, file.size));

@@ -6,7 +6,8 @@ import type { DiskFile } from "../ports/disk.ts";
 export const SHA256_BYTES = 32;
 /** A database file consists of whole sectors; a further 32 bytes are its checksum. */
 const SECTOR_BYTES = 512;
-const READ_BYTES = 1 << 20;
+/** A read of this size is still in the CPU cache when it is hashed. */
+const READ_BYTES = 256 << 10;
 
 /** Implements only the methods that FileSource calls. */
 export function readOnlyFile(path: string, fd: number): DiskFile {
@@ -22,7 +23,7 @@ export function hasChecksum(fileBytes: number): boolean {
   return fileBytes % SECTOR_BYTES === SHA256_BYTES;
 }
 
-export type Checksums = { readonly expected: Buffer; readonly actual: Buffer };
+export type Checksums = { readonly expected: Uint8Array; readonly actual: Uint8Array };
 
 /** Returns the stored and the computed checksum, or undefined if the file ends before `size`. */
 export function checksumsOf(fd: number, size: number): Checksums | undefined {

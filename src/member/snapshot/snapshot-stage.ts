@@ -210,7 +210,7 @@ async function importBody(
       throw new Error(`the database ends at entry ${tables.consistentIndex}, its snapshot at entry ${index}`);
     const small = await smallTables(tables, options);
     const beforeWrite = (): Promise<void> => space.reserve(WRITE_BYTES);
-    const rows = await importRows(new KeyCursor(database), tables, { ...options, beforeWrite });
+    const rows = await importRows(new KeyCursor(database.forScan()), tables, { ...options, beforeWrite });
     await attachLeases(small.lessor, rows.store, options.clock);
     return { ...small, rows, image: undefined };
   } catch (error) {

@@ -16,7 +16,7 @@ const FINDINGS_MAX = 1000;
 
 /**
  * Returns the problems found, with bbolt's messages where they exist, or an empty list if the file is valid. `visit` may read
- * the rows of each bucket, which saves its caller a second pass.
+ * the rows of each bucket, which saves its caller a second pass. A row is valid until the next.
  */
 export function checkFile(
   file: BoltFile,
@@ -34,8 +34,9 @@ export function checkFile(
 /** The check without the free list. Returns the pages in use, or throws a FormatError. */
 export function checkTrees(file: BoltFile, visit?: (bucket: Bucket, rows: BucketCursor) => void): PageSet {
   const reachable = new PageSet(file.meta.pageCount);
-  for (const bucket of file.buckets(reachable)) {
-    const rows = file.rows(bucket, reachable);
+  const scanned = file.forScan();
+  for (const bucket of scanned.buckets(reachable)) {
+    const rows = scanned.rows(bucket, reachable);
     visit?.(bucket, rows);
     while (rows.next());
   }

@@ -27,6 +27,8 @@ export interface ByteSource {
    * they are in use. A BoltFile and its cursors keep only the current leaf.
    */
   read(offset: number, length: number): Uint8Array;
+  /** The same bytes, in buffers that are reused: a view is valid only until the next read. */
+  recycling?(): ByteSource;
 }
 
 export function bytesSource(bytes: Uint8Array): ByteSource {
@@ -106,6 +108,14 @@ export class BoltFile {
   /** Size of all pages in use, in bytes. The file may be longer. */
   get size(): number {
     return this.meta.pageCount * this.meta.pageSize;
+  }
+
+  /**
+   * The same file for a fast pass, by one cursor at a time, whose rows are valid only until the next. Allocating a block
+   * costs more than reading it from the page cache.
+   */
+  forScan(): BoltFile {
+    return this.source.recycling === undefined ? this : new BoltFile(this.source.recycling(), this.meta);
   }
 
   /** Reads and checks a branch or leaf page. */

@@ -89,6 +89,15 @@ export class BoltWriter {
     return used === size ? chunk : chunk.subarray(0, used);
   }
 
+  /** The remaining chunks, in one buffer: each is valid until the next. */
+  *chunks(): Generator<Uint8Array> {
+    let buffer = new Uint8Array(0);
+    for (let size = this.nextChunkBytes(); size > 0; size = this.nextChunkBytes()) {
+      if (size > buffer.length) buffer = new Uint8Array(size);
+      yield buffer.subarray(0, this.fill(buffer));
+    }
+  }
+
   /**
    * Size of the buffer that fill() needs next: a chunk, or more for a longer row; 0 at the end of the file.
    */

@@ -46,7 +46,7 @@ test("a recycling source gives all buckets and rows of a database with a few buf
   const chunks: Uint8Array[] = [];
   for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) chunks.push(chunk);
   const stored = fileOf(concatBytes(chunks));
-  const file = new BoltFile(FileSource.recycling(stored));
+  const file = new BoltFile(new FileSource(stored).recycling());
   for (const bucket of file.buckets()) {
     const cursor = file.rows(bucket);
     for (const { key, value } of buckets[String.fromCharCode(...bucket.name) as "a"])

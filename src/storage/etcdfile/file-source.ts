@@ -40,21 +40,17 @@ export class FileSource implements ByteSource {
     return source;
   }
 
-  /**
-   * For one cursor at a time, whose user keeps no view: a view is valid only until the next read. Allocating a block costs
-   * more than reading it from the page cache.
-   */
-  static recycling(file: Readable): FileSource {
-    const source = new FileSource(file);
-    source.#recycles = true;
-    return source;
-  }
-
   /** If `written` is given, every block is verified against its checksum before it is returned. */
   constructor(file: Readable, written?: BlockChecksums) {
     this.#file = file;
     this.#written = written;
     this.size = file.sizeSync();
+  }
+
+  recycling(): FileSource {
+    const source = new FileSource(this.#file, this.#written);
+    source.#recycles = true;
+    return source;
   }
 
   read(offset: number, length: number): Uint8Array {

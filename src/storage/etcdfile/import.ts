@@ -205,7 +205,7 @@ export async function whyEtcdMayRun(
 async function openSource(disk: Disk, path: string, open: DiskFile[]): Promise<FileSource> {
   const file = await disk.open(path, "read");
   open.push(file);
-  return path.endsWith(".wal") ? FileSource.sequential(file) : FileSource.recycling(file);
+  return path.endsWith(".wal") ? FileSource.sequential(file) : new FileSource(file).recycling();
 }
 
 async function openWal(disk: Disk, directory: string, open: DiskFile[]): Promise<WalSegment[]> {

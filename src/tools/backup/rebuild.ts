@@ -78,7 +78,7 @@ async function merge(
   const { last, copy, guessedLeases } = await copyLog(catalog, target, { file: files.log, leases }, work);
   const { auth, haveChanged } = await usersAt(catalog, target, copy ?? encodeAuth(tables), last);
   function* all(): Generator<Row> {
-    yield* keyRows(file);
+    yield* keyRows(file.forScan());
     yield* decodeRows(files.log.content(), full.revision + 1, revision);
   }
   const compacted = Math.max(
@@ -161,7 +161,7 @@ export function* writeSnapshot(
   while (!writer.plan(pace.left)) yield;
   const hash = createHash("sha256");
   let size = 0;
-  for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
+  for (const chunk of writer.chunks()) {
     hash.update(chunk);
     out.append(chunk);
     size += chunk.length;

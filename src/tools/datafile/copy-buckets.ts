@@ -37,7 +37,7 @@ export function copyBuckets(file: BoltFile, changes: Pick<Changes, "edit"> = {})
   const sources = buckets.map((bucket): BucketSource => {
     const edit = changes.edit?.get(bucketName(bucket));
     if (edit !== undefined) return bucketOfRows(bucket.name, edit(copyRows(file.rows(bucket))));
-    return { name: bucket.name, rows: () => new CopyCursor(file.rows(bucket)) };
+    return { name: bucket.name, rows: () => new CopyCursor(file.forScan().rows(bucket)) };
   });
   const present = new Set(buckets.map(bucketName));
   for (const [name, edit] of changes.edit ?? []) {

@@ -26,23 +26,13 @@ export type OpenDatabase = {
   readonly fd: number;
   readonly source: ByteSource;
   readonly file: BoltFile;
-  /** The same bytes, for a faster pass that keeps no view of them (see `FileSource.recycling`). */
-  recycling(): ByteSource;
   close(): Promise<void>;
 };
 
 /** Throws a FormatError if the open file is no database. */
 export function databaseAt(path: string, fd: number, close: () => Promise<void>): OpenDatabase {
-  const readable = readOnlyFile(path, fd);
-  const source = new FileSource(readable);
-  return {
-    path,
-    fd,
-    source,
-    file: new BoltFile(source),
-    recycling: () => FileSource.recycling(readable),
-    close,
-  };
+  const source = new FileSource(readOnlyFile(path, fd));
+  return { path, fd, source, file: new BoltFile(source), close };
 }
 
 /** Returns bbolt's error message for a file that it cannot open. */
@@ -115,10 +105,7 @@ export function writeDatabase(path: string, buckets: readonly BucketSource[], ha
   const fd = createDatabase(path);
   try {
     fileCall("write", path, () => {
-      let buffer = new Uint8Array(0);
-      for (let size = writer.nextChunkBytes(); size > 0; size = writer.nextChunkBytes()) {
-        if (size > buffer.length) buffer = new Uint8Array(size);
-        const chunk = buffer.subarray(0, writer.fill(buffer));
+      for (const chunk of writer.chunks()) {
         hash?.update(chunk);
         writeAll(fd, chunk);
       }

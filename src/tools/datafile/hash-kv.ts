@@ -26,7 +26,7 @@ const FIRST_REVISION = 1;
  */
 function* keptRows(file: BoltFile, revision: number, compacted: number, pace: Pace): Steps<NewestRows> {
   const kept = NewestRows.forFile(file.size);
-  const keys = new KeyCursor(file);
+  const keys = new KeyCursor(file.forScan());
   let [deletedAt, writtenAgainAt] = [0, 0];
   while (keys.next() && keys.revision.main <= revision) {
     if (--pace.left <= 0) yield;
@@ -56,7 +56,7 @@ export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Step
   const until = revision === 0 ? Infinity : revision;
   const kept = compacted > 0 ? yield* keptRows(file, until, compacted, pace) : new NewestRows();
   let hash = crc32c(utf8ToBytes(BucketName.Key));
-  const keys = new KeyCursor(file);
+  const keys = new KeyCursor(file.forScan());
   for (let position = 0; keys.next(); position++) {
     if (--pace.left <= 0) yield;
     const { main, tombstone } = keys.revision;

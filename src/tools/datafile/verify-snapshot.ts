@@ -1,5 +1,6 @@
 // Verifies the checksum at the end of a snapshot file.
 import * as fs from "node:fs";
+import { equalBytes } from "../../base/bytes.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { type Checksums, checksumsOf, hasChecksum, SHA256_BYTES } from "../../node/snapshot-file.ts";
@@ -17,8 +18,7 @@ export function verifySnapshot(path: string, skipHashCheck: boolean, advise: Adv
     if (size < SHA256_BYTES) fail(Exit.Error, `seek ${path}: invalid argument`);
     if (skipHashCheck) return;
     requireChecksum(size, advise);
-    const sums = checksumsOf(fd, size) ?? fail(Exit.Error, `${path} was truncated while it was being read`);
-    if (!sums.expected.equals(sums.actual)) failChecksum(sums, advise);
+    requireMatch(path, checksumsOf(fd, size), advise);
   } finally {
     fs.closeSync(fd);
   }
@@ -30,7 +30,9 @@ export function requireChecksum(fileBytes: number, advise: Advise): void {
   fail(Exit.Error, "snapshot missing hash but --skip-hash-check=false");
 }
 
-export function failChecksum({ expected, actual }: Checksums, advise: Advise): never {
+export function requireMatch(path: string, sums: Checksums | undefined, advise: Advise): void {
+  const { expected, actual } = sums ?? fail(Exit.Error, `${path} was truncated while it was being read`);
+  if (equalBytes(expected, actual)) return;
   advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
   fail(Exit.Error, `expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
 }

@@ -1,6 +1,6 @@
 // Writes the data directory of a new cluster's member from a database. Database, log and .snap file have
 // etcd's formats, so both etcd and Cairn can start with them.
-import { closeSync, fsyncSync, ftruncateSync } from "node:fs";
+import { closeSync, fsyncSync } from "node:fs";
 import { join } from "node:path";
 import { latin1ToBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
@@ -12,7 +12,6 @@ import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { encodeUint64 } from "../../storage/etcdfile/backend-writer.ts";
-import { BLOCK_BYTES } from "../../storage/etcdfile/file-source.ts";
 import { FIRST_TERM, firstLog } from "../../storage/etcdfile/first-log.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { BUMPED_REVISION_MAX, encodeRevision } from "../../storage/etcdfile/key-row.ts";
@@ -26,6 +25,11 @@ const CALLER = "tools/datafile/write-member.ts";
 const DIRECTORY_MODE = 0o700;
 const LOG_MODE = 0o600;
 const SNAP_MODE = 0o666;
+/**
+ * Linux caches a write in pages as large as the write. Larger pages than this take up to ten times as long on a virtual
+ * machine that returns its free memory to the host.
+ */
+const WRITE_BYTES = 64 << 10;
 
 export type Target = {
   readonly walDirectory: string;
@@ -43,7 +47,7 @@ export function requireHeadroom(revision: number): void {
 
 /** Returns the row that raises the current revision: an empty key-value. */
 function bumpRow(file: BoltFile, bump: number, log: ConsoleLog): { row: Row; revision: number } {
-  const keys = new KeyCursor(file);
+  const keys = new KeyCursor(file.forScan());
   let latest = 0;
   while (keys.next()) latest = keys.revision.main;
   const revision = latest + bump;
@@ -96,15 +100,12 @@ type NewMember = Target & { readonly cluster: InitialCluster; readonly bump: num
 
 /** Writes the database and the log of a new cluster's member. The caller checks the database. */
 export function writeMember(file: BoltFile, target: NewMember, log: ConsoleLog): void {
-  const { path, fd } = beginMember(target);
+  const copy = beginMember(target);
   try {
-    for (let at = 0; at < file.size; at += BLOCK_BYTES) {
-      const block = file.source.read(at, Math.min(BLOCK_BYTES, file.size - at));
-      fileCall("write", path, () => writeAll(fd, block));
-    }
-    completeMember(file, { path, fd }, target, log);
+    copyPages(file, copy);
+    completeMember(file, copy, target, log);
   } finally {
-    closeSync(fd);
+    closeSync(copy.fd);
   }
 }
 
@@ -119,6 +120,20 @@ export function beginMember(target: Target): NewDatabase {
   return { path, fd: createDatabase(path) };
 }
 
+/** `onCopied` gets the number of bytes so far. */
+export function copyPages(
+  file: BoltFile,
+  { path, fd }: NewDatabase,
+  onCopied?: (bytes: number) => void,
+): void {
+  const { source } = file.forScan();
+  for (let at = 0; at < file.size; at += WRITE_BYTES) {
+    const bytes = source.read(at, Math.min(WRITE_BYTES, file.size - at));
+    fileCall("write", path, () => writeAll(fd, bytes));
+    onCopied?.(at + bytes.length);
+  }
+}
+
 /** Turns a copy of `file` into the member's database, and writes the log. As in etcd, the other pages stay as they are. */
 export function completeMember(
   file: BoltFile,
@@ -131,7 +146,6 @@ export function completeMember(
   fileCall("write", path, () => {
     writeAll(fd, tail, file.size);
     writeAll(fd, head, 0);
-    ftruncateSync(fd, file.size + tail.length);
     fsyncSync(fd);
   });
   for (const member of cluster.members) {

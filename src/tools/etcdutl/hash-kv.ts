@@ -3,7 +3,6 @@ import { statSync } from "node:fs";
 import { finish, UNPACED } from "../../base/pace.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fileCall } from "../../cli/exit.ts";
-import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
@@ -18,8 +17,6 @@ export async function hashKv({ args, flags, output }: Invocation): Promise<void>
     return openDatabase(file, "exclusive", flags.durationMillis("timeout"), Exit.Panic);
   });
   printer.hashKv(
-    await withDatabase(database, ({ recycling }) =>
-      finish(hashKvSteps(new BoltFile(recycling()), flags.number("rev"), UNPACED)),
-    ),
+    await withDatabase(database, ({ file }) => finish(hashKvSteps(file, flags.number("rev"), UNPACED))),
   );
 }

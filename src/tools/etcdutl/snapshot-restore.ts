@@ -1,27 +1,28 @@
 // `etcdutl snapshot restore`: creates the data directory of a new cluster's member from a snapshot. The snapshot is
 // hashed while it is copied, and a wrong checksum leaves no file. Until the restore has finished, neither etcd nor Cairn
 // starts on the directory.
-import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { goQuote } from "../../base/go/quote.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/directory/layout.ts";
+import { goFileError } from "../../node/go-file-error.ts";
 import * as guarded from "../../node/guarded/files.ts";
+import { checksumsInBackground } from "../../node/hash-thread.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
-import { type Checksums, SHA256_BYTES } from "../../node/snapshot-file.ts";
 import { checkTrees } from "../../storage/bbolt/check.ts";
-import { BoltFile } from "../../storage/bbolt/reader.ts";
+import type { BoltFile } from "../../storage/bbolt/reader.ts";
+import { FLUSH_BYTES } from "../../storage/log/runs/background-writer.ts";
 import { consoleLog } from "../datafile/console-log.ts";
-import { copyFile } from "../datafile/copy-file.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { openCurrent } from "../datafile/export.ts";
 import { initialCluster } from "../datafile/initial-cluster.ts";
-import { type Advise, failChecksum, requireChecksum, verifySnapshot } from "../datafile/verify-snapshot.ts";
+import { type Advise, requireChecksum, requireMatch, verifySnapshot } from "../datafile/verify-snapshot.ts";
 import {
   beginMember,
   completeMember,
+  copyPages,
   type NewDatabase,
   requireHeadroom,
   type Target,
@@ -72,15 +73,20 @@ async function openSnapshot(
   }
 }
 
-async function copySnapshot(
-  { fd, source, file }: OpenDatabase,
-  copy: NewDatabase,
-  skipsHash: boolean,
-): Promise<Checksums | undefined> {
-  const hash = skipsHash ? undefined : createHash("sha256");
-  const bytes = skipsHash ? file.size : source.size - SHA256_BYTES;
-  await copyFile(fd, copy, bytes, (chunk) => hash?.update(chunk));
-  return hash && { expected: Buffer.from(source.read(bytes, SHA256_BYTES)), actual: hash.digest() };
+/** Copies the pages and checks the trees, while the thread pool fsyncs what has been written. */
+async function copyChecked(file: BoltFile, copy: NewDatabase): Promise<void> {
+  const flushes: Promise<Error | null>[] = [];
+  const flush = (): void => void flushes.push(new Promise((resolve) => fs.fsync(copy.fd, resolve)));
+  try {
+    copyPages(file, copy, (bytes) => bytes % FLUSH_BYTES === 0 && flush());
+    flush();
+    checkTrees(file);
+  } finally {
+    await Promise.all(flushes);
+  }
+  // Linux reports a failed write to only one fsync.
+  for (const error of await Promise.all(flushes))
+    if (error !== null) fail(Exit.Error, `write ${copy.path}: ${goFileError(error)}`);
 }
 
 export async function snapshotRestore({ args, flags, output }: Invocation): Promise<void> {
@@ -122,19 +128,22 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
     removeDirectories(made);
     throw error;
   });
-  await withDatabase(database, async ({ recycling }) => {
+  await withDatabase(database, async ({ fd, source, file }) => {
     const more = [walDirectory, target.snapDirectory].map(makeDirectories);
     const copy = beginMember(target);
     try {
-      const sums = await copySnapshot(database, copy, skipsHash);
-      if (sums !== undefined && !sums.actual.equals(sums.expected)) {
+      const [hashed, copied] = await Promise.allSettled([
+        skipsHash ||
+          checksumsInBackground({ fd, size: source.size }).then((sums) => requireMatch(path, sums, advise)),
+        copyChecked(file, copy),
+      ]);
+      if (hashed.status === "rejected") {
         fileCall("remove", copy.path, () => guarded.unlinkSync(copy.path));
         // The marker goes last.
         for (const paths of [...more.reverse(), made]) removeDirectories(paths);
-        failChecksum(sums, advise);
+        throw hashed.reason;
       }
-      const file = new BoltFile(recycling());
-      checkTrees(file);
+      if (copied.status === "rejected") throw copied.reason;
       completeMember(file, copy, { ...target, cluster, bump }, log);
     } finally {
       fs.closeSync(copy.fd);

@@ -7,13 +7,7 @@ import { FormatError } from "../../base/format-error.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
-import {
-  BoltFile,
-  type Bucket,
-  type BucketCursor,
-  type ByteSource,
-  bucketName,
-} from "../../storage/bbolt/reader.ts";
+import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
@@ -59,12 +53,11 @@ function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void
 }
 
 /** Checks and counts in one pass. As in etcd, damage to the tree is reported before a row that cannot be parsed. */
-function statusOf(source: ByteSource): SnapshotStatus {
-  const file = new BoltFile(source);
+function statusOf(file: BoltFile): SnapshotStatus {
   const alive = NewestRows.forFile(file.size);
   const counted: Counted = { hash: 0, revision: 0, alive, version: "" };
   let unparsed: ExitError | undefined;
-  const findings = checkFile(file, source, (bucket, rows) => {
+  const findings = checkFile(file, file.source, (bucket, rows) => {
     try {
       countBucket(bucket, rows, counted);
     } catch (error) {
@@ -91,5 +84,5 @@ export async function snapshotStatus({ args, flags, output }: Invocation): Promi
   const database = await openCurrent(path, consoleLog(output), (file) =>
     openDatabase(file, "shared", flags.durationMillis("timeout")),
   );
-  printer.status(await withDatabase(database, ({ recycling }) => statusOf(recycling())));
+  printer.status(await withDatabase(database, ({ file }) => statusOf(file)));
 }

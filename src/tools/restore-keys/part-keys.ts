@@ -52,7 +52,7 @@ export function pastKeys(
   { newer = new Map(), until = Number.POSITIVE_INFINITY }: Versions,
 ): PastKey[] {
   function* rows(): Generator<KeyValue> {
-    for (const { key, kv, revision } of changesOf(keyRows(file))) {
+    for (const { key, kv, revision } of changesOf(keyRows(file.forScan()))) {
       if (revision > until) break;
       if (newer.get(key) === undefined) yield kv;
     }

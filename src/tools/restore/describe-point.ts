@@ -67,7 +67,7 @@ export async function guessedTtlText(
   if (guessedLeases.size === 0) return undefined;
   const keys = new Set<string>();
   await paced(work, function* (pace) {
-    for (const row of keyRows(new BoltFile(snapshot))) {
+    for (const row of keyRows(new BoltFile(snapshot).forScan())) {
       const { key, lease } = decodeKeyValue(row.value);
       if (guessedLeases.has(lease)) keys.add(latin1FromBytes(key));
       else if (keys.size > 0) keys.delete(latin1FromBytes(key));

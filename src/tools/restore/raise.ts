@@ -11,12 +11,12 @@ import { keyRows, liveRows, writeSnapshot } from "../backup/rebuild.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
 import type { NewestRows } from "../host/newest-rows.ts";
 
-/** The rows of clients' keys. An earlier restore has left a row without a key, which only raised the revision. */
+/** The rows of clients' keys. An earlier restore has left a row without a key, which only raised the revision. A row is valid until the next. */
 function* clientRows(file: BoltFile): Generator<Row> {
   const fields = new KeyValueFields();
-  for (const row of keyRows(file)) {
+  for (const row of keyRows(file.forScan())) {
     fields.read(row.value, 0, row.value.length);
-    if (fields.key.length > 0) yield row;
+    if (fields.keyLength > 0) yield row;
   }
 }
 

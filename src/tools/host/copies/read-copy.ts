@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { closeSync, fstatSync, readSync } from "node:fs";
 import { basename } from "node:path";
 import { constants } from "node:zlib";
+import { equalBytes } from "../../../base/bytes.ts";
 import { FormatError } from "../../../base/format-error.ts";
 import * as guarded from "../../../node/guarded/files.ts";
 import { checksumsOf, hasChecksum, readOnlyFile, SHA256_BYTES } from "../../../node/snapshot-file.ts";
@@ -117,7 +118,7 @@ export function readSnapshotFile({ path, bytes = 0, intact }: Candidate): Partia
   return withFile(path, (file) => {
     const history = unlessDamaged(() => historyOfFile(boltFileOf(path, file)));
     const sums = history && intact !== false ? checksumsOf(file, bytes) : undefined;
-    return { ...history, intact: sums?.actual.equals(sums.expected) === true };
+    return { ...history, intact: sums !== undefined && equalBytes(sums.actual, sums.expected) };
   });
 }
 
