@@ -20,6 +20,7 @@ import { createKeyValue } from "../../wire/generated/mvccpb.ts";
 import { RequestMessages } from "./request-messages.ts";
 import { ResponseJson } from "./response-json.ts";
 import { gatewayRoutes } from "./routes.ts";
+import { readBase64 } from "./scalars.ts";
 import { WireBuilder } from "./wire-builder.ts";
 
 const runs = fuzzRuns({ short: 2, long: 8 });
@@ -216,6 +217,16 @@ function read<T>(decode: (bytes: Uint8Array) => T, typeName: string, body: strin
   assert(!isEtcdError(result), `${body}: ${JSON.stringify(result)}`);
   return decode(result);
 }
+
+test("base64 with a character outside its alphabet is refused, wherever that is", () => {
+  const valid = Buffer.from("0123456789>>>???ab").toString("base64");
+  for (const text of [valid, valid.slice(0, -1), valid.slice(0, -2)]) {
+    assert.deepEqual(readBase64(text), Buffer.from(text, "base64"));
+    for (const bad of [" ", "=", "-", ".", "\0", "\u00c1", "\u0141"])
+      for (let at = 0; at < text.length - 1; at++)
+        assert.equal(readBase64(text.slice(0, at) + bad + text.slice(at + 1)), undefined, `${bad} at ${at}`);
+  }
+});
 
 test("both field name spellings, quoted numbers and both base64 alphabets are accepted; unknown fields are ignored", () => {
   const put = read(

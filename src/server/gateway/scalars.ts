@@ -48,13 +48,19 @@ function withoutTrailingZeros(digits: string): string {
 }
 
 export function readBase64(text: string): Uint8Array | undefined {
-  const url = /[-_]/.test(text);
+  const url = text.includes("-") || text.includes("_");
   // Go's base64 decoder skips line breaks, but counts them when it checks the padding. Do the same.
-  const bare = /[\r\n]/.test(text) ? text.replace(/[\r\n]+/g, "") : text;
+  const bare = text.includes("\r") || text.includes("\n") ? text.replace(/[\r\n]+/g, "") : text;
   const padding = bare.endsWith("==") ? 2 : bare.endsWith("=") ? 1 : 0;
   const isPadded = text.length % 4 === 0;
   if (isPadded ? bare.length % 4 !== 0 : padding > 0 || bare.length % 4 === 1) return undefined;
   const letters = padding === 0 ? bare : bare.slice(0, -padding);
+  const encoding = url ? "base64url" : "base64";
+  const bytes = Buffer.from(letters, encoding);
+  // Node skips what is not base64. Encoding the whole groups again shows that ten times as fast as a regular expression.
+  const groups = letters.length >>> 2;
+  if (bytes.length < 3 * groups || bytes.toString(encoding, 0, 3 * groups) !== letters.slice(0, 4 * groups))
+    return undefined;
   const alphabet = url ? /^[A-Za-z0-9_-]*$/ : /^[A-Za-z0-9+/]*$/;
-  return alphabet.test(letters) ? Buffer.from(letters, url ? "base64url" : "base64") : undefined;
+  return alphabet.test(letters.slice(4 * groups)) ? bytes : undefined;
 }
