@@ -9,6 +9,8 @@ const STEP_BYTES = 16;
  */
 const WIDE_BYTES_MIN = 48;
 const SCRATCH_BYTES = 8192;
+/** Making a view takes longer than copying this many bytes that are not needed. */
+const VIEW_COST_BYTES = 512;
 
 /** Entry 256 * k + b is the contribution of byte b when k more bytes follow it. */
 function makeTables(): Int32Array {
@@ -51,7 +53,8 @@ function makeRangeChecksum(): RangeChecksum {
     let i = start;
     while (end - i >= WIDE_BYTES_MIN) {
       const length = Math.min(SCRATCH_BYTES, end - i) & -STEP_BYTES;
-      scratch.set(bytes.subarray(i, i + length));
+      const isNearlyAll = i === 0 && bytes.length <= Math.min(SCRATCH_BYTES, length + VIEW_COST_BYTES);
+      scratch.set(isNearlyAll ? bytes : bytes.subarray(i, i + length));
       i += length;
       for (let at = 0; at < length; at += STEP_BYTES) {
         const a = words.getInt32(at, true) ^ crc;

@@ -89,6 +89,8 @@ export interface ReadView extends SlotView {
   nameOf(slot: Slot): KeyName;
   /** The slot of a named key at the pinned revision `at`. */
   slotOf(name: KeyName, at: Revision, changes?: number): Slot;
+  /** Replaces the content of `out` by the slots of the names. For a few hundred, it is faster than slotOf. */
+  slotsOf(names: Int32Array, at: Revision, changes: number | undefined, out: SlotList): void;
   /**
    * If `changes` is set, the cursor and slotOf see the state in the middle of a txn, with only that many changes of
    * revision `at` applied. Both `at` and the preceding revision must then be pinned.

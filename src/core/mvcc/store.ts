@@ -349,6 +349,15 @@ export class Store implements ReadView {
     return rows.visible(arena.newestOf(arena.drain.currentId(name)), at, changes) as Slot;
   }
 
+  slotsOf(names: Int32Array, at: Revision, changes: number | undefined, out: SlotList): void {
+    const { arena, rows } = this.#tables;
+    out.length = 0;
+    for (let i = 0; i < names.length; i++)
+      pushSlot(out, arena.newestOf(arena.drain.currentId(names[i]! as KeyName)) as Slot);
+    this.prefetch(out);
+    for (let i = 0; i < names.length; i++) out.slots[i] = rows.visible(out.slots[i]!, at, changes);
+  }
+
   cursor(key: Uint8Array, end: RangeEnd, at: Revision, changes?: number): RangeCursor {
     if (!isSingleKey(end)) return new KeyCursor(this.#tables, key, end, at, changes);
     const after = new Uint8Array(key.length + 1);
@@ -404,6 +413,21 @@ export class Store implements ReadView {
     const { rows } = this.#tables;
     const previous = rows.word(slot, PREVIOUS) as Slot;
     return previous === -1 || rows.isTombstone(previous) ? NO_SLOT : previous;
+  }
+
+  /**
+   * Brings rows and their keys into the CPU's cache. In key order they lie all over the memory, and only loops this short
+   * let the CPU wait for many of them at once. The result keeps the compiler from removing the loops.
+   */
+  prefetch({ slots, length }: SlotList): number {
+    const { rows, arena, checksums } = this.#tables;
+    let sum = 0;
+    for (let i = 0; i < length; i++) {
+      const slot = slots[i]! as Slot;
+      sum ^= rows.word(slot, SUB) ^ rows.word(slot, LENGTH) ^ checksums.get(slot);
+    }
+    for (let i = 0; i < length; i++) sum ^= arena.lengthOf(rows.word(slots[i]! as Slot, KEY));
+    return sum;
   }
 
   keyOf(slot: Slot): Uint8Array {

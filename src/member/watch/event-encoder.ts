@@ -63,5 +63,8 @@ function visiblePrevious(store: Store, slot: Slot, compacted: number): Slot {
   const main = store.mainOf(slot);
   if (!store.isTombstone(slot) && store.createRevisionOf(slot) === main) return NO_SLOT;
   if (main - 1 < compacted) return NO_SLOT;
+  const previous = store.previousOf(slot);
+  // A txn can change a key more than once.
+  if (previous !== NO_SLOT && store.mainOf(previous) < main) return previous;
   return store.find(store.keyOf(slot), (main - 1) as Revision);
 }

@@ -11,7 +11,7 @@ import { rangesSteps } from "../../core/apply/estimate.ts";
 import { countRows, orderRows, type RowSource } from "../../core/apply/pick-rows.ts";
 import { formOf } from "../../core/apply/range.ts";
 import { addRow } from "../../core/mvcc/cold-rows.ts";
-import type { KeyName, SlotList } from "../../core/mvcc/contract.ts";
+import type { KeyName, Slot, SlotList } from "../../core/mvcc/contract.ts";
 import { type KeyValueForm, keyValueSize } from "../../core/mvcc/key-value.ts";
 import type { Pin } from "../../core/mvcc/pins.ts";
 import { newSlotList, pushSlot } from "../../core/mvcc/slot-list.ts";
@@ -31,8 +31,10 @@ const CHUNK_BYTES = 64 << 10;
 const SIZE_COST = 3;
 const ROWS_AHEAD_MAX = 16_384;
 const NO_NAMES = new Int32Array(0);
+const ROWS_PER_LOOK = 32;
 
 const scratch: SlotList = newSlotList(64);
+const looked: SlotList = newSlotList(ROWS_PER_LOOK);
 
 export type Prepared = {
   readonly names: Int32Array;
@@ -63,9 +65,11 @@ export function* prepare(source: RowSource, request: RangeRequest, pace: Pace): 
   const { view, at, changes } = source;
   const form = formOf(request);
   let rowBytes = 0;
-  for (let i = 0; i < names.length; i++) {
-    rowBytes += 1 + sizeDelimited(keyValueSize(view, view.slotOf(names[i]! as KeyName, at, changes), form));
-    pace.left -= SIZE_COST;
+  for (let from = 0; from < names.length; from += ROWS_PER_LOOK) {
+    view.slotsOf(names.subarray(from, from + ROWS_PER_LOOK), at, changes, looked);
+    for (let i = 0; i < looked.length; i++)
+      rowBytes += 1 + sizeDelimited(keyValueSize(view, looked.slots[i]! as Slot, form));
+    pace.left -= SIZE_COST * looked.length;
     if (pace.left <= 0) yield;
   }
   const count = found ?? (yield* countRows(source, key, rangeEnd, pace));
@@ -232,9 +236,12 @@ export class OrderedSource implements MessageSource {
     scratch.length = 0;
     let bytes = 0;
     while (this.#row < names.length && bytes < CHUNK_BYTES) {
-      const slot = view.slotOf(names[this.#row++]! as KeyName, at);
-      pushSlot(scratch, slot);
-      bytes += 1 + sizeDelimited(keyValueSize(view, slot, this.#form));
+      view.slotsOf(names.subarray(this.#row, this.#row + ROWS_PER_LOOK), at, undefined, looked);
+      for (let i = 0; i < looked.length && bytes < CHUNK_BYTES; i++, this.#row++) {
+        const slot = looked.slots[i]! as Slot;
+        pushSlot(scratch, slot);
+        bytes += 1 + sizeDelimited(keyValueSize(view, slot, this.#form));
+      }
     }
     return bytes;
   }

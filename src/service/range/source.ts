@@ -74,6 +74,7 @@ function* measure(
     scratch.length = 0;
     const found = cursor.next(scratch, MEASURED_ROWS, MEASURED_ROWS);
     walked += found;
+    if (rows < limit) store.prefetch(scratch);
     for (let i = 0; i < found && rows < limit; i++, rows++) {
       rowBytes += 1 + sizeDelimited(keyValueSize(store, scratch.slots[i] as Slot, form));
     }
@@ -232,6 +233,7 @@ class ListSource implements MessageSource {
     // Pinning the revision keeps every row that the first pass measured, so a missing row means corruption. The
     // announced length can then no longer be reached.
     if (found === 0) return this.#cursor.done ? errors.corrupt : undefined;
+    this.#store.prefetch(scratch);
     const { form } = this.#shape;
     const given = form === KeyValueForm.Full ? this.#gather(found) : found;
     this.#rowsLeft -= given;

@@ -254,6 +254,11 @@ export class BlockCache implements ValueReader {
 
   /** Returns false if the value is damaged. The read of its pages then finds and reports the place. */
   #readAlone(file: LogFile, offset: number, into: Uint8Array, checksum: number): boolean {
+    const fetched = this.#fetched(file, offset, into.length);
+    if (fetched !== undefined) {
+      into.set(fetched);
+      return true;
+    }
     this.#misses++;
     try {
       this.#readSync(file, into, offset);
