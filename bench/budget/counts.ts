@@ -8,6 +8,7 @@ export const COUNTS = [
   "bufferBytes",
   "socketBytes",
   "fileBytes",
+  "readBytes",
 ] as const;
 
 export type Counts = Record<(typeof COUNTS)[number], number>;
@@ -72,6 +73,7 @@ export function costOfTrace(trace: string, pid: number, ignored: string, flushTh
     const isOnFile = target.startsWith("/") || line.includes('"/');
     const isJob = Number(thread) === flushThread ? name === "fdatasync" : Number(thread) !== pid && isOnFile;
     if (isJob) counts.wakeUps += 2;
+    if (name === "pread64") counts.readBytes += Math.max(0, resultOf(line));
     const written = WRITE.test(name) ? resultOf(line) : 0;
     if (written <= 0) continue;
     if (target.startsWith("socket:")) {

@@ -1,6 +1,9 @@
 // The operations of the budget, on three members with mutual TLS. Each request is sent alone, and is charged with all
 // that the members do until they are idle again.
+import { once } from "node:events";
+import { Agent, request } from "node:https";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { computeClusterId, computeMemberId } from "../../src/core/cluster/ids.ts";
 import { nodeDigest } from "../../src/node/digest.ts";
 import { makeCertificates } from "../../test/framework/certificates.ts";
@@ -8,24 +11,20 @@ import type { Connection } from "../../test/framework/load/connection.ts";
 import { countField, fieldOf } from "../../test/framework/load/protobuf.ts";
 import * as requests from "../../test/framework/load/requests.ts";
 import { freePort } from "../../test/framework/ports.ts";
-import { Server } from "../../test/framework/server.ts";
-import { sum } from "../../test/framework/statistics.ts";
-import { type Cost, combined, noCost } from "./counts.ts";
+import { readTls, Server } from "../../test/framework/server.ts";
+import { type Cost, combined } from "./counts.ts";
+import { measureLists, PAGE_KEYS, writePage } from "./lists.ts";
+import { expect, SAMPLES, sample } from "./samples.ts";
 import { SteppedCluster } from "./stepped-cluster.ts";
+import type { SteppedMember } from "./stepped-member.ts";
 
-const { keyOf, keyPrefixEnd, paths } = requests;
+const { paths } = requests;
 const POD_KEY = Buffer.from("/registry/pods/default/web-7c5ddbdf54-x2x9k");
 const POD = Buffer.alloc(5000, "p");
-/** A page of these fits into a socket's buffer, so the number of writes does not depend on when the client reads. */
-const LISTED = Buffer.alloc(500, "c");
-const PAGE_KEYS = 500;
 const Field = { header: 1, revision: 3, succeeded: 2, kvs: 2, created: 3, events: 11 } as const;
 
-const SAMPLES = 20;
 /** The first start may write a code cache, and one of the others may meet the periodic probes of its peers. */
 const STARTS = 3;
-/** The time that passes after a request. A timer this short counts as part of it; heartbeats meet few samples. */
-const REQUEST_MILLIS = 5;
 
 /** With these flags, the first calls of a function allocate as much as the later ones. */
 const STEADY = [
@@ -67,7 +66,8 @@ export async function measure(program: string, directory: string): Promise<Recor
     const start = await measureStart(cluster);
     return {
       ...requestCosts,
-      "page of a list": await measurePage(cluster, clients),
+      ...(await measureGateway(cluster, leader!)),
+      ...(await measureLists(cluster, clients.leader, STEADY)),
       "start of a follower": start,
     };
   } finally {
@@ -128,18 +128,27 @@ async function measureRequests(cluster: SteppedCluster, clients: Clients): Promi
   return { ...costs, "watch event on each member": events };
 }
 
-/** Each page is read only once, because a member caches the rows that are listed repeatedly. */
-async function measurePage(cluster: SteppedCluster, clients: Clients): Promise<Cost> {
-  await cluster.restartFollower(STEADY);
-  for (let page = 1; page <= SAMPLES; page++) await writePage(cluster, clients.leader, page);
-  return sample(cluster, async (page) => {
-    const request = requests.range(keyOf(page * PAGE_KEYS), { end: keyPrefixEnd, limit: PAGE_KEYS });
-    expect(
-      countField(await cluster.call(clients.follower, paths.range, request), Field.kvs),
-      PAGE_KEYS,
-      "keys",
-    );
-  });
+async function measureGateway(
+  cluster: SteppedCluster,
+  { server }: SteppedMember,
+): Promise<Record<string, Cost>> {
+  const agent = new Agent({ ...readTls(server.options.tls!), keepAlive: true });
+  const post = (method: string, fields: object, wanted: string) => async () => {
+    const sent = request(`https://127.0.0.1:${server.clientPort}/v3/kv/${method}`, { method: "POST", agent });
+    sent.end(JSON.stringify(fields));
+    const body = once(sent, "response").then(([response]) => text(response));
+    expect((await cluster.finish(body, "the gateway's response")).split(wanted).length - 1, 1, wanted);
+  };
+  const [key, value] = [Buffer.from("/apisix/routes/1"), POD].map((bytes) => bytes.toString("base64"));
+  try {
+    return {
+      "put through the gateway": await sample(cluster, post("put", { key, value }, '"revision"')),
+      "get through the gateway": await sample(cluster, post("range", { key }, '"value"')),
+    };
+  } finally {
+    agent.destroy();
+    await cluster.settle();
+  }
 }
 
 /** Counts what a follower that was killed does in its first half second, and for its first get. */
@@ -154,35 +163,10 @@ async function measureStart(cluster: SteppedCluster): Promise<Cost> {
   return combined(starts, (values) => Math.min(...values));
 }
 
-/**
- * Takes the lower quartile of each count, and so leaves out what only some requests meet: code that runs for the first
- * time, a heartbeat, a new block of the log, a table that grows.
- */
-async function sample(cluster: SteppedCluster, request: (index: number) => Promise<void>): Promise<Cost> {
-  const samples: Cost[] = [];
-  for (let index = 0; index < SAMPLES; index++) {
-    for (const member of cluster.members) member.cost = noCost();
-    await request(index);
-    await cluster.settle(REQUEST_MILLIS);
-    const costs = cluster.members.map(({ cost }) => cost);
-    samples.push(combined(costs, sum));
-  }
-  return combined(samples, (values) => values.sort((a, b) => a - b)[(SAMPLES >> 2) - 1]!);
-}
-
 async function get(cluster: SteppedCluster, connection: Connection): Promise<void> {
   expect(
     countField(await cluster.call(connection, paths.range, requests.range(POD_KEY)), Field.kvs),
     1,
     "keys",
   );
-}
-
-async function writePage(cluster: SteppedCluster, connection: Connection, page: number): Promise<void> {
-  const puts = Array.from({ length: PAGE_KEYS }, (_, n) => requests.put(keyOf(page * PAGE_KEYS + n), LISTED));
-  await cluster.call(connection, paths.txn, requests.txnOfPuts(puts));
-}
-
-function expect(actual: number, expected: number, what: string): void {
-  if (actual !== expected) throw new Error(`expected ${expected} ${what}, but got ${actual}`);
 }

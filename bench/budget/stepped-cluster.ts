@@ -51,7 +51,7 @@ export class SteppedCluster {
 
   async connect({ server }: SteppedMember): Promise<Connection> {
     const target = { host: "127.0.0.1", port: server.clientPort, tls: readTls(server.options.tls!) };
-    const connection = await this.#finish(Connection.open(target), "a connection");
+    const connection = await this.finish(Connection.open(target), "a connection");
     this.#connections.push(connection);
     return connection;
   }
@@ -61,7 +61,7 @@ export class SteppedCluster {
       const onEnd = (failure: string | undefined) => reject(new Error(`${path} failed: ${failure}`));
       connection.unary(path, request, { onMessage: (body) => resolve(Buffer.from(body)), onEnd }, true);
     });
-    return this.#finish(response, `the response to ${path}`);
+    return this.finish(response, `the response to ${path}`);
   }
 
   /** Advances all clocks, and runs rounds of steps until no member has work left. */
@@ -89,7 +89,8 @@ export class SteppedCluster {
     for (const member of this.members) await member.kill();
   }
 
-  async #finish<T>(promise: Promise<T>, what: string): Promise<T> {
+  /** Runs the members until the promise is settled. */
+  async finish<T>(promise: Promise<T>, what: string): Promise<T> {
     let isSettled = false;
     void Promise.allSettled([promise]).then(() => {
       isSettled = true;

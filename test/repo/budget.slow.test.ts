@@ -25,12 +25,20 @@ test("a trace counts the member's own calls, and what they have written", () => 
 10    clone(child_stack=NULL, flags=CLONE_CHILD_SETTID|SIGCHLD) = 13
 11    write(5<anon_inode:[eventfd]>, ""..., 8) = 8
 10    read(23</sys/devices/system/cpu/cpu7/cpufreq/scaling_cur_freq>, ""..., 4096) = 8
+10    pread64(22</data/0001.log>, ""..., 500, 8192) = 500
 10    pwrite64(18</probe/report>, ""..., 24, 0) = 24
 `;
   const { counts, calls } = costOfTrace(trace, 10, "/probe");
-  const expected = { systemCalls: 8, wakeUps: 4, messages: 1, socketBytes: 5300, fileBytes: 4096 };
+  const expected = {
+    systemCalls: 9,
+    wakeUps: 4,
+    messages: 1,
+    socketBytes: 5300,
+    fileBytes: 4096,
+    readBytes: 500,
+  };
   assert.deepEqual(counts, { ...noCost().counts, ...expected });
-  assert.equal(Object.keys(calls).join(), "read,write,writev,pwrite64,statx,clone3,getpid,clone");
+  assert.equal(Object.keys(calls).join(), "read,write,writev,pwrite64,statx,clone3,getpid,clone,pread64");
 });
 
 function budgetOf(systemCalls: number): Budget {
