@@ -107,3 +107,24 @@ test("a full quota is found if the time ends just after the first response", asy
     /^This report is incomplete.*database is full/,
   );
 });
+
+for (const hasTime of [true, false])
+  test(`a member that exits during the run has no wrong address, ${hasTime ? "and is down" : "even without time for a second look"}`, async () => {
+    const server = await startTestServer(temporaryDirectory());
+    const cutoff = new Cutoff(0);
+    let closing: Promise<unknown> | undefined;
+    cutoff.run = async (_, what, work) => {
+      if (what === "the network paths") closing ??= server.close();
+      await closing;
+      return hasTime || !what.includes("exited") ? await work(() => {}) : undefined;
+    };
+    const seen = await look(target(server.endpoint), { ...OPTIONS, timeoutMillis: 1000, cutoff });
+    assert.equal(seen.members[0]?.reachable, !hasTime);
+    assert.equal(
+      seen.paths?.some(({ failure }) => failure !== undefined),
+      hasTime,
+    );
+    assert.ok(seen.gaps.some(({ why }) => why.includes("exited while")));
+    const ids = diagnose(seen, allFindings()).problems.map(({ finding }) => finding.id);
+    assert.ok(!ids.includes("member.advertise") && !ids.includes("net.client-path"), ids.join());
+  });

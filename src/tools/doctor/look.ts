@@ -10,6 +10,7 @@ import type { Attempt } from "./attempt.ts";
 import { certificateView } from "./collect/certificate.ts";
 import type { Connection } from "./collect/connection.ts";
 import { Cutoff, Deadline, type Extension } from "./collect/deadline.ts";
+import { acrossExits } from "./collect/exits.ts";
 import { hintsAfter, localEntry, type Stored } from "./collect/hints.ts";
 import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
@@ -54,7 +55,8 @@ export async function look(found: Found, options: LookOptions): Promise<Observat
   const scope = await scopeOf(found, options.kubernetes);
   const { cutoff = new Cutoff(Number.POSITIVE_INFINITY) } = options;
   const trying = cutoff.run("details", "your command", () => options.attempt?.(scope));
-  return await withAttempt(trying, observe(found, scope, options, cutoff));
+  const observing = acrossExits(() => observe(found, scope, options, cutoff), cutoff);
+  return await withAttempt(trying, observing);
 }
 
 /** Waits for the attempt and the observation, and removes the secrets from both. */
