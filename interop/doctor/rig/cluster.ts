@@ -117,7 +117,8 @@ async function sceneOf(trial: Trial, setting: Setting, plane: ControlPlane): Pro
       for (const list of times) list.length = 0;
       const [clients, ...results] = await Promise.all([
         ask().then(() => Object.fromEntries(nodes.map(({ name }, n) => [name, measured(times[n]!)]))),
-        plane.etcdctl(nodes, here, "endpoint", "health"),
+        // The check of health lists the alarms, which etcd writes to its log.
+        ...(isIdle ? [] : [plane.etcdctl(nodes, here, "endpoint", "health")]),
         ...(apiServerOn ? [createObject()] : []),
       ]);
       return { clients, hasClientFailed: results.some(({ code }) => code !== 0) };
