@@ -1,6 +1,7 @@
 // `npm run campaign -- elections`: simulates each failover with Cairn's rules and with etcd's, and fails if only etcd's
-// elect a leader. It also measures what each rule gains. The last line is `N passed, N failed`.
+// elect a leader. It also measures what each rule gains.
 
+import { setImmediate as turn } from "node:timers/promises";
 import { failover, LIMIT_MILLIS } from "../../src/member/consensus/testing/failover.ts";
 import {
   describeLayout,
@@ -9,12 +10,11 @@ import {
   layoutOf,
 } from "../../src/member/consensus/testing/layout.ts";
 import { RULES } from "../../src/member/consensus/testing/voter.ts";
-import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
+import { type Result, readCampaignLine, runCampaign, seedsOf } from "../../test/framework/campaign.ts";
+import { refuse } from "../../test/framework/command-line.ts";
 
-const USAGE = `npm run campaign -- elections [options]   compares failovers under Cairn's and etcd's election rules
+const ABOUT = `[options]   compares one failover for each seed under Cairn's and etcd's election rules
 
-  --seeds N        number of failovers (100000, which take a few minutes)
-  --seed S         the first seed (1)
   --without RULE   the control lacks only this rule: ${RULES.join(", ")}
   --mixed          only every other voter runs Cairn
   --log            prints the logs of Cairn's side; use it with --seeds 1
@@ -22,22 +22,13 @@ const USAGE = `npm run campaign -- elections [options]   compares failovers unde
 A seed fails if the control elects a leader and Cairn does not. Some seeds have no possible leader.`;
 /** Without pre-vote, each term is a race. This tells a series of lost races from an election that cannot end. */
 const UNLUCKY_LIMIT_MILLIS = 5 * LIMIT_MILLIS;
-const PROGRESS_SEEDS = 10_000;
 
-const { values } = readCommandLine(USAGE, {
-  options: {
-    seeds: { type: "string", default: "100000" },
-    seed: { type: "string", default: "1" },
-    without: { type: "string" },
-    mixed: { type: "boolean" },
-    log: { type: "boolean" },
-  },
+const { values, settings, usage } = readCampaignLine("elections", ABOUT, {
+  seeds: 100_000,
+  options: { without: { type: "string" }, mixed: { type: "boolean" }, log: { type: "boolean" } },
 });
-const [count, first] = [Number(values.seeds), Number(values.seed)];
-if (![count, first].every((number) => Number.isSafeInteger(number) && number > 0))
-  refuse(USAGE, "--seeds and --seed need positive integers.");
 const controlRules = values.without === undefined ? [] : RULES.filter((rule) => rule !== values.without);
-if (controlRules.length === RULES.length) refuse(USAGE, `There is no rule "${values.without}".`);
+if (controlRules.length === RULES.length) refuse(usage, `There is no rule "${values.without}".`);
 
 function groupsOf({ preVote, voters, isLinked }: Layout): string[] {
   const isFast = voters.every(({ fsyncMillis }) => fsyncMillis === FAST_FSYNC_MILLIS);
@@ -61,10 +52,8 @@ function record(row: string, millis: number): void {
   times.get(row)!.push(millis);
 }
 
-let failed = 0;
-for (let done = 0; done < count; done++) {
-  if (done > 0 && done % PROGRESS_SEEDS === 0) console.log(`${done} of ${count} failovers, ${failed} failed`);
-  const layout = layoutOf(first + done);
+function compare(seed: number): Result {
+  const layout = layoutOf(seed);
   const rulesOf = (voter: number) => (values.mixed && voter % 2 === 0 ? [] : RULES);
   const control = failover(layout, () => controlRules);
   const limitMillis = Number.isFinite(control) && !layout.preVote ? UNLUCKY_LIMIT_MILLIS : LIMIT_MILLIS;
@@ -77,19 +66,31 @@ for (let done = 0; done < count; done++) {
     record(`${group}: Cairn`, cairn);
     record(`${group}: control`, control);
   }
-  if (Number.isFinite(cairn) || !Number.isFinite(control)) continue;
-  failed++;
-  console.log(
-    `FAILED: seed ${layout.seed} has no leader, but the control has one after ${Math.round(control)} ms`,
-  );
-  console.log(describeLayout(layout));
-  console.log(
-    `  replay: npm run campaign -- elections --seeds 1 --seed ${layout.seed} --log${values.mixed ? " --mixed" : ""}`,
-  );
+  if (Number.isFinite(cairn) || !Number.isFinite(control)) return {};
+  return {
+    problem: `seed ${seed} has no leader, but the control has one after ${Math.round(control)} ms\n${describeLayout(layout)}`,
+    replay: `--seed ${seed} --seeds 1 --log`,
+  };
 }
-console.log(
-  `Milliseconds until a new leader commits, and failovers without one after ${LIMIT_MILLIS / 1000} s:`,
-);
-console.table(Object.fromEntries([...times.keys()].sort().map((row) => [row, summarize(times.get(row)!)])));
-console.log(`${count - failed} passed, ${failed} failed`);
-process.exitCode = failed > 0 ? 1 : 0;
+
+await runCampaign(settings, {
+  trialOf: (seed) => ({ seed, name: "failovers" }),
+  batch: 1000,
+  trialMinutesMax: 30,
+  async run(trial) {
+    // Signals are handled only between two batches.
+    await turn();
+    const failures = seedsOf(trial)
+      .map(compare)
+      .filter(({ problem }) => problem !== undefined);
+    return { ...failures[0], problem: failures.map(({ problem }) => problem).join("\n") || undefined };
+  },
+  summarize() {
+    console.log(
+      `Milliseconds until a new leader commits, and failovers without one after ${LIMIT_MILLIS / 1000} s:`,
+    );
+    console.table(
+      Object.fromEntries([...times.keys()].sort().map((row) => [row, summarize(times.get(row)!)])),
+    );
+  },
+});

@@ -86,7 +86,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
       `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
       `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
     ],
-    sample: seeded("calls --minutes 0 --conversations 1"),
+    sample: seeded("calls --seeds 1"),
   },
   {
     schedule: "weekly/doctor",

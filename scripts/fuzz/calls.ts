@@ -2,16 +2,22 @@
 // processes. A round consists of many conversations, each on one connection and determined by its seed. After a round
 // all members must run, respond, have stayed within their memory limit, and serve the same HashKV after kill -9 and a
 // restart. A failure is reduced to as few seeds as possible. A last round sends garbage on many short connections, which
-// must not leak memory. The last line is `N passed, N failed`, counted in rounds.
+// must not leak memory.
 
 import { setTimeout as delay } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { errorText } from "../../src/base/error-text.ts";
-import { readCommandLine } from "../../test/framework/command-line.ts";
-import { removeRunDirs } from "../../test/framework/paths.ts";
-import { killAll } from "../../test/framework/process/children.ts";
+import {
+  type Result,
+  readCampaignLine,
+  runCampaign,
+  seedsOf,
+  type Trial,
+} from "../../test/framework/campaign.ts";
+import { check } from "../../test/framework/case.ts";
 import { memoryMb } from "../../test/framework/process/process-usage.ts";
 import { type ServerCommand, subject } from "../../test/framework/server.ts";
+import { median } from "../../test/framework/statistics.ts";
 import type { Measured } from "./calls/bystander.ts";
 import { conversationOf } from "./calls/conversation.ts";
 import { Exchange, type Outcomes } from "./calls/exchange.ts";
@@ -29,7 +35,6 @@ const TIMEOUT_IN_P99 = 8;
 const QUIET_MILLIS = 1000;
 /** After this many rounds the members start with new data. */
 const ROUNDS_PER_DATA = 10;
-const FAILURES_MAX = 5;
 /**
  * The ordinary client's p99 latency may grow by this factor. Checked only in long runs, and only above a minimum
  * latency.
@@ -42,27 +47,25 @@ const GARBAGE_AT_ONCE = 16;
 /** The normal growth of a member between two garbage collections. */
 const GROWTH_MIB_MAX = 150;
 
-const USAGE = `npm run campaign -- calls [options]   sends random calls, bytes and frames to real members
+const ABOUT = `[options]   sends random calls, bytes and frames to real members, in one conversation for each seed
 
-  --minutes N        duration (1)
-  --seed S           the first seed (default: random)
-  --members N        the size of the cluster (1)
-  --conversations N  conversations in each round (${CONVERSATIONS})
-  --garbage N        connections in the round of garbage (${GARBAGE_PER_MINUTE} for each minute)
+  --members N   the size of the cluster (1)
+  --garbage N   connections in the round of garbage (${GARBAGE_PER_MINUTE} for each minute)
 
 CAIRN_SUBJECT=etcd tests a real etcd.`;
 
-const { values } = readCommandLine(USAGE, {
-  options: {
-    minutes: { type: "string", default: "1" },
-    seed: { type: "string" },
-    members: { type: "string", default: "1" },
-    conversations: { type: "string", default: String(CONVERSATIONS) },
-    garbage: { type: "string" },
-  },
+const {
+  values,
+  settings,
+  count: countOf,
+} = readCampaignLine("calls", ABOUT, {
+  seeds: 1_000_000,
+  minutes: 1,
+  options: { members: { type: "string", default: "1" }, garbage: { type: "string" } },
 });
-const memberCount = Number(values.members);
-const perRound = Number(values.conversations);
+const memberCount = countOf("members");
+const usualGarbage = Number.isFinite(settings.minutes) ? settings.minutes * GARBAGE_PER_MINUTE : 0;
+const garbage = values.garbage === undefined ? usualGarbage : countOf("garbage", 0);
 
 /** Runs the conversations, a few concurrently, each with one of the members. */
 async function runConversations(
@@ -219,13 +222,10 @@ async function narrow(command: ServerCommand, seeds: readonly number[]): Promise
   return seeds.slice(end - count, end);
 }
 
-function median(numbers: readonly number[]): number {
-  return [...numbers].sort((a, b) => a - b)[numbers.length >> 1] ?? 0;
-}
-
 /** Checks the delay that an ordinary client sees. A short run on a busy host is not conclusive and cannot fail. */
 function isFastEnough(all: readonly Round[]): boolean {
   const rounds = all.filter(({ disturbed }) => disturbed > 0);
+  if (rounds.length === 0) return true;
   const quiet = median(rounds.map((round) => round.quiet));
   const disturbed = median(rounds.map((round) => round.disturbed));
   const judged = rounds.length >= CHECKED_ROUNDS_MIN;
@@ -234,78 +234,49 @@ function isFastEnough(all: readonly Round[]): boolean {
   return !judged || disturbed <= Math.max(P99_FLOOR_MILLIS, SLOWER_MAX * quiet);
 }
 
-async function reportFailure(
-  command: ServerCommand,
-  seeds: readonly number[],
-  error: unknown,
-): Promise<void> {
-  console.log(`FAILED: ${errorText(error)}`);
-  const culprits = await narrow(command, seeds);
-  const members = memberCount === 1 ? "" : ` --members ${memberCount}`;
-  console.log(
-    `  replay: npm run campaign -- calls --minutes 0 --seed ${culprits[0]} --conversations ${culprits.length}${members}`,
-  );
+const outcomes: Outcomes = new Map();
+const rounds: Round[] = [];
+let current: Members | undefined;
+
+async function discardMembers(): Promise<void> {
+  await current?.remove();
+  current = undefined;
 }
 
-async function main(): Promise<void> {
-  const command = await subject();
-  const until = Date.now() + Number(values.minutes) * 60_000;
-  const firstSeed = Number(values.seed ?? Math.floor(Math.random() * 1_000_000_000));
-  let seed = firstSeed;
-  const outcomes: Outcomes = new Map();
-  const rounds: Round[] = [];
-  let failed = 0;
-  let members: Members | undefined;
-  for (let n = 0; n === 0 || (Date.now() < until && failed < FAILURES_MAX); n++, seed += perRound) {
-    const seeds = Array.from({ length: perRound }, (_, i) => seed + i);
-    try {
-      members ??= await Members.start(command, memberCount);
-      const round = await runRound(members, seeds, outcomes);
-      const peak = members.peakMib;
-      await members.restart();
-      rounds.push(round);
-      console.log(
-        `seeds ${seed} to ${seed + perRound - 1}: passed, ${peak.toFixed(0)} MiB at most, p99 ${round.quiet.toFixed(1)} → ${round.disturbed.toFixed(1)} ms`,
-      );
-    } catch (error) {
-      failed++;
-      await members?.remove();
-      members = undefined;
-      await reportFailure(command, seeds, error);
-    }
-    if (n % ROUNDS_PER_DATA === ROUNDS_PER_DATA - 1) {
-      await members?.remove();
-      members = undefined;
-    }
+async function run(trial: Trial): Promise<Result> {
+  const [command, seeds] = [await subject(), seedsOf(trial)];
+  try {
+    current ??= await Members.start(command, memberCount);
+    const { quiet, disturbed } = await runRound(current, seeds, outcomes);
+    const peak = current.peakMib;
+    await current.restart();
+    if (rounds.push({ quiet, disturbed }) % ROUNDS_PER_DATA === 0) await discardMembers();
+    return { note: `${peak.toFixed(0)} MiB at most, p99 ${quiet.toFixed(1)} → ${disturbed.toFixed(1)} ms` };
+  } catch (error) {
+    await discardMembers();
+    console.log(`Looking for the fewest seeds that cause this: ${errorText(error)}`);
+    const culprits = await narrow(command, seeds);
+    return { problem: errorText(error), replay: `--seed ${culprits[0]} --seeds ${culprits.length}` };
   }
-  await members?.remove();
-  const counts = [...outcomes].sort((a, b) => b[1] - a[1]).map(([outcome, count]) => `${outcome}: ${count}`);
-  console.log(`calls by grpc-status: ${counts.join(", ")}`);
-  if (!isFastEnough(rounds)) failed++;
-  let passed = rounds.length;
-  const garbage = Number(values.garbage ?? Math.ceil(Number(values.minutes) * GARBAGE_PER_MINUTE));
-  if (garbage > 0) {
-    try {
-      console.log(
-        `${garbage} connections of garbage: passed, ${await runGarbage(command, firstSeed, garbage)}`,
-      );
-      passed++;
-    } catch (error) {
-      failed++;
-      console.log(`FAILED: ${errorText(error)}`);
-      console.log(`  replay: npm run campaign -- calls --minutes 0 --seed ${firstSeed} --garbage ${garbage}`);
-    }
-  }
-  console.log(`${passed} passed, ${failed} failed`);
-  process.exitCode = failed > 0 || rounds.length === 0 ? 1 : 0;
 }
 
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  process.once(signal, () => {
-    killAll();
-    removeRunDirs();
-    process.exit(1);
-  });
-}
-await main();
-removeRunDirs();
+await runCampaign(settings, {
+  trialOf: (seed) => ({ seed, name: "conversations" }),
+  batch: CONVERSATIONS,
+  trialMinutesMax: 30,
+  prepare: () => subject(),
+  sharesProcesses: true,
+  run,
+  async summarize() {
+    await discardMembers();
+    const counts = [...outcomes]
+      .sort((a, b) => b[1] - a[1])
+      .map(([outcome, count]) => `${outcome}: ${count}`);
+    console.log(`calls by grpc-status: ${counts.join(", ")}`);
+    if (garbage > 0)
+      console.log(
+        `${garbage} connections of garbage: ${await runGarbage(await subject(), settings.seed, garbage)}`,
+      );
+    check(isFastEnough(rounds), "the conversations delay an ordinary client too much");
+  },
+});

@@ -119,3 +119,18 @@ test("a run without a trial fails, and a wrong number is refused", async () => {
   assert.deepEqual((await toy("--match nothing")).slice(-2), ["0 passed, 1 failed", 1]);
   for (const options of ["--seeds 0", "--jobs many"]) assert.deepEqual(await toy(options), [2]);
 });
+
+test("a batch runs the chosen seeds and no more, and may narrow its replay command", async () => {
+  const own = `${COMMAND} '--trials=throws,passes,narrows its seeds' --batch=10`;
+  assert.deepEqual(await toy("--trials 'throws,passes,narrows its seeds' --batch 10 --seeds 25"), [
+    "FAILED  seeds 1 to 10: throws (s)",
+    "        thrown",
+    `        replay: ${own} --seed 1 --seeds 10`,
+    "ok      seeds 11 to 20: passes (s)",
+    "FAILED  seeds 21 to 25: narrows its seeds (s)",
+    "        narrowed",
+    `        replay: ${own} --seed 99 --seeds 2`,
+    "1 passed, 2 failed",
+    1,
+  ]);
+});

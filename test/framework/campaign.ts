@@ -12,6 +12,8 @@ import { runProgram } from "./process/run-program.ts";
 export type Trial = {
   readonly seed: number;
   readonly name: string;
+  /** The number of seeds in its batch. */
+  readonly seeds?: number;
   /** What --list prints after the name. */
   readonly details?: string;
   /** The trial takes all CPUs, so it runs alone, after the others. */
@@ -19,11 +21,18 @@ export type Trial = {
 };
 
 /** A trial fails if it throws, or if its result has a problem. Only in the second case does the summary count it. */
-export type Result = { readonly note?: string; readonly problem?: string | undefined };
+export type Result = {
+  readonly note?: string;
+  readonly problem?: string | undefined;
+  /** The options that repeat the problem, if not those of the trial's seeds. */
+  readonly replay?: string;
+};
 
 export type Campaign<T extends Trial, R extends Result> = {
   /** Must depend only on the seed and the campaign's own options. Returns undefined to skip the seed. */
   trialOf(seed: number): T | undefined;
+  /** For seeds that take only a moment: one trial runs this many, or the rest of them. */
+  readonly batch?: number;
   /** Set if the seeds go through a list of this length in turn. A run then takes each entry once, or fewer with --seeds. */
   readonly kinds?: number | undefined;
   /** Only a trial that hangs reaches this timeout. */
@@ -31,6 +40,8 @@ export type Campaign<T extends Trial, R extends Result> = {
   /** Checks the host and builds programs. It runs outside the private network, where nothing can be downloaded. */
   prepare?(trials: readonly NoInfer<T>[]): Promise<unknown>;
   readonly needsPrivateNetwork?: boolean;
+  /** The trials share processes, which are then killed only when the run ends. */
+  readonly sharesProcesses?: boolean;
   /** Chooses a job's next trial, by default the first. Undefined ends the job, so another must take what is left. */
   choose?(waiting: readonly T[], job: number): T | undefined;
   /** The processes that it leaves running are killed. Jobs are numbered from 0. */
@@ -43,6 +54,8 @@ type Settings = Readonly<Record<"seed" | "jobs" | "minutes" | "defaultSeeds", nu
   readonly seeds: number | undefined;
   readonly match: RegExp;
   readonly list: boolean;
+  /** Only the time is meant to end the run. */
+  readonly isEndless: boolean;
   /** Repeats the whole run. */
   readonly command: string;
   /** The same without the options of the loop. */
@@ -74,20 +87,19 @@ const CLEANUP_SHARE = 0.02;
 
 /**
  * Reads the options of the loop and the campaign's own, and exits on a mistake. `about` is the campaign's part of --help.
- * `seeds` and `jobs` are defaults.
+ * `seeds`, `jobs` and `minutes` are defaults. Without `jobs`, the trials cannot run at the same time.
  */
 export function readCampaignLine<const Options extends OwnOptions>(
   name: string,
   about: string,
-  config: { options: Options; seeds: number; jobs: number; allowPositionals?: boolean },
+  config: { options: Options; seeds: number; jobs?: number; minutes?: number; allowPositionals?: boolean },
 ): CampaignLine<Options> {
   const usage = `npm run campaign -- ${name} ${about}
 
   --seed S      the first seed (1)
   --seeds N     the number of seeds to run (${config.seeds})
   --match TEXT  skips the seeds whose name in --list does not match this regular expression
-  --minutes M   starts no trial after this time
-  --jobs N      the number of concurrent trials (${config.jobs})
+  --minutes M   starts no trial after this time${config.minutes ? ` (${config.minutes}, unless --seeds is given)` : ""}${config.jobs ? `\n  --jobs N      the number of concurrent trials (${config.jobs})` : ""}
   --list        prints the trials instead of running them`;
   const options: OwnOptions = { ...config.options, ...OPTIONS };
   const { values, positionals } = readCommandLine(usage, {
@@ -100,6 +112,8 @@ export function readCampaignLine<const Options extends OwnOptions>(
       ? Number(given[option])
       : refuse(usage, `--${option} must be an integer of at least ${min}.`);
   const optional = (option: string, min = 1) => (option in given ? count(option, min) : undefined);
+  if (config.jobs === undefined && "jobs" in given) refuse(usage, "This campaign runs one trial at a time.");
+  const isEndless = config.minutes !== undefined && !("seeds" in given);
   const ownOptions = Object.entries(config.options)
     .filter(([option, { default: usual }]) => given[option] !== usual)
     .map(([option, { type }]) => (type === "boolean" ? `--${option}` : `--${option}=${given[option]}`));
@@ -109,8 +123,9 @@ export function readCampaignLine<const Options extends OwnOptions>(
     seeds: optional("seeds"),
     defaultSeeds: config.seeds,
     match: new RegExp(String(given["match"] ?? "")),
-    minutes: optional("minutes") ?? Number.POSITIVE_INFINITY,
-    jobs: optional("jobs") ?? config.jobs,
+    minutes: optional("minutes") ?? (isEndless ? config.minutes! : Number.POSITIVE_INFINITY),
+    jobs: optional("jobs") ?? config.jobs ?? 1,
+    isEndless,
     list: "list" in given,
     command: commandOf(process.argv.slice(2)),
     ownCommand: commandOf([...positionals, ...ownOptions]),
@@ -139,13 +154,17 @@ export function runCampaign<T extends Trial, R extends Result>(
   });
 }
 
-function chooseTrials<T extends Trial>(settings: Settings, { trialOf, kinds }: Campaign<T, Result>): T[] {
+function chooseTrials<T extends Trial>(
+  settings: Settings,
+  { trialOf, kinds, batch = 1 }: Campaign<T, Result>,
+): T[] {
   const count = settings.seeds ?? kinds ?? settings.defaultSeeds;
   const end = settings.seed + (kinds ?? count + SKIPPED_SEEDS_MAX);
   const trials: T[] = [];
-  for (let seed = settings.seed; seed < end && trials.length < count; seed++) {
+  for (let seed = settings.seed; seed < end && trials.length * batch < count; seed += batch) {
     const trial = trialOf(seed);
-    if (trial !== undefined && settings.match.test(trial.name)) trials.push(trial);
+    if (trial === undefined || !settings.match.test(trial.name)) continue;
+    trials.push({ ...trial, seeds: Math.min(batch, count - trials.length * batch) });
   }
   return trials;
 }
@@ -175,13 +194,14 @@ async function runTrials<T extends Trial, R extends Result>(
       waiting.splice(waiting.indexOf(trial), 1);
       started++;
       const since = performance.now();
-      const replay = `${settings.ownCommand} --seed ${trial.seed} --seeds 1`;
+      const replay = (options = `--seed ${trial.seed} --seeds ${trial.seeds}`) =>
+        `${settings.ownCommand} ${options}`;
       try {
-        const result = await withLimit(campaign.trialMinutesMax, () => campaign.run(trial, job));
+        const result = await withLimit(campaign, () => campaign.run(trial, job));
         results.push(result);
-        report(titleOf(trial), since, result, replay);
+        report(titleOf(trial), since, result, replay(result.replay));
       } catch (error) {
-        report(titleOf(trial), since, { problem: errorText(error) }, replay);
+        report(titleOf(trial), since, { problem: errorText(error) }, replay());
       }
     }
   };
@@ -190,7 +210,8 @@ async function runTrials<T extends Trial, R extends Result>(
   const [together, alone] = [trials.filter((one) => !one.isAlone), trials.filter((one) => one.isAlone)];
   await Promise.all(Array.from({ length: settings.jobs }, (_, job) => work(together, job)));
   await work(alone, 0);
-  if (started < trials.length) console.log(`${trials.length - started} trials were not started in time.`);
+  if (started < trials.length && !settings.isEndless)
+    console.log(`${trials.length - started} trials were not started in time.`);
   try {
     if (started === 0) throw new Error("no seed was selected");
     await campaign.summarize?.(results);
@@ -201,23 +222,34 @@ async function runTrials<T extends Trial, R extends Result>(
   process.exitCode = failed > 0 ? 1 : 0;
 }
 
-async function withLimit<R>(minutes: number, run: () => Promise<R>): Promise<R> {
+async function withLimit<R>(
+  {
+    trialMinutesMax: minutes,
+    sharesProcesses,
+  }: Pick<Campaign<Trial, Result>, "trialMinutesMax" | "sharesProcesses">,
+  run: () => Promise<R>,
+): Promise<R> {
   let running: Promise<R> | undefined;
   let timer: NodeJS.Timeout | undefined;
   const limit = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(() => reject(new Error(`timed out after ${minutes} minutes`)), minutes * 60_000);
   });
+  const race = (): Promise<R> => {
+    running = run();
+    return Promise.race([running, limit]);
+  };
   try {
-    return await withOwnChildren(() => {
-      running = run();
-      return Promise.race([running, limit]);
-    });
+    return await (sharesProcesses ? race() : withOwnChildren(race));
   } finally {
     clearTimeout(timer);
     await Promise.race([Promise.allSettled([running]), delay(CLEANUP_SHARE * minutes * 60_000)]);
   }
 }
 
-function titleOf({ seed, name }: Trial): string {
-  return `seed ${seed}: ${name}`;
+export function seedsOf({ seed, seeds = 1 }: Trial): number[] {
+  return Array.from({ length: seeds }, (_, at) => seed + at);
+}
+
+function titleOf({ seed, seeds = 1, name }: Trial): string {
+  return `${seeds === 1 ? `seed ${seed}` : `seeds ${seed} to ${seed + seeds - 1}`}: ${name}`;
 }

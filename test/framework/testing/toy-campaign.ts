@@ -11,6 +11,7 @@ const { values, settings } = readCampaignLine("toy", "[options]", {
   options: {
     trials: { type: "string", default: "passes" },
     each: { type: "boolean", default: false },
+    batch: { type: "string", default: "1" },
     limit: { type: "string", default: "5" },
   },
 });
@@ -33,6 +34,7 @@ function startChild(): void {
 const BEHAVIOURS: Readonly<Record<string, () => Promise<Result>>> = {
   passes: async () => ({}),
   "has a problem": async () => ({ note: "a note", problem: "two\nlines" }),
+  "narrows its seeds": async () => ({ problem: "narrowed", replay: "--seed 99 --seeds 2" }),
   "spoils the summary": async () => ({ note: "spoilt" }),
   throws: () => Promise.reject(new Error("thrown")),
   counts: countRunning,
@@ -59,6 +61,7 @@ const BEHAVIOURS: Readonly<Record<string, () => Promise<Result>>> = {
 await runCampaign(settings, {
   trialOf: (seed) => ({ seed, name: inTurn(names, seed), isAlone: inTurn(names, seed) === "alone" }),
   kinds: values.each ? names.length : undefined,
+  batch: Number(values.batch),
   trialMinutesMax: Number(values.limit),
   run: ({ name }) => BEHAVIOURS[name]!(),
   async summarize(results) {
