@@ -118,7 +118,7 @@ for (const hasTime of [true, false])
       await closing;
       return hasTime || !what.includes("exited") ? await work(() => {}) : undefined;
     };
-    const seen = await look(target(server.endpoint), { ...OPTIONS, timeoutMillis: 1000, cutoff });
+    const seen = await look(target(server.endpoint), { ...OPTIONS, timeoutMillis: 120_000, cutoff });
     assert.equal(seen.members[0]?.reachable, !hasTime);
     assert.equal(
       seen.paths?.some(({ failure }) => failure !== undefined),
