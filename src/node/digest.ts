@@ -21,7 +21,7 @@ export function nodeDigest(): Digest {
   };
 }
 
-function inlineStream(): StreamDigest {
+export function inlineStream(): StreamDigest {
   const hash = createHash("sha256");
   let canceled = false;
   return {

@@ -37,7 +37,7 @@ const failureOf = (open: Digest["sha256Stream"]): Promise<Error> =>
   });
 
 test("a large file is hashed on a thread, and here if that thread fails", async (t) => {
-  const bytes = 32 << 20;
+  const bytes = 64 << 20;
   const fd = openSync(join(temporaryDirectory(), "sparse"), "w+");
   t.after(() => closeSync(fd));
   const size = bytes + writeSync(fd, Buffer.alloc(32, 7), 0, 32, bytes);
@@ -46,6 +46,12 @@ test("a large file is hashed on a thread, and here if that thread fails", async 
   const sums = { expected: new Uint8Array(32).fill(7), actual: new Uint8Array(actual) };
   assert.deepEqual(await checksumsInBackground({ fd, size }), sums);
   assert.deepEqual((await checksumsInBackground({ fd, size }, program("throw 1")))?.actual, actual);
+});
+
+test("a short stream needs no thread", async () => {
+  const stream = hashThread(program("throw 1"))((error) => assert.fail(error), 1 << 20);
+  const expected = feed(stream, 1, 3);
+  assert.equal(await digestOf(stream), expected);
 });
 
 test("concurrent streams get their own digests and count their chunks", async () => {

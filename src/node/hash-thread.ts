@@ -3,12 +3,13 @@
 // shared memory and not copied. If the thread fails, each of its streams gets one error, and the next stream starts a
 // new thread.
 import type { Digest, StreamDigest } from "../ports/digest.ts";
+import { inlineStream } from "./digest.ts";
 import type { FileToHash, HashCommand, HashResult } from "./hash-worker.ts";
 import { startThread, type Thread, type ThreadProgram, threadProgram } from "./process/thread.ts";
 import { type Checksums, checksumsOf } from "./snapshot-file.ts";
 
-/** A smaller file is hashed before a thread would have started. */
-const THREAD_BYTES_MIN = 32 << 20;
+/** Hashing fewer bytes takes less CPU time than the start of a thread. */
+const THREAD_BYTES_MIN = 64 << 20;
 
 /**
  * Like checksumsOf, but leaves this thread free for other work. The file must stay open until the promise settles. If
@@ -37,7 +38,8 @@ export function hashThread(
   worker: ThreadProgram = threadProgram("./hash-worker.ts", import.meta.url),
 ): Digest["sha256Stream"] {
   const thread = new HashThread(worker);
-  return (onFailure) => thread.open(onFailure);
+  return (onFailure, expectedBytes = Infinity) =>
+    expectedBytes < THREAD_BYTES_MIN ? inlineStream() : thread.open(onFailure);
 }
 
 class HashThread {

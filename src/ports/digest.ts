@@ -9,9 +9,9 @@ export interface Digest {
   sha256(bytes: Uint8Array): Uint8Array;
   /**
    * Starts a streaming SHA-256. If the computation fails, `onFailure` is called once, and never from within one of the
-   * digest's methods.
+   * digest's methods. If `expectedBytes` is small, the work may be done within `update`.
    */
-  sha256Stream(onFailure: (error: Error) => void): StreamDigest;
+  sha256Stream(onFailure: (error: Error) => void, expectedBytes?: number): StreamDigest;
 }
 
 /** The digest of a long stream, computed in the background (on a worker thread, except in simulations). */

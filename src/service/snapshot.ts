@@ -206,7 +206,7 @@ class SnapshotStream {
     this.#replica = replica;
     this.#call = call;
     this.#backup = backup;
-    this.#digest = digest.sha256Stream((error) => this.#fail(error));
+    this.#digest = digest.sha256Stream((error) => this.#fail(error), replica.store.liveBytes);
     this.#ring = new ChunkRing(call, this.#digest, memory, CHUNK_BYTES);
     this.#started = replica.clock.now();
     this.#next = () => {
@@ -289,8 +289,16 @@ class SnapshotStream {
       this.#replica.clock.after(RETRY_MILLIS, this.#next);
       return;
     }
-    this.#unsent = chunk.subarray(0, this.#fill(chunk));
+    const { clock } = this.#replica;
+    const began = clock.now();
+    // Each step normally fills only part of a chunk. If the next row does not fit into that part, use the whole chunk.
+    const length = this.#backup.fill(chunk.subarray(0, this.#fillBytes)) || this.#backup.fill(chunk);
+    this.#unsent = chunk.subarray(0, length);
     this.#send(this.#unsent);
+    // Sending counts too, because a small snapshot is hashed on this thread.
+    const took = clock.now() - began;
+    if (took < SLICE_MILLIS) this.#fillBytes = Math.min(2 * this.#fillBytes, CHUNK_BYTES);
+    else if (took > 2 * SLICE_MILLIS) this.#fillBytes = Math.max(this.#fillBytes / 2, CHUNK_BYTES_FIRST);
   }
 
   #send(chunk: Uint8Array): void {
@@ -311,18 +319,6 @@ class SnapshotStream {
       this.#call.sendShared(head, blob);
     }
     this.#ring.give(given);
-  }
-
-  #fill(chunk: Uint8Array): number {
-    const { clock } = this.#replica;
-    const backup = this.#backup;
-    const began = clock.now();
-    // Each step normally fills only part of a chunk. If the next row does not fit into that part, use the whole chunk.
-    const length = backup.fill(chunk.subarray(0, this.#fillBytes)) || backup.fill(chunk);
-    const took = clock.now() - began;
-    if (took < SLICE_MILLIS) this.#fillBytes = Math.min(2 * this.#fillBytes, CHUNK_BYTES);
-    else if (took > 2 * SLICE_MILLIS) this.#fillBytes = Math.max(this.#fillBytes / 2, CHUNK_BYTES_FIRST);
-    return length;
   }
 
   #finish(): void {
