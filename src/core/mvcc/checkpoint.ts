@@ -246,6 +246,12 @@ export class RunningCheckpoint implements Checkpoint {
     return { rows: count, wide };
   }
 
+  /** Whether the row existed at the start. Its revision would say so too, at the price of a cache miss for each key. */
+  #isInImage(slot: Slot): boolean {
+    const place = this.#places[slot >>> CHUNK_BITS];
+    return place !== undefined && (place < this.#chunks - 1 || (slot & CHUNK_MASK) < this.#lastUsed);
+  }
+
   #nameOf(slot: number): number {
     if (slot === -1) return -1;
     const chunk = slot >>> CHUNK_BITS;
@@ -275,7 +281,7 @@ export class RunningCheckpoint implements Checkpoint {
       for (; index < count; index++) {
         const id = leafWords[start + index]!;
         let row = arena.newestOf(id) as Slot;
-        while (row !== -1 && rows.mainOf(row) > this.revision) row = rows.word(row, PREVIOUS) as Slot;
+        while (row !== -1 && !this.#isInImage(row)) row = rows.word(row, PREVIOUS) as Slot;
         if (row === -1) continue;
         if (ids.length === KEYS_MAX || words * 4 > KEYS_BYTES_MAX) {
           next = id;
