@@ -67,3 +67,5 @@ if (directory !== undefined) {
   process.execArgv.splice(process.execArgv.indexOf("--expose-internals"));
   obey(directory);
 }
+
+module.exports = { countAllocations };

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { projectRoot } from "../../test/framework/paths.ts";
+import { measureFiles } from "./files.ts";
 import { unexplainedCommit } from "./history.ts";
 import { measure } from "./measure.ts";
 import { copyProgram, WASTE, type Waste } from "./program.ts";
@@ -33,7 +34,8 @@ async function compare(waste?: Waste) {
   // No time is measured, so the data may be on a memory file system.
   const directory = mkdtempSync(join(tmpdir(), "cairn-budget-"));
   try {
-    const measured = await measure(copyProgram(directory, waste), directory);
+    const program = copyProgram(directory, waste);
+    const measured = { ...(await measure(program, directory)), ...(await measureFiles(program, directory)) };
     const verdicts = judge(budget, measured);
     console.log(`${table(verdicts)}\n`);
     for (const verdict of verdicts)
