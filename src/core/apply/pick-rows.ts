@@ -151,7 +151,12 @@ class Rows {
   *sort(pace: Pace): Steps<void> {
     const { length, names } = this;
     if (this.#request.sortTarget === SortTarget.VALUE) {
-      const ranks = yield* rankValues(length, this.#readPart(pace), (row) => this.#placeOf(row), pace);
+      const ranks = yield* rankValues(
+        length,
+        this.#readPart(pace),
+        (row) => this.#sign * this.#numbers[row]!,
+        pace,
+      );
       for (let i = 0; i < length; i++) this.#numbers[i] = this.#sign * ranks[i]!;
     }
     yield* goSortSteps(new Column(this.#numbers, names), length, pace);
@@ -161,6 +166,7 @@ class Rows {
     const { view } = this.#source;
     const { sortTarget } = this.#request;
     if (this.length + slice.length > this.names.length) this.#grow();
+    view.prefetch(slice);
     for (let i = 0; i < slice.length; i++) {
       const slot = slice.slots[i]! as Slot;
       if (!isWanted(view, slot, this.#request)) continue;
@@ -177,13 +183,6 @@ class Rows {
     const numbers = new Float64Array(capacity);
     numbers.set(this.#numbers);
     this.#numbers = numbers;
-  }
-
-  /** Only an order of reads depends on it, so it need not be exact. */
-  #placeOf(row: number): number {
-    const { view, at, changes } = this.#source;
-    const slot = view.slotOf(this.names[row]! as KeyName, at, changes);
-    return view.fileOf(slot) * 2 ** 32 + view.offsetOf(slot);
   }
 
   #readPart(pace: Pace): ReadPart {
@@ -223,6 +222,9 @@ function numberOf(view: ReadView, slot: Slot, target: number): number {
       return view.createRevisionOf(slot);
     case SortTarget.MOD:
       return view.mainOf(slot);
+    case SortTarget.VALUE:
+      // The value's place, until it has a rank. Only the order of reads depends on it, so it need not be exact.
+      return view.fileOf(slot) * 2 ** 32 + view.offsetOf(slot);
     default:
       return 0;
   }

@@ -86,6 +86,11 @@ export interface ReadView extends SlotView {
   count(key: Uint8Array, end: RangeEnd, at: Revision): number;
   /** Like count(), but returns undefined if counting would be slow. */
   countIfFast(key: Uint8Array, end: RangeEnd, at: Revision): number | undefined;
+  /**
+   * Brings some hundred rows and their keys into the CPU's cache. In key order they lie all over the memory, and only a
+   * very short loop lets the CPU wait for many of them at once.
+   */
+  prefetch(rows: SlotList): void;
   nameOf(slot: Slot): KeyName;
   /** The slot of a named key at the pinned revision `at`. */
   slotOf(name: KeyName, at: Revision, changes?: number): Slot;

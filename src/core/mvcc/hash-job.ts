@@ -7,6 +7,8 @@ import { type KeyValueHash, KeyValueHasher } from "./key-value-hash.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, ROW_WORDS } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
 
+const PREFETCHED_ROWS = 64;
+
 export interface HashJob {
   /** Processes about `rowsMax` rows. Returns true when `result` is set. */
   step(rowsMax: number, values: ValueReader): boolean;
@@ -62,6 +64,8 @@ export class RunningHash implements HashJob {
       const words = rows.words[chunk]!;
       const used = rows.used[chunk]!;
       for (; this.#row < used && left > 0; this.#row++, left--) {
+        if (this.#row % PREFETCHED_ROWS === 0)
+          this.#prefetchKeys(words, Math.min(used, this.#row + PREFETCHED_ROWS));
         const slot = ((chunk << CHUNK_BITS) | this.#row) as Slot;
         const main = rows.mainOf(slot);
         if (main > this.#revision) return this.#finish();
@@ -79,6 +83,17 @@ export class RunningHash implements HashJob {
     if (!this.#holding) return;
     this.#holding = false;
     this.#compactor.holds--;
+  }
+
+  /** The keys of consecutive rows lie all over the memory; see ReadView.prefetch. */
+  #prefetchKeys(words: Int32Array, end: number): void {
+    const { arena } = this.#tables;
+    let sum = 0;
+    for (let row = this.#row; row < end; row++) {
+      const key = words[row * ROW_WORDS + KEY]!;
+      if (key !== 0) sum ^= arena.lengthOf(key);
+    }
+    this.#tables.prefetched = sum & 1;
   }
 
   /** Returns the extra cost, in rows. */

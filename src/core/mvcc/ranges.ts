@@ -1,11 +1,12 @@
 // Reads and counts the keys in [key, end), in key order, at the newest revision and at older ones. The end of the range
 // is looked up once, so no keys are compared while iterating.
+
 import { compareBytes, copyBytes } from "../../base/bytes.ts";
 import { isOpenEnd, type RangeEnd } from "../../base/key.ts";
 import type { RangeCursor, Slot, SlotList } from "./contract.ts";
 import { type KeyId, NO_KEY } from "./key-entry.ts";
 import { NO_LEAF } from "./key-tree.ts";
-import { CHUNK_BITS, CHUNK_MASK, CHUNK_ROWS, KEY, PREVIOUS, ROW_WORDS } from "./row-table.ts";
+import { CHUNK_BITS, CHUNK_MASK, CHUNK_ROWS, KEY, MAIN, PREVIOUS, ROW_WORDS } from "./row-table.ts";
 import { pushSlot } from "./slot-list.ts";
 import type { Tables } from "./tables.ts";
 
@@ -65,6 +66,7 @@ export function walkRange(
     const words = tree.leafWords(leaf);
     const start = tree.leafStart(leaf);
     const stop = leaf === lastLeaf ? lastIndex : tree.leafCount(leaf);
+    if (!newest) prefetchNewest(tables, words, start + index, start + Math.min(stop, index + left + 1));
     for (; index < stop; index++) {
       const id = words[start + index]!;
       if (skip) {
@@ -256,4 +258,16 @@ export class KeyCursor implements RangeCursor {
     this.#key = copyBytes(this.#tables.arena.bytesOf(key));
     this.#after = true;
   }
+}
+
+/** Brings the newest rows of some keys into the CPU's cache, like ReadView.prefetch. */
+function prefetchNewest(tables: Tables, ids: Int32Array, from: number, to: number): void {
+  const { arena, rows } = tables;
+  let sum = 0;
+  for (let at = from; at < to; at++) sum ^= arena.newestOf(ids[at]!);
+  for (let at = from; at < to; at++) {
+    const slot = arena.newestOf(ids[at]!);
+    if (slot !== -1) sum ^= rows.word(slot as Slot, MAIN) ^ rows.word(slot as Slot, PREVIOUS);
+  }
+  tables.prefetched = sum & 1;
 }

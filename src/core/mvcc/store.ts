@@ -415,11 +415,7 @@ export class Store implements ReadView {
     return previous === -1 || rows.isTombstone(previous) ? NO_SLOT : previous;
   }
 
-  /**
-   * Brings rows and their keys into the CPU's cache. In key order they lie all over the memory, and only loops this short
-   * let the CPU wait for many of them at once. The result keeps the compiler from removing the loops.
-   */
-  prefetch({ slots, length }: SlotList): number {
+  prefetch({ slots, length }: SlotList): void {
     const { rows, arena, checksums } = this.#tables;
     let sum = 0;
     for (let i = 0; i < length; i++) {
@@ -427,7 +423,7 @@ export class Store implements ReadView {
       sum ^= rows.word(slot, SUB) ^ rows.word(slot, LENGTH) ^ checksums.get(slot);
     }
     for (let i = 0; i < length; i++) sum ^= arena.lengthOf(rows.word(slots[i]! as Slot, KEY));
-    return sum;
+    this.#tables.prefetched = sum & 1;
   }
 
   keyOf(slot: Slot): Uint8Array {

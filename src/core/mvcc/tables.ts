@@ -39,6 +39,8 @@ export class Tables {
   tip = 1;
   /** Key and value bytes of all rows. */
   liveBytes = 0;
+  /** Takes what a prefetch has read, because the compiler would remove reads whose results are unused. */
+  prefetched = 0;
 
   constructor(seed: number, keysExpected = 0) {
     this.arena = new KeyArena(seed);
