@@ -138,7 +138,7 @@ async function moveKeys(backend: Backend, postgres: Postgres): Promise<void> {
     await Promise.all([writer, refusal.finally(() => stop.abort())]);
     return await keysOf(kine);
   });
-  await cairnJournal([...convert, "--quiet-time=0s"], 0, /1 leases/);
+  await cairnJournal([...convert, "--quiet-time=0s"], 0, / 1 lease,/);
   const verify = async (etcd: Server): Promise<void> => {
     equalByName(await keysOf(etcd), keys, etcd.command.label);
     match(await etcdctl(etcd, "lease", "timetolive", "e10", "--keys"), /TTL\(3600s\).*\/leased/, "the lease");

@@ -65,7 +65,7 @@ export async function openRepository(url: string, flags: FlagSet): Promise<Repos
 export function withRepository(run: (task: Task) => Promise<void>): Run {
   return withTask(async (task) => {
     if (task.flags.string("store") === "")
-      fail(Exit.BadArgs, "--store must be a directory, or s3://BUCKET/PREFIX");
+      fail(Exit.BadArgs, "--store is missing: name the backup's directory, or s3://BUCKET/PREFIX");
     const repository = await openRepository(task.flags.string("store"), task.flags);
     await run({ ...task, repository }).finally(() => repository.store.close());
   });

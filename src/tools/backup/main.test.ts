@@ -57,7 +57,7 @@ test("the commands describe, verify and prune a store, and fail if it has a prob
 test("a flag that would select another store or weaken the backup is refused", async () => {
   const path = temporaryDirectory();
   for (const [line, expected] of [
-    ["status", /--store must be/],
+    ["status", /--store is missing/],
     [`status --store=${path}`, /contains no backup/],
     ["status --store=gs://bucket", /--store must be/],
     ["status --store=s3://bucket/a/../b", /must have the form s3:/],

@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { countOf } from "../../base/count-of.ts";
 import { errorText } from "../../base/error-text.ts";
 import { printableLine } from "../../base/printable.ts";
 import { sh } from "../../base/shell.ts";
@@ -44,7 +45,9 @@ export async function exportDirectory(invocation: Invocation, path: string): Pro
     );
     fileCall("rename", part, () => renameSync(part, path));
     syncDirectory(dirname(path));
-    output.out(printableLine(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.`));
+    output.out(
+      printableLine(`Snapshot saved at ${path}: revision ${revision}, ${countOf(keys ?? 0, "key")}.`),
+    );
     if (isReplica(directories))
       return output.out(
         "This is a replica's copy. The database may have newer data: cairn export --journal-url URL FILE.\n",
@@ -104,7 +107,7 @@ async function exportSalvaged(
     await withStateFile(state, work, (file) =>
       withRaisedRevision(file, revision, work, (snapshot) => createFile(path, part, snapshot)),
     );
-    print(`Snapshot saved at ${path}: revision ${revision}, ${contents.keys} keys.`);
+    print(`Snapshot saved at ${path}: revision ${revision}, ${countOf(contents.keys ?? 0, "key")}.`);
   }).catch((error: unknown) => {
     const hasMore =
       error instanceof Error && error.cause instanceof NoStateError && error.cause.hasLaterWrites;

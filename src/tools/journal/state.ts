@@ -1,9 +1,11 @@
 // The state of a cluster as an etcd database file, with the summary used to compare two states. Values stay in the
 // file; at most the keys are held in memory.
+
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { EMPTY } from "../../base/bytes.ts";
+import { countOf } from "../../base/count-of.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
@@ -88,7 +90,7 @@ export function markerRow(revision: number): Row {
 }
 
 export function stateText({ revision, keys, tables, hashKv }: State): string {
-  return `revision ${revision}, ${keys} keys, ${tables.leases.length} leases, ${tables.users.length} users, HashKV ${hashKv}`;
+  return `revision ${revision}, ${countOf(keys, "key")}, ${countOf(tables.leases.length, "lease")}, ${countOf(tables.users.length, "user")}, HashKV ${hashKv}`;
 }
 
 export function isSameState(a: State, b: State): boolean {

@@ -112,7 +112,7 @@ async function isRepeated(
 /** The step adds the new places of the old data to `setAside`. */
 export function replaceStep(local: MemberDirectories, setAside: string[] = []): Step {
   return {
-    text: "Rename the old data, and put the new data in its place.",
+    text: "Put the new data in place. Old data, if there is any, is renamed.",
     pointOfNoReturn: "before",
     async run(report) {
       setAside.push(...(await replaceData(local)));

@@ -258,7 +258,7 @@ test("the same command does not restore again, unless the operator shows a new d
     const { refusal, text } = await restore({ situation: { others: [] }, arrange, ...more });
     if (/has been written to since/.test(refusal)) return "refused";
     assert.match(refusal, BEGINS);
-    return /Rename the old data/.test(text) ? "restored" : "kept";
+    return /Put the new data in place/.test(text) ? "restored" : "kept";
   };
   const written = { revision: 3 };
   for (const [what, receipt, more, expected] of [

@@ -1,8 +1,10 @@
 // `cairn export --kine-endpoint`: each key's newest row in kine's table becomes a row of an etcd snapshot, with its id
 // as the revision. The snapshot file is kept only if it matches a second read of the table, and the table has not
 // changed.
+
 import { setTimeout as delay } from "node:timers/promises";
 import { compareBytes, EMPTY } from "../../../base/bytes.ts";
+import { countOf } from "../../../base/count-of.ts";
 import type { ByteSource } from "../../../storage/bbolt/reader.ts";
 import { cursorOfRows, type Row } from "../../../storage/bbolt/rows.ts";
 import type { BackendTables } from "../../../storage/etcdfile/backend.ts";
@@ -43,7 +45,7 @@ export async function convertKine(
   const [revision = 0, total = 0] = (await kine.query(TOTALS)).flat().map(Number);
   if (!(revision > 0))
     refuse("kine's table is empty: check --kine-endpoint. A SQLite file needs its -wal file beside it");
-  task.print(`kine has revision ${revision} and ${total} keys.`);
+  task.print(`kine has revision ${revision} and ${countOf(total, "key")}.`);
   await ScratchFile.with(async (out) => {
     const state = await ScratchFile.with(async (rows) => {
       const lifetimes = new Set<bigint>();

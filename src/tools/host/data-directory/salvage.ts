@@ -123,8 +123,9 @@ export function lossText({
 
 /** The size of a salvaged state. One with writes from behind a gap is not the state of any revision. */
 export function keptText(keys: number | undefined, { gap, revision }: Loss): string {
-  if (!gap?.isCrossed) return `${keys} keys at revision ${revision}`;
-  return `${keys} keys from ${revision > 1 ? `revision ${revision} and ` : ""}the writes behind the gap`;
+  const count = countOf(keys ?? 0, "key");
+  if (!gap?.isCrossed) return `${count} at revision ${revision}`;
+  return `${count} from ${revision > 1 ? `revision ${revision} and ` : ""}the writes behind the gap`;
 }
 
 /** The damage, every key that is known to be affected, and the salvaged state. */
