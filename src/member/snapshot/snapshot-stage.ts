@@ -13,7 +13,7 @@ import type { Logger } from "../../ports/logger.ts";
 import type { TimeBudget } from "../../ports/time-budget.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
-import { BLOCK_BYTES, FileSource } from "../../storage/etcdfile/file-source.ts";
+import { FileSource, SUM_BYTES } from "../../storage/etcdfile/file-source.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { describeUnreadable } from "../../storage/etcdfile/key-row.ts";
 import { snapDatabaseName } from "../../storage/etcdfile/snap-file.ts";
@@ -150,7 +150,7 @@ class SpaceGuard {
 }
 
 /**
- * Writes the body to a file, using two alternating buffers. Returns a checksum for each block, because the file becomes
+ * Writes the body to a file, using two alternating buffers. Returns a checksum for every SUM_BYTES, because the file becomes
  * the member's state and bbolt's pages have no checksums.
  */
 async function writeBody(
@@ -169,8 +169,8 @@ async function writeBody(
     const failure = await writing;
     if (failure !== undefined) throw failure;
     await space.reserve(used);
-    for (let at = 0; at < used; at += BLOCK_BYTES)
-      sums.push(digest.crc32(buffer.subarray(at, Math.min(at + BLOCK_BYTES, used))));
+    for (let at = 0; at < used; at += SUM_BYTES)
+      sums.push(digest.crc32(buffer.subarray(at, Math.min(at + SUM_BYTES, used))));
     // Keep a write error as a value until the next write: the next chunk may take long to arrive, and the rejection
     // would be unhandled.
     writing = file.write([buffer.subarray(0, used)], position).catch((error: unknown) => error);

@@ -2,12 +2,13 @@
 // a file in memory that counts its reads.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { crc32 } from "node:zlib";
 import { concatBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { PAGE_SIZE } from "../bbolt/page.ts";
 import { BoltFile } from "../bbolt/reader.ts";
 import { bucketOfRows } from "../bbolt/rows.ts";
 import { BoltWriter } from "../bbolt/writer.ts";
-import { BLOCK_BYTES, FileSource } from "./file-source.ts";
+import { BLOCK_BYTES, FileSource, SUM_BYTES } from "./file-source.ts";
 
 function fileOf(bytes: Uint8Array) {
   const reads: Uint8Array[] = [];
@@ -30,6 +31,24 @@ test("neighbouring pages are read in blocks, and scattered ones alone", () => {
     }
     assert.ok(file.reads.reduce((sum, { length }) => sum + length, 0) < 2 * source.size);
     if (step === 1) assert.equal(file.reads.length, 20);
+  }
+});
+
+test("a file with checksums reads little more than a scattered page, and returns no changed byte", () => {
+  const bytes = new Uint8Array(20 * BLOCK_BYTES + 100).fill(7);
+  const sums: number[] = [];
+  for (let at = 0; at < bytes.length; at += SUM_BYTES) sums.push(crc32(bytes.subarray(at, at + SUM_BYTES)));
+  const file = fileOf(bytes);
+  const source = new FileSource(file, { sums, crc32 });
+  for (let n = 1; n <= 100; n++) source.read(((n * 331) % 1280) * PAGE_SIZE, PAGE_SIZE);
+  assert.ok(file.reads.reduce((sum, { length }) => sum + length, 0) <= 100 * SUM_BYTES);
+  // In a block, alone, across two blocks, and at the end.
+  for (const at of [0, 9 * BLOCK_BYTES + 5, BLOCK_BYTES - 20, bytes.length - 50]) {
+    const read = (): Uint8Array => new FileSource(file, { sums, crc32 }).recycling().read(at, 50);
+    assert.deepEqual(read(), bytes.subarray(at, at + 50));
+    bytes[at + 49]! ^= 1;
+    assert.throws(read, /differs from the data written/);
+    bytes[at + 49]! ^= 1;
   }
 });
 

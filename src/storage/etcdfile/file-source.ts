@@ -3,6 +3,7 @@
 // buffer is never reused, so views into it stay valid.
 import { malformed } from "../../base/format-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
+import { roundUp } from "../bbolt/page.ts";
 import type { ByteSource } from "../bbolt/reader.ts";
 
 export const BLOCK_BYTES: number = 256 * 1024;
@@ -14,7 +15,10 @@ const BLOCKS_MAX = 8;
 /** A block is read after this many neighbouring misses. The pages of an old database lie all over its file. */
 const NEAR_MISSES_MIN = 2;
 
-/** The checksum of each block when it was written, for files without checksums of their own. */
+/** What one checksum covers. A page that is read alone costs this much. */
+export const SUM_BYTES: number = 16 * 1024;
+
+/** The checksum of every SUM_BYTES when they were written, for files without checksums of their own. */
 export type BlockChecksums = {
   readonly sums: readonly number[];
   readonly crc32: (bytes: Uint8Array) => number;
@@ -40,7 +44,7 @@ export class FileSource implements ByteSource {
     return source;
   }
 
-  /** If `written` is given, every block is verified against its checksum before it is returned. */
+  /** If `written` is given, all bytes are verified against their checksums before they are returned. */
   constructor(file: Readable, written?: BlockChecksums) {
     this.#file = file;
     this.#written = written;
@@ -56,13 +60,9 @@ export class FileSource implements ByteSource {
   read(offset: number, length: number): Uint8Array {
     const number = Math.floor(offset / BLOCK_BYTES);
     const start = offset - number * BLOCK_BYTES;
-    if (start + length > BLOCK_BYTES)
-      return this.#written === undefined
-        ? this.#readExactly(offset, length)
-        : this.#readAcrossBlocks(offset, length);
+    if (start + length > BLOCK_BYTES) return this.#readVerified(offset, length);
     const known = this.#blocks.get(number);
-    if (known === undefined && this.#written === undefined && this.#isScattered(offset))
-      return this.#readExactly(offset, length);
+    if (known === undefined && this.#isScattered(offset)) return this.#readVerified(offset, length);
     return (known ?? this.#block(number)).subarray(start, start + length);
   }
 
@@ -82,29 +82,26 @@ export class FileSource implements ByteSource {
     const oldest = this.#blocks.size >= this.#blocksMax ? this.#blocks.entries().next().value : undefined;
     if (oldest !== undefined) this.#blocks.delete(oldest[0]);
     const spare = this.#recycles && oldest?.[1].length === length ? oldest[1] : undefined;
-    const block = this.#readExactly(offset, length, spare);
-    if (this.#written !== undefined && this.#written.crc32(block) !== this.#written.sums[number])
-      malformed(
-        offset,
-        `the data read from disk differs from the data written (block of ${block.length} bytes)`,
-      );
+    const block = this.#readVerified(offset, length, spare);
     this.#blocks.set(number, block);
     return block;
   }
 
-  #readAcrossBlocks(offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(length);
-    for (let done = 0; done < length; ) {
-      const start = (offset + done) % BLOCK_BYTES;
-      const part = this.#block(Math.floor((offset + done) / BLOCK_BYTES)).subarray(
-        start,
-        start + length - done,
-      );
-      bytes.set(part, done);
-      done += part.length;
-      if (part.length === 0) malformed(offset + done, "unexpected end of file");
+  /** Only a whole block has a `spare` buffer. */
+  #readVerified(offset: number, length: number, spare?: Uint8Array): Uint8Array {
+    if (this.#written === undefined) return this.#readExactly(offset, length, spare);
+    const from = offset - (offset % SUM_BYTES);
+    const end = Math.max(offset + length, Math.min(this.size, roundUp(offset + length, SUM_BYTES)));
+    const bytes = this.#readExactly(from, end - from, spare);
+    for (let at = from; at < end; at += SUM_BYTES) {
+      const part = bytes.subarray(at - from, at - from + SUM_BYTES);
+      if (this.#written.crc32(part) !== this.#written.sums[at / SUM_BYTES])
+        malformed(
+          at,
+          `the data read from disk differs from the data written (block of ${part.length} bytes)`,
+        );
     }
-    return bytes;
+    return bytes.subarray(offset - from, offset - from + length);
   }
 
   #readExactly(offset: number, length: number, bytes: Uint8Array = new Uint8Array(length)): Uint8Array {
