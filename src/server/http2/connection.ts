@@ -122,7 +122,7 @@ export class Connection implements FrameSink, SenderHost {
   #read(chunk: Buffer): void {
     this.#keepalive.heard = true;
     this.#host.countReceived(chunk.length);
-    this.#input.received(chunk);
+    this.#input.received(chunk, this.#host.turnNow());
   }
 
   #chargeUnfinished(): void {

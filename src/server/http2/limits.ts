@@ -52,7 +52,7 @@ export const UNREAD_BYTES_MAX = 256 << 10;
 /** When memory is short, a request that is still incomplete after this time is rejected. */
 export const UNFINISHED_TIMEOUT_MS = 5000;
 
-/** Input below this size is never deferred to a later turn, because handling it is faster than queuing it. */
+/** A connection's input of one turn is never deferred below this size, because handling it is faster than queuing it. */
 export const LONG_INPUT_BYTES = 4 << 10;
 /** Time budget for large responses in one turn. The rest continues in the next turn. */
 export const LARGE_RESPONSES_MILLIS = 5;

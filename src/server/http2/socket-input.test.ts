@@ -16,6 +16,7 @@ function setup() {
   const clock = new ManualClock();
   const queue = new InputQueue(clock, memory);
   const handled: string[] = [];
+  let turns = 0;
   const connect = (name: string) => {
     const socket = { isPaused: false, pause: () => {}, resume: () => {} };
     socket.pause = () => {
@@ -28,9 +29,14 @@ function setup() {
       handled.push(`${name}${chunk.toString("latin1", 0, 1)}`);
       clock.time++;
     });
-    return { socket, input, send: (text: string) => input.received(Buffer.from(text, "latin1")) };
+    const send = (text: string) => input.received(Buffer.from(text, "latin1"), turns);
+    return { socket, input, send };
   };
-  return { memory, handled, connect, turn: () => clock.turn(), clock };
+  const turn = (): void => {
+    clock.turn();
+    turns++;
+  };
+  return { memory, handled, connect, turn, clock };
 }
 
 test("large input waits when the turn's time is used up, and its socket is not read from", () => {
@@ -53,6 +59,20 @@ test("large input waits when the turn's time is used up, and its socket is not r
     all.map((_, i) => `${String.fromCharCode(97 + i)}x`),
   );
   assert.ok(all.every(({ socket }) => !socket.isPaused));
+});
+
+test("a flood in small TLS records waits like large input, and a few of them in each turn never do", () => {
+  const { handled, connect, turn } = setup();
+  const [flood, light] = [connect("a"), connect("b")];
+  const record = "x".repeat(1000);
+  for (let round = 0; round < 5; round++) {
+    handled.length = 0;
+    for (let sent = 0; sent < 1000 && !flood.socket.isPaused; sent++) flood.send(record);
+    assert.ok(handled.length <= 5 + INPUT_MILLIS, `${handled.length} records in one turn`);
+    for (let sent = 0; sent < 4; sent++) light.send(record);
+    assert.equal(handled.filter((one) => one === "bx").length, 4);
+    turn();
+  }
 });
 
 test("a socket that is paused for two reasons resumes only when both have ended", () => {

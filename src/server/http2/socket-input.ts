@@ -11,6 +11,8 @@ export class SocketInput {
   readonly #queue: InputQueue;
   readonly #handle: (chunk: Buffer) => void;
   #pauses = 0;
+  #turn = -1;
+  #turnBytes = 0;
   /** Input that was received but not handled yet. Undefined unless this connection is in the queue. */
   #waiting: Buffer | undefined = undefined;
 
@@ -20,12 +22,16 @@ export class SocketInput {
     this.#handle = handle;
   }
 
-  received(chunk: Buffer): void {
+  /** `turn` differs for each turn of the event loop. */
+  received(chunk: Buffer, turn: number): void {
     if (this.#waiting !== undefined) {
       this.#waiting = Buffer.concat([this.#waiting, chunk]);
       return;
     }
-    if (chunk.length < LONG_INPUT_BYTES || this.#queue.admits()) {
+    // TLS delivers each record as a chunk, and up to 2 MiB of them in one turn.
+    this.#turnBytes = chunk.length + (turn === this.#turn ? this.#turnBytes : 0);
+    this.#turn = turn;
+    if (this.#turnBytes < LONG_INPUT_BYTES || this.#queue.admits()) {
       this.#handle(chunk);
       return;
     }
