@@ -1,5 +1,6 @@
 // The committed entries that a Raft member has yet to apply, and the reason if it cannot. It may run ahead of the member's
 // disk, but never ahead of the commit index, and never with a membership change (decision 381).
+
 import { assert } from "../../base/assert.ts";
 import type { Index } from "../../base/brand.ts";
 import { ColdDataError, urgentCall } from "../../base/cold-data.ts";
@@ -7,6 +8,7 @@ import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { EntryType, type Message } from "../../core/raft/message.ts";
 import type { RawNode } from "../../core/raft/raw-node.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Entry, RaftStorage } from "../../storage/log/contract.ts";
 import type { Replica } from "../replica.ts";
 import type { ApplyControl, ApplyState, MemoryPressure } from "./engine.ts";
@@ -47,6 +49,8 @@ export class ApplyQueue implements ApplyControl {
   /** The first index of each batch of entries that is being read from the disk. */
   readonly #coldEntries = new Set<number>();
   #hasAppliedInTurn = false;
+  /** The end of the last slice, if it has left entries. */
+  #behindAt = Number.POSITIVE_INFINITY;
   #ticksSinceDamage = Number.POSITIVE_INFINITY;
   #ticksBlockedAsLeader = 0;
 
@@ -83,8 +87,15 @@ export class ApplyQueue implements ApplyControl {
     this.term = term;
   }
 
-  beginTurn(): void {
+  /**
+   * Returns the time at which the turn's slice ends. Entries that are behind get a third of the thread: every call waits for
+   * them, and a flood's input would otherwise leave them a tenth.
+   */
+  beginTurn(): number {
     this.#hasAppliedInTurn = false;
+    const now = this.#options.clock.now();
+    const waitedMillis = Math.min(now - this.#behindAt, ALLOWANCES.floodInput.sliceMillis);
+    return now + Math.max(ALLOWANCES.entries.sliceMillis, waitedMillis / 2);
   }
 
   /** Applies at least one entry in each turn, even if sending and writing have used up its time. */
@@ -103,6 +114,7 @@ export class ApplyQueue implements ApplyControl {
       this.#batches.shift();
       this.#host.deliver(batch.responses);
     }
+    this.#behindAt = this.hasWork ? this.#options.clock.now() : Number.POSITIVE_INFINITY;
     if (this.#state === "awaitingMemory" || this.#state === "awaitingRepair") log.dropRecent();
   }
 

@@ -107,6 +107,19 @@ test("a turn ends after 4 ms, and the next one continues", () => {
   assert.deepEqual(turns, ["abc", "def", "g"]);
 });
 
+test("entries that are behind get half as long as the rest of the turn took, and at most 25 ms", () => {
+  const member = newFollower();
+  member.receive(T.MsgApp, appending([..."abcdefghijklmnopqrstuvwxyz0123"]));
+  member.applyMillis = 2;
+  member.engine.inbox.receive(message(T.MsgHeartbeat, { commit: 32 }));
+  const turns = [40, 20, 90, 0].map((millis) => {
+    member.clock.time += millis;
+    member.clock.turn();
+    return member.applied.splice(0).length;
+  });
+  assert.deepEqual(turns, [3, 6, 13, 3]);
+});
+
 test("an fsync that ends while an entry is applied does not begin a second turn within the first", () => {
   const member = newFollower();
   member.receive(T.MsgApp, appending(["a"]));

@@ -26,7 +26,6 @@ import { describeStatus } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome } from "../../ports/metronome.ts";
-import { ALLOWANCES } from "../../ports/time-budget.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
 import { confStateToBytes } from "../checkpoint/conf-state.ts";
 import type { Transport } from "../network/transport.ts";
@@ -525,12 +524,12 @@ export class RaftEngine implements Engine, RaftState {
     if (isDue) this.#scheduled = false;
     if (this.#stopped || this.#working) return;
     this.#working = true;
-    this.#applying.beginTurn();
+    const sliceEnds = this.#applying.beginTurn();
     const { clock } = this.#options;
     // A single member serves no clients before its first linearizable read, so a blocking fsync and a long turn are
     // harmless.
     const unserved = this.#readableTerm === 0 && this.#isSoleVoter;
-    const turnEnds = unserved ? Number.POSITIVE_INFINITY : clock.now() + ALLOWANCES.entries.sliceMillis;
+    const turnEnds = unserved ? Number.POSITIVE_INFINITY : sliceEnds;
     if (this.#proposals.flush(this.#takesProposals, clock.now())) this.#wake();
     if (!this.#isSoleVoter) this.#reads.begin(this.leader);
     else if (this.canReadNow) this.#reads.releaseAll();
