@@ -186,15 +186,20 @@ export class Replica {
   }
 }
 
+/** Whether this member's own proposals wait for its thread. Half of an even share of the unapplied entries is enough. */
+export function hasOwnEntries({ engine, membership, proposals }: Replica): boolean {
+  const unapplied = engine.committedIndex - engine.appliedIndex;
+  return unapplied > 0 && 2 * membership.members().length * proposals.backlog >= unapplied;
+}
+
 /** Whether another proposal of this kind would be rejected, or would have to wait behind thousands of others. */
-export function isBacklogged(
-  { engine, proposals, conditions }: Replica,
-  kind: keyof typeof BACKLOG_MAX,
-): boolean {
+export function isBacklogged(replica: Replica, kind: keyof typeof BACKLOG_MAX): boolean {
+  const { engine, proposals, conditions } = replica;
   // The writes in the queue must go on, to be refused.
   if (conditions.refusal !== undefined) return false;
   // Without a leader nothing is applied, and a write must reach the gate to learn why.
-  if (kind === "others" && proposals.fill >= 1 && engine.leader !== 0n) return true;
+  if (kind === "others" && proposals.fill("thread") >= 1 && engine.leader !== 0n)
+    if (proposals.fill("log") >= 1 || hasOwnEntries(replica)) return true;
   const backlog = kind === "locks" ? proposals.lockBacklog : proposals.backlog - proposals.lockBacklog;
   return backlog >= BACKLOG_MAX[kind] || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -60,8 +60,7 @@ export function methodTable(
     get bytesMax() {
       return (memory.limits.requestBytesMax * 3) / 8;
     },
-    admitsWrites: () => !isBacklogged(replica, "others"),
-    holdsNextWrite: () => mayOvershoot(replica),
+    admitsWrites: () => !isBacklogged(replica, "others") && !mayOvershoot(replica),
     onLimit: memory.onLimit,
   };
   const [queue, reads] = [new FairQueue(sharing), new FairQueue(sharing)];

@@ -117,11 +117,14 @@ test("the backlog is slow beyond what was applied recently, and large proposals 
   /** Returns how many proposals it takes, and applies them. */
   const fill = (bytes: number): number => {
     const first = id + 1;
-    while (proposals.fill < 1) proposals.add(pending(++id, bytes));
+    while (proposals.fill("log") < 1) proposals.add(pending(++id, bytes));
     for (let each = first; each <= id; each++) proposals.take(BigInt(each));
     return id + 1 - first;
   };
   assert.deepEqual([100, 100, 100, 100].map(fill), [1000, 1000, 2000, 4000]);
   proposals.expire(10_000, () => errors.timeout);
   assert.equal(fill(20_000), 100);
+  proposals.expire(20_000, () => errors.timeout);
+  for (let left = 50; left > 0; left--) proposals.add(pending(++id, 100));
+  assert.deepEqual([proposals.fill("log"), proposals.fill("thread")], [0.05, 1]);
 });

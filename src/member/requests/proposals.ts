@@ -26,9 +26,11 @@ const OVERDUE_MAX = 20_000;
 
 /**
  * A write or a read waits for all proposals before it, so they may amount to what was applied in about the last second, or
- * to `WORK_MIN`. A proposal counts as one unit of work, and one more for each `WORK_BYTES`.
+ * to a minimum. A proposal counts as one unit of work, and one more for each `WORK_BYTES`.
  */
-const [RECENT_MILLIS, WORK_MIN, WORK_BYTES] = [1000, 1000, 2048];
+const [RECENT_MILLIS, WORK_BYTES] = [1000, 2048];
+/** One fsync covers any number of proposals, but a slow thread would need many seconds to apply as many. */
+const WORK_MIN = { log: 1000, thread: 50 } as const;
 
 export type Pending = {
   readonly id: bigint;
@@ -83,8 +85,8 @@ export class Proposals {
   }
 
   /** The work of the backlog, apart from that of locks, as a share of what may be pending. */
-  get fill(): number {
-    return this.#work / Math.max(WORK_MIN, this.#recentWork);
+  fill(waitsFor: keyof typeof WORK_MIN): number {
+    return this.#work / Math.max(WORK_MIN[waitsFor], this.#recentWork);
   }
 
   /**

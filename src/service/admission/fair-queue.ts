@@ -70,11 +70,9 @@ export type FairQueueOptions = {
   readonly bytesMax: number;
   /**
    * While this returns false, writes are held in the queue. If proposed now, they would be delayed or rejected without
-   * regard to fairness between flows.
+   * regard to fairness between flows. It is asked before every write, and the flow that meets a no loses its turn.
    */
   readonly admitsWrites: () => boolean;
-  /** Unlike `admitsWrites`, this is asked before every write, and the flows then take turns with single writes. */
-  readonly holdsNextWrite?: () => boolean;
   readonly onLimit: OnLimit;
 };
 
@@ -93,13 +91,13 @@ export class FairQueue implements Stage {
   }
 
   checkFor({ path }: Rpc): Check | undefined {
-    const { admitsWrites, holdsNextWrite, rules } = this.#options;
+    const { admitsWrites, rules } = this.#options;
     const rule = rules.get(path);
     if (rule === undefined) return undefined;
     const { writes, flowOf } = rule;
     const wait: Wait = (request, resume) =>
       this.#wait(request, resume, this.#flowFor(request, flowOf(request), writes));
-    return () => (this.hasTime && (!writes || (admitsWrites() && !holdsNextWrite?.())) ? undefined : wait);
+    return () => (this.hasTime && (!writes || admitsWrites()) ? undefined : wait);
   }
 
   get isEmpty(): boolean {
@@ -201,18 +199,16 @@ export class FairQueue implements Stage {
 
   /** Serves the shares round-robin until this turn's time is used up. */
   readonly #work = (): void => {
-    const { clock, admitsWrites, holdsNextWrite } = this.#options;
+    const { clock, admitsWrites } = this.#options;
     this.#isScheduled = false;
     let ends = clock.now() + TURN_MILLIS;
-    // Checks once per turn whether writes are admitted. Otherwise the first flow would take all the freed capacity.
-    const holdsWrites = !admitsWrites() || holdsNextWrite?.() === true;
-    if (holdsWrites) {
+    if (!admitsWrites()) {
       this.#expireWrites(ends);
       ends = clock.now() + TURN_MILLIS;
     }
     // A share that is moved to the end is visited again by this loop. A share whose writes are held keeps its position.
     for (const share of this.#shares.values()) {
-      if (share.writes && (holdsWrites || holdsNextWrite?.())) continue;
+      if (share.writes && !admitsWrites()) continue;
       if (clock.now() >= ends) {
         this.#schedule();
         return;
@@ -225,7 +221,7 @@ export class FairQueue implements Stage {
 
   /** Serves the flows of a share round-robin until the share's credit is used up. */
   #run(share: Share): void {
-    const { clock, holdsNextWrite } = this.#options;
+    const { clock, admitsWrites } = this.#options;
     let now = clock.now();
     for (const flow of share.flows.values()) {
       while (flow.credit > 0 && flow.requests.first !== undefined) {
@@ -240,7 +236,7 @@ export class FairQueue implements Stage {
         now = clock.now();
         flow.credit -= now - before;
         share.credit -= now - before;
-        if (share.writes && holdsNextWrite?.())
+        if (share.writes && !admitsWrites())
           for (const one of [flow, share]) one.credit = Math.min(0, one.credit);
       }
       if (flow.bytes > 0) moveToEnd(share.flows, flow);

@@ -1,7 +1,7 @@
 // Reads the state of a member's thread, queues and log for saturation.ts. Work that waits for a read index, an fsync or a
 // round trip is in no queue here.
 import type { HeldMemory } from "../../base/held-memory.ts";
-import type { Replica } from "../../member/replica.ts";
+import { hasOwnEntries, type Replica } from "../../member/replica.ts";
 import type { CostlyWrites } from "./costly-writes.ts";
 import type { FairQueue } from "./fair-queue.ts";
 import type { Gauges } from "./saturation.ts";
@@ -14,12 +14,6 @@ type Queues = {
 };
 
 export function gaugesOf(replica: Replica, memory: HeldMemory, { requests, reads, writes }: Queues): Gauges {
-  // Rejections here would not shorten a queue of the writes that other members have proposed. Half of an even share is enough.
-  const hasOwnEntries = (): boolean => {
-    const unapplied = replica.engine.committedIndex - replica.engine.appliedIndex;
-    const members = replica.membership.members().length;
-    return unapplied > 0 && 2 * members * replica.proposals.backlog >= unapplied;
-  };
   return {
     busyMillis: () => replica.clock.busyMillis?.() ?? 0,
     hasQueue: () =>
@@ -28,9 +22,10 @@ export function gaugesOf(replica: Replica, memory: HeldMemory, { requests, reads
       !reads.isEmpty ||
       replica.engine.hasReadyReads ||
       replica.pacedWork.hasQueue ||
-      hasOwnEntries() ||
+      // Rejections here would not shorten a queue of the writes that other members have proposed.
+      hasOwnEntries(replica) ||
       memory.responses + memory.lists > 0,
-    logFill: () => (requests.holdsWrites || writes.hasQueue ? 1 : replica.proposals.fill),
+    logFill: () => (requests.holdsWrites || writes.hasQueue ? 1 : replica.proposals.fill("log")),
     appliedIndex: () => replica.engine.appliedIndex,
     term: () => (replica.engine.leader === 0n ? 0 : replica.engine.term),
   };

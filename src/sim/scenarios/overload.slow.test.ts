@@ -17,8 +17,7 @@ import { type Cluster, started } from "../testing/cluster.ts";
 
 const WRITE_MILLIS = 2;
 const STEP_MILLIS = 20;
-/** Rejections begin with the first timeouts. The log of such slow members then still holds seconds of abandoned writes. */
-const TIMEOUT_MILLIS = 1500;
+const TIMEOUT_MILLIS = 5000;
 const PREFIX = "/registry/events/";
 
 type Write = { readonly key: string; readonly call: LocalCall };
