@@ -206,9 +206,9 @@ test("an overloaded flow is limited only while its resource is busy", () => {
   assert.deepEqual(member.offer(1000, { ...load, latencyMillis: () => 1500 }), [0]);
 });
 
-test("a queued call of an overloaded flow is late after 0.5 s, or half of a shorter timeout", () => {
+test("a queued call of an overloaded flow is late after half of its timeout", () => {
   for (const [timeoutMillis, lateMillis] of [
-    [5000, 500],
+    [5000, 2500],
     [400, 200],
   ] as const) {
     const member = overloaded(timeoutMillis);
@@ -236,11 +236,11 @@ test("workers that come back after each rejection are admitted again within a mi
 test("a write that has waited too long to be read takes the unread ones with it, once in a period", () => {
   const member = overloaded(5000);
   const shed = member.shed.length;
-  for (const ageMillis of [400, 900, 900])
+  for (const ageMillis of [900, 1400, 1400])
     assert.equal(member.send({ timeoutMillis: 5000, ageMillis }).error, errors.tooManyRequests);
   assert.deepEqual(
     member.unread.map((times) => times.map((each) => Math.round(each / 100))),
-    [[5, 45]],
+    [[10, 40]],
   );
   assert.equal(member.shed.length - shed, 5);
 });

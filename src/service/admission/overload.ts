@@ -19,16 +19,9 @@ export type OverloadOptions = {
   readonly onLimit: OnLimit;
 };
 
-type Judges = {
-  readonly clock: Pick<Clock, "now">;
-  /** A small flow suffers from the flood, and is not its cause. */
-  isMinor(flow: ClientFlow): boolean;
-};
-
 export class Overload implements Stage {
   readonly #options: OverloadOptions;
   readonly #saturation: Saturation;
-  readonly #judges: Judges;
   /** By client. A flow exists only while it has open calls or is overloaded. */
   readonly #flows = new Map<string, Map<string, ClientFlow>>();
   /** One call at a time shows whether the member is slow. */
@@ -42,7 +35,6 @@ export class Overload implements Stage {
   constructor(options: OverloadOptions) {
     this.#options = options;
     this.#saturation = new Saturation(options.gauges);
-    this.#judges = { clock: options.clock, isMinor: (flow) => MINOR_FACTOR * flow.size < this.#sizeMax };
   }
 
   checkFor({ path }: Rpc): Check | undefined {
@@ -68,12 +60,13 @@ export class Overload implements Stage {
   #admit(request: Request, wanted: string, writes: boolean): EtcdError | undefined {
     if (wanted === PROBE_FLOW) return undefined;
     const { call, arrived, owner } = request;
-    if (this.#saturation.measure(arrived)) this.#judge(arrived);
+    const millis = this.#saturation.measure(arrived);
+    if (millis > 0) this.#judge(arrived, millis);
     // gRPC clients send headers ahead of messages, so this also shows how long a request has waited to be read.
     const started = call.started ?? arrived;
     const [flow, name] = this.#flowOf(request, wanted, writes, call.deadline - started);
-    if (this.#judges.isMinor(flow) || !flow.isFull(arrived, arrived - started)) {
-      call.ticket = new FlowTicket(flow, this.#judges, started, call.deadline);
+    if (this.#isMinor(flow) || !flow.isFull(arrived, arrived - started)) {
+      call.ticket = this.#open(flow, started, call.deadline);
       return undefined;
     }
     flow.rejected(arrived);
@@ -82,6 +75,25 @@ export class Overload implements Stage {
     for (let left = 1 + unread; left > 0; left--)
       this.#options.onLimit("waiting-requests", call.peer.remoteAddress, { client: owner, flow: name });
     return errors.tooManyRequests;
+  }
+
+  /** A small flow suffers from the flood, and is not its cause. */
+  #isMinor(flow: ClientFlow): boolean {
+    return MINOR_FACTOR * flow.size < this.#sizeMax;
+  }
+
+  #open(flow: ClientFlow, started: number, deadline: number): Ticket {
+    flow.open++;
+    return {
+      isLate: (now) => flow.isLate(now, now - started) && !this.#isMinor(flow),
+      ended: (error) => {
+        const now = this.#options.clock.now();
+        flow.open--;
+        if (error === errors.tooManyRequests) flow.rejected(now);
+        else if (now <= deadline && (error === undefined || !LOST.has(error.code))) flow.served();
+        else flow.lost(started, now - started, deadline - started);
+      },
+    };
   }
 
   /**
@@ -96,12 +108,12 @@ export class Overload implements Stage {
     return call.rejectUnread?.(time, deadline + time - started) ?? 0;
   }
 
-  #judge(now: number): void {
+  #judge(now: number, millis: number): void {
     this.#mayRejectUnread = true;
     this.#sizeMax = 0;
     for (const [owner, flows] of this.#flows) {
       for (const [key, flow] of flows) {
-        flow.judge(now);
+        flow.judge(now, millis);
         this.#sizeMax = Math.max(this.#sizeMax, flow.size);
         if (flow.isOver) flows.delete(key);
       }
@@ -124,31 +136,5 @@ export class Overload implements Stage {
       flows.set(key, flow);
     }
     return [flow, hasOwn ? wanted : OTHER];
-  }
-}
-
-class FlowTicket implements Ticket {
-  readonly #flow: ClientFlow;
-  readonly #judges: Judges;
-  readonly #started: number;
-  readonly #deadline: number;
-
-  constructor(flow: ClientFlow, judges: Judges, started: number, deadline: number) {
-    this.#flow = flow;
-    this.#judges = judges;
-    this.#started = started;
-    this.#deadline = deadline;
-    flow.open++;
-  }
-
-  isLate(now: number): boolean {
-    return this.#flow.isLate(now, now - this.#started) && !this.#judges.isMinor(this.#flow);
-  }
-
-  ended(error: EtcdError | undefined): void {
-    const now = this.#judges.clock.now();
-    const isLost = now > this.#deadline || (error !== undefined && LOST.has(error.code));
-    const outcome = error === errors.tooManyRequests ? "rejected" : isLost ? "lost" : "served";
-    this.#flow.ended(now, outcome, now - this.#started, this.#deadline - this.#started);
   }
 }

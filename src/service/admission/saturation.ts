@@ -5,8 +5,8 @@
 export const PERIOD_MILLIS = 100;
 /** A queue stands once it has lasted this long. One that is left by a pause or a garbage collection is gone sooner. */
 export const STANDING_MILLIS = 2000;
-/** A wait of this length is no harm, and a rest of the resource no relief. */
-export const SHORT_MILLIS = 500;
+/** A rest of this length is no relief for a resource. */
+const SHORT_MILLIS = 500;
 /** A thread is busy if it sleeps for less than a tenth of a period. */
 const BUSY_SHARE = 0.9;
 
@@ -25,11 +25,6 @@ export type Gauges = {
 export class Resource {
   #restMillis = Number.POSITIVE_INFINITY;
   #queuedMillis = 0;
-
-  /** Whether it had time to spare in the last period. */
-  get hasRested(): boolean {
-    return this.#restMillis > 0;
-  }
 
   get isBusy(): boolean {
     return this.#restMillis < SHORT_MILLIS;
@@ -64,13 +59,14 @@ export class Saturation {
     this.#gauges = gauges;
   }
 
-  /** Returns false if the period has not ended yet. */
-  measure(now: number): boolean {
-    if (now - this.#measuredAt < PERIOD_MILLIS) return false;
+  /** Returns the length of the period that has ended, or 0. */
+  measure(now: number): number {
+    const periodMillis = now - this.#measuredAt;
+    if (periodMillis < PERIOD_MILLIS) return 0;
     const gauges = this.#gauges;
     const [busyMillis, term, appliedIndex] = [gauges.busyMillis(), gauges.term(), gauges.appliedIndex()];
     // Under a new leader, no call waits behind those that were lost with the old one.
-    const millis = term !== 0 && term === this.#term ? now - this.#measuredAt : Number.POSITIVE_INFINITY;
+    const millis = term !== 0 && term === this.#term ? periodMillis : Number.POSITIVE_INFINITY;
     if (appliedIndex !== this.#appliedIndex) this.#appliedAt = now;
     // A log that commits nothing has an outage, however many writes wait for it.
     const fill = now - this.#appliedAt < STANDING_MILLIS && Number.isFinite(millis) ? gauges.logFill() : 0;
@@ -84,6 +80,6 @@ export class Saturation {
     this.#busyMillis = busyMillis;
     this.#term = term;
     this.#appliedIndex = appliedIndex;
-    return true;
+    return periodMillis;
   }
 }
