@@ -33,6 +33,8 @@ export type OrderedRows = {
 const KEYS_PER_SLICE = 512;
 /** When a sort meets a cold value, the same part of this many rows is read with it. */
 const ROWS_AHEAD = 4096;
+/** The largest segment of the log, and its page. */
+const [USUAL_FILE_BYTES, PLACE_BYTES] = [64 << 20, 4096];
 const ALL = Number.MAX_SAFE_INTEGER;
 
 /** Orders the rows of a request that has a sort or filters, and is not `countOnly`. */
@@ -224,7 +226,7 @@ function numberOf(view: ReadView, slot: Slot, target: number): number {
       return view.mainOf(slot);
     case SortTarget.VALUE:
       // The value's place, until it has a rank. Only the order of reads depends on it, so it need not be exact.
-      return view.fileOf(slot) * 2 ** 32 + view.offsetOf(slot);
+      return Math.floor((view.fileOf(slot) * USUAL_FILE_BYTES + view.offsetOf(slot)) / PLACE_BYTES);
     default:
       return 0;
   }

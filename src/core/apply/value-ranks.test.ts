@@ -24,7 +24,7 @@ test("ranks follow the byte order of the values, and equal values have equal ran
   fc.assert(
     fc.property(fc.array(value, { maxLength: 60 }), fc.integer({ min: 1, max: 50 }), (values, perTurn) => {
       const read = (row: number, from: number, max: number) => values[row]!.subarray(from, from + max);
-      const ranks = finish(rankValues(values.length, read, (row) => -row, UNPACED));
+      const ranks = finish(rankValues(values.length, read, (row) => row, UNPACED));
       for (let a = 0; a < values.length; a++) {
         for (let b = 0; b < a; b++) {
           const order = Math.sign(compareBytes(values[a]!, values[b]!));

@@ -28,6 +28,7 @@ const COMMON_BYTES_MAX = 16 << 10;
  */
 const READ_COST = 8;
 const BYTES_PER_COST = 32;
+const PLACE_COST = 3;
 /** The values of fewer rows are seldom neighbours in the log. */
 const PLACED_ROWS_MIN = 1024;
 
@@ -61,7 +62,7 @@ export class Column implements Sortable {
   }
 }
 
-/** Ranks the values of rows 0 to `length`. Rows with close numbers from `placeOf` have their values close in the log. */
+/** Ranks the values of rows 0 to `length`. `placeOf` numbers the page of the log that holds a row's value. */
 export function* rankValues(
   length: number,
   read: ReadPart,
@@ -102,18 +103,32 @@ type Group = {
   readonly end: number;
 };
 
-/** In the order of the log, one read serves many values. */
+/**
+ * In the order of the log, one read serves many values. This is a counting sort with as many buckets as rows, so distant
+ * places may share a bucket. Few do if the values are close enough to gain.
+ */
 function* sortByPlace(
   { rows, heads, begin, end }: Group,
   placeOf: (row: number) => number,
   pace: Pace,
 ): Steps<void> {
+  const count = end - begin;
+  const starts = new Int32Array(count + 1);
   for (let i = begin; i < end; i++) {
-    heads[i] = placeOf(rows[i]!);
-    pace.left -= READ_COST;
+    heads[i] = rows[i]!;
+    starts[(placeOf(rows[i]!) % count) + 1]!++;
+    pace.left -= PLACE_COST;
     if (pace.left <= 0) yield;
   }
-  yield* goSortSteps(new Column(heads, rows, begin), end - begin, pace);
+  for (let bucket = 1; bucket < count; bucket++) {
+    starts[bucket]! += starts[bucket - 1]!;
+    if (--pace.left <= 0) yield;
+  }
+  for (let i = begin; i < end; i++) {
+    rows[begin + starts[placeOf(heads[i]!) % count]!++] = heads[i]!;
+    pace.left -= PLACE_COST;
+    if (pace.left <= 0) yield;
+  }
 }
 
 /**
