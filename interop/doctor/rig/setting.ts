@@ -38,7 +38,11 @@ export type Setting = {
   readonly truths: Truths;
 };
 
-export function drawSetting({ seed, size, server }: Trial, hasTls: boolean, ownVolume?: Volume): Setting {
+export function drawSetting(
+  { seed, size, server, isIdle }: Trial,
+  hasTls: boolean,
+  ownVolume?: Volume,
+): Setting {
   // The complement keeps these choices independent of those that the same seed makes for the fault.
   const random = new SeededRandom(~seed >>> 0);
   const { tls = EXTERNAL.tls!, ...layout } = random.pick([
@@ -50,7 +54,8 @@ export function drawSetting({ seed, size, server }: Trial, hasTls: boolean, ownV
   ]);
   const isLinked = random.once(3);
   const volume = ownVolume ?? (isLinked ? LINKED : undefined);
-  const litter = LITTER.filter(() => random.once(2));
+  // Beside the backup of an earlier cluster, one that nobody has written to cannot be told from one that lost its data.
+  const litter = isIdle ? [] : LITTER.filter(() => random.once(2));
   const installation: Installation = {
     // The first choice of each dimension is the plain one.
     ...pickInstallation((choices) => choices[0]!, ACCIDENTS[0]!, size, [{ on: 0, command: "" }]),

@@ -1,4 +1,4 @@
-// Command incident holds the parts of the generated incidents (interop/incidents) that need system calls or must be
+// Command incident holds the parts of the doctor's campaign (interop/doctor) that need system calls or must be
 // cheap in CPU time. Usage: incident COMMAND, with the command's settings as one line of JSON on standard input.
 // Every command exits when its input closes, so none outlives the run that started it.
 // The exception is `incident fsync SERVER FLAGS…`, which runs until the server exits, and takes it along when it is killed.
