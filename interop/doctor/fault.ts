@@ -21,6 +21,8 @@ export type Fault<S extends Scene = Scene> = {
   readonly isBypassed?: { of(scene: S): boolean | Promise<boolean> }["of"] | "never";
   /** Only the report is judged. */
   readonly hasNoRepair?: boolean;
+  /** The key depends on the repair, so `--no-repair` does not apply. */
+  readonly needsRepair?: boolean;
   /** The keys of which no intact copy is left. */
   readonly destroyed?: string;
   /** The user's command that fails, which is passed to the doctor. */

@@ -48,7 +48,8 @@ async function play<R extends Reading>(scene: Scene, options: Options<R>): Promi
   };
   const witnessed = await (scene.witness?.(ask) ?? ask().then(() => ({ clients: {} })));
 
-  const isRepaired = options.followsRepair && !fault.hasNoRepair && age === "fresh" && company === undefined;
+  const isWanted = fault.needsRepair ?? options.followsRepair;
+  const isRepaired = isWanted && !fault.hasNoRepair && age === "fresh" && company === undefined;
   const repair = isRepaired ? await followRepair(scene) : undefined;
   const servesOwnData = isRepaired ? await scene.servesOwnData?.() : undefined;
   await fault.cure?.(scene, isRepaired);

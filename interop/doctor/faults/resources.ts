@@ -79,7 +79,7 @@ function starved(truth: Truth, { member }: { readonly member: string }): Key {
 }
 
 const cpuLimit: ClusterFault = {
-  ...{ ...SLOWING, name: "cpu-limit" },
+  ...{ ...SLOWING, name: "cpu-limit", needsRepair: true },
   async inject({ plane, member, draw }) {
     // The kernel's smallest quota is one millisecond, so the lowest limits need a longer period.
     const [quotaMicros, periodMillis] = [scale(draw, 3000, 1000), scale(draw, 100, 200)];
