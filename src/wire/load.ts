@@ -3,7 +3,7 @@
 
 export const LOAD_PATH = "/cairn.Load/Busiest";
 
-/** Estimated rates per second. `bytes` counts request bytes. */
+/** Estimated rates per second. `bytes` counts the requests that write. */
 export type LoadRow = { name: string; reads: number; lists: number; writes: number; bytes: number };
 
 /**

@@ -13,11 +13,12 @@ function start() {
   const time = { now: 0, handled: 0, sampled: 0 };
   const clock = { now: () => time.now } as Pick<Clock, "now">;
   const counter = new LoadCounter(clock);
-  const { handle } = pipelineOf({ count: counter }, { clock }).method("/etcdserverpb.KV/Put", {
-    kind: "unary",
-    handle: () => void time.handled++,
-  }) as UnaryMethod;
-  const sender = (key: string, host: string, name = "") => {
+  const pipeline = pipelineOf({ count: counter }, { clock });
+  const sender = (key: string, host: string, name = "", method = "Put") => {
+    const { handle } = pipeline.method(`/etcdserverpb.KV/${method}`, {
+      kind: "unary",
+      handle: () => void time.handled++,
+    }) as UnaryMethod;
     const peer = { remoteAddress: `${host}:5000`, commonName: undefined };
     const call = {
       peer,
@@ -43,6 +44,13 @@ test("a few requests are counted exactly, and forgotten after a minute", () => {
   });
   time.now = 70_000;
   assert.deepEqual(counter.report(), { prefixes: [], callers: [] });
+});
+
+test("the reads of a prefix add nothing to its written bytes", () => {
+  const { counter, sender } = start();
+  // A read has its key in the same field as a put.
+  for (const method of ["Put", "Range", "Range"]) sender("/shop/a", "10.0.0.1", "", method)();
+  assert.deepEqual(counter.report().prefixes, [{ name: "/shop", reads: 2, lists: 0, writes: 1, bytes: 9 }]);
 });
 
 test("of a million requests few are sampled, and callers that take turns get their shares", () => {

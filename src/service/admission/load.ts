@@ -22,7 +22,7 @@ const ROWS_MAX = 50;
 const UNCOUNTED_ROWS_MAX = 2048;
 const CALLER_LENGTH_MAX = 200;
 
-/** The estimated number and size of the requests of one caller in one flow. */
+/** The estimated number of the requests of one caller in one flow, and the size of its writes. */
 type Total = { readonly flow: string; readonly caller: string; bytes: number; requests: number };
 /** Samples are summed at once, because objects that live for a minute would fill V8's old generation. */
 type Window = { readonly start: number; readonly totals: Map<string, Total>; samples: number };
@@ -49,7 +49,7 @@ export class LoadCounter implements Stage {
     if (rule === undefined) return undefined;
     return (request) => {
       if (this.#isSampled(request.arrived))
-        this.#add(request.call, rule.flowOf(request), request.bytes.length);
+        this.#add(request.call, rule.flowOf(request), rule.writes ? request.bytes.length : 0);
       return undefined;
     };
   }
