@@ -269,6 +269,21 @@ test("the whole-file check finds pages that are lost, or both free and in use", 
   assert.deepEqual(check(withFreelist(longer, [lost, 999])), [`page 999: out of bounds: ${lost + 2}`]);
 });
 
+test("the check finds a row that is marked as a bucket, also if its caller has read the rows", () => {
+  const file = writeContent(new Map([["key", numbered(100, () => 100)]]));
+  const bolt = new BoltFile(bytesSource(file));
+  const rows = bolt.rows(bolt.buckets()[0]!);
+  rows.next();
+  file[rows.offset + 16]! ^= 1;
+  const readAll = (_: unknown, cursor: { next(): boolean }) => {
+    while (cursor.next());
+  };
+  for (const visit of [undefined, readAll])
+    assert.deepEqual(checkFile(new BoltFile(bytesSource(file)), bytesSource(file), visit), [
+      `a row is marked as a bucket (offset ${rows.offset})`,
+    ]);
+});
+
 test("a branch without children is not taken for an empty tree", () => {
   const file = Buffer.from(
     writeContent(new Map([["key", [{ key: Uint8Array.of(1), value: Uint8Array.of(2) }]]])),

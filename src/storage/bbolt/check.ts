@@ -1,5 +1,5 @@
 // bbolt's whole-file check: every row is readable and in order, and every page is either free or used exactly once.
-import { FormatError } from "../../base/format-error.ts";
+import { FormatError, malformed } from "../../base/format-error.ts";
 import {
   FIRST_DATA_PAGE,
   FREELIST_COUNT_LARGE,
@@ -39,6 +39,8 @@ export function checkTrees(file: BoltFile, visit?: (bucket: Bucket, rows: Bucket
     const rows = scanned.rows(bucket, reachable);
     visit?.(bucket, rows);
     while (rows.next());
+    // etcd has no nested buckets, and panics on one.
+    if (rows.bucketOffset !== undefined) malformed(rows.bucketOffset, "a row is marked as a bucket");
   }
   return reachable;
 }

@@ -214,6 +214,8 @@ export class BucketCursor {
   valueLength = 0;
   /** True if the row is a bucket. Its value is then a bucket header, followed by a page if the bucket is inline. */
   isBucket = false;
+  /** The offset of the last page so far that had such a row. */
+  bucketOffset: number | undefined = undefined;
   pageId = 0;
   readonly #file: BoltFile;
   readonly #visited: PageSet | undefined;
@@ -279,6 +281,7 @@ export class BucketCursor {
     this.valueAt = keyAt + keyLength;
     this.valueLength = valueLength;
     this.isBucket = (readU32(bytes, element) & BUCKET_ELEMENT) !== 0;
+    if (this.isBucket) this.bucketOffset = leaf.offset;
   }
 
   /** Makes this key the lower bound. Returns false if it is out of order. */
