@@ -48,7 +48,7 @@ export const ALLOWANCES = {
   requests: { sliceMillis: 8 },
   /** New input of all connections, and as much again for queued input. */
   input: { sliceMillis: 5 },
-  /** The same while input keeps waiting. */
+  /** New and queued input together, while input keeps waiting. */
   floodInput: { sliceMillis: 50 },
   /** A little longer than a turn of the fair queue, so that reads which need more time reach that queue, and share it. */
   linearizableReads: { sliceMillis: 10 },

@@ -87,10 +87,11 @@ export class InputQueue {
   }
 
   readonly #work = (): void => {
-    const ends = this.#clock.now() + this.#millis;
+    const ends = this.#clock.now() + INPUT_MILLIS;
+    const hasTime = (): boolean => this.#turn.hasLeft(this.#millis) || this.#clock.now() < ends;
     let handled = 0;
     do this.#waiting[handled++]!.proceed();
-    while (handled < this.#waiting.length && !this.#isShortOfMemory && this.#clock.now() < ends);
+    while (handled < this.#waiting.length && !this.#isShortOfMemory && hasTime());
     this.#waitedAt = this.#clock.now();
     this.#waiting.splice(0, handled);
     this.#arrivals.splice(0, handled);

@@ -145,6 +145,8 @@ test("input that keeps waiting gets more of each turn, until the flood is over",
   while (clock.time < 400) perTurn();
   assert.ok(perTurn() >= 50);
   clock.settle();
+  assert.equal(perTurn(), 50 + INPUT_MILLIS, "new and queued input share the larger slice");
+  clock.settle();
   clock.time += 2000;
   assert.equal(perTurn(), 2 * INPUT_MILLIS);
 });
