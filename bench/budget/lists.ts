@@ -48,7 +48,7 @@ export async function measureLists(
       list(scatteredKey(page * SCATTERED_PAGE_KEYS), SCATTERED_END, SCATTERED_PAGE_KEYS),
     ),
     "page of a list": await sample(cluster, (page) => list(keyOf(page * PAGE_KEYS), keyPrefixEnd, PAGE_KEYS)),
-    "sort by value": await costOf(cluster, () => list(scatteredKey(0), SCATTERED_END, 10, BY_VALUE)),
+    "sort by value": await bytesOf(cluster, () => list(scatteredKey(0), SCATTERED_END, 10, BY_VALUE)),
     "deletion of a watched prefix": await measureDeletion(cluster, follower),
   };
 }
@@ -70,7 +70,6 @@ async function writeScattered(cluster: SteppedCluster, connection: Connection): 
     await cluster.call(connection, paths.txn, requests.txnOfPuts(puts.splice(0, PAGE_KEYS)));
 }
 
-/** The events exceed a socket's buffer, so only the counts are kept that do not depend on when the client reads. */
 async function measureDeletion(cluster: SteppedCluster, connection: Connection): Promise<Cost> {
   const seen = { created: 0, events: 0 };
   const onMessage = (body: Buffer): void => {
@@ -81,12 +80,21 @@ async function measureDeletion(cluster: SteppedCluster, connection: Connection):
     requests.watchCreate(keyPrefix, keyPrefixEnd, true),
   );
   await cluster.runUntil(() => seen.created > 0, "the watcher");
-  const { counts } = await costOf(cluster, async () => {
+  const cost = await bytesOf(cluster, async () => {
     const request = message(bytesField(1, keyPrefix), bytesField(2, keyPrefixEnd));
     await cluster.call(connection, "/etcdserverpb.KV/DeleteRange", request);
     await cluster.runUntil(() => seen.events > 0, "the events");
   });
   expect(seen.events, (SAMPLES + 1) * PAGE_KEYS, "events");
+  return cost;
+}
+
+/**
+ * For a request that cannot be repeated. The other counts would depend on whether it meets a periodic write to the disk, and on
+ * when the client reads.
+ */
+async function bytesOf(cluster: SteppedCluster, request: () => Promise<void>): Promise<Cost> {
+  const { counts } = await costOf(cluster, request);
   const cost = noCost();
   for (const name of ["heapBytes", "bufferBytes", "readBytes"] as const) cost.counts[name] = counts[name];
   return cost;
