@@ -107,3 +107,18 @@ test("a mirror's first key stays, also if the copy was empty for long", async (t
   await client.lease.revoke((await client.lease.list()).leases[0]!.id);
   assert.deepEqual(shown(await to.list()), ["a=one"]);
 });
+
+test("a mirror that ends while it writes its first keys leaves no part of a revision", async (t) => {
+  const { cairn, client } = await started(t);
+  const [from, to] = [client.namespace("from/"), client.namespace("to/")];
+  const mirror = await from.mirror("", to);
+  const { txn } = Kv.prototype;
+  let calls = 0;
+  t.mock.method(Kv.prototype, "txn", function (this: Kv, ...args: Parameters<Kv["txn"]>) {
+    return ++calls === 3 ? Promise.reject(new Error("ended")) : txn.apply(this, args);
+  });
+  await from.kv.txn({ success: [op.put("a", "one"), op.put("b", "one")] });
+  await assert.rejects(finish(cairn, mirror.done), /ended/);
+  await client.lease.revoke((await client.lease.list()).leases[0]!.id);
+  assert.deepEqual(shown(await to.list()), []);
+});

@@ -31,8 +31,8 @@ export type MirrorOptions = FollowOptions & {
 
 /**
  * A running copy of a prefix. Each revision of the source becomes one transaction in the destination, or several if it
- * has more than 128 keys or 1 MiB. Leases are not copied, but an expiry is mirrored as a deletion. The first key
- * of an empty copy is written twice.
+ * has more than 128 keys or 1 MiB. Leases are not copied, but an expiry is mirrored as a deletion. The first keys
+ * of an empty copy are written twice.
  */
 export class Mirror {
   /** Resolves after `close`. Rejects if the mirror cannot continue, as without permission or after a restore of the source. */
@@ -85,9 +85,9 @@ export class Mirror {
 
   async #apply({ events }: Update, signal: AbortSignal): Promise<void> {
     for (const batch of transactions(events)) {
-      const put = batch.find(({ entry }) => entry !== undefined);
-      if (this.revision > 0 && this.#written.size === 0 && put !== undefined)
-        await this.#writeFirst(batch, put, signal);
+      const puts = batch.filter(({ entry }) => entry !== undefined);
+      if (this.revision > 0 && this.#written.size === 0 && puts.length > 0)
+        await this.#writeFirst(puts, signal);
       else await this.#repeat(signal, (isRetry) => this.#write(batch, isRetry, signal));
     }
     if (this.#written.size === 0) await this.#guardLease(signal);
@@ -111,19 +111,20 @@ export class Mirror {
   }
 
   /**
-   * An empty copy has no key that could guard a write. So `put` names a lease, and is then repeated without it. An
-   * earlier attempt that is still on its way fails once that lease is revoked.
+   * An empty copy has no key that could guard a write. So the puts name a lease, and are then repeated without it. An
+   * earlier attempt that is still on its way fails once that lease is revoked. If the mirror ends between the two, the
+   * copy returns to the last revision that it has reported.
    */
-  async #writeFirst(batch: readonly WatchEvent[], put: WatchEvent, signal: AbortSignal): Promise<void> {
+  async #writeFirst(puts: readonly WatchEvent[], signal: AbortSignal): Promise<void> {
     const id = await this.#guardLease(signal);
     let wasRetried = false;
     const isWritten = await this.#repeat(signal, (isRetry) => {
       wasRetried = isRetry;
-      return this.#write(batch, isRetry, signal, { put, id }).then(() => true, unlessLeaseEnded);
+      return this.#write(puts, isRetry, signal, id).then(() => true, unlessLeaseEnded);
     });
-    if (isWritten) await this.#repeat(signal, (isRetry) => this.#write([put], isRetry, signal));
+    if (isWritten) await this.#repeat(signal, (isRetry) => this.#write(puts, isRetry, signal));
     if (!isWritten || wasRetried) this.#lease = undefined;
-    if (!isWritten) await this.#writeFirst(batch, put, signal);
+    if (!isWritten) await this.#writeFirst(puts, signal);
     else if (wasRetried)
       await this.#repeat(signal, () =>
         this.#destination.lease.revoke(id, { signal }).catch(unlessLeaseEnded),
@@ -138,13 +139,12 @@ export class Mirror {
     batch: readonly WatchEvent[],
     isRetry: boolean,
     signal: AbortSignal,
-    leased?: { readonly put: WatchEvent; readonly id: bigint },
+    lease?: bigint,
   ): Promise<void> {
     const keys = batch.map(({ keyBytes }) => latin1FromBytes(keyBytes));
-    const operations = batch.map((event) => {
-      const { keyBytes, entry } = event;
+    const operations = batch.map(({ keyBytes, entry }) => {
       if (entry === undefined) return op.delete(keyBytes);
-      return op.put(keyBytes, entry.value, event === leased?.put ? { lease: leased.id } : {});
+      return op.put(keyBytes, entry.value, lease === undefined ? {} : { lease });
     });
     for (;;) {
       const guard = this.#guardFor(keys);
