@@ -394,7 +394,14 @@ export function nodeDisk(
     exists,
     identify: async (path) => {
       const stats = await fs.promises.lstat(path, { bigint: true }).catch(() => undefined);
-      return stats && { inode: stats.ino, changedNanos: stats.ctimeNs };
+      return (
+        stats && {
+          inode: stats.ino,
+          bornNanos: stats.birthtimeNs,
+          changedNanos: stats.ctimeNs,
+          access: `${stats.uid} ${stats.gid} ${stats.mode}`,
+        }
+      );
     },
     list: async (directory) => {
       const names = await call<string[]>(directory, (done) => fs.readdir(directory, done));

@@ -72,7 +72,13 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-export type FileIdentity = { readonly inode: bigint; readonly changedNanos: bigint };
+export type FileIdentity = {
+  readonly inode: bigint;
+  readonly bornNanos: bigint;
+  readonly changedNanos: bigint;
+  /** Its owner, group and mode. */
+  readonly access: string;
+};
 
 type OpenMode = "read" | "write" | "create";
 
@@ -85,7 +91,7 @@ export interface Disk {
    */
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
-  /** What no copy of a file can keep: its inode, and the time at which that last changed. Undefined if it cannot be read. */
+  /** Undefined if it cannot be read. */
   identify?(path: string): Promise<FileIdentity | undefined>;
   /** Sorted names. A missing directory gives a DiskError with code ENOENT. */
   list(directory: string): Promise<string[]>;

@@ -48,7 +48,7 @@ export class SimDisk implements Disk {
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
-  #copies = 0n;
+  #identity: FileIdentity = { inode: 0n, bornNanos: 0n, changedNanos: 0n, access: "" };
   #operations = 0;
   readonly #locks = new Map<string, number>();
 
@@ -125,11 +125,16 @@ export class SimDisk implements Disk {
 
   /** Makes every file a copy of the one that it was. */
   renumber(): void {
-    this.#copies++;
+    this.reidentify({ inode: this.#identity.inode + 1n });
+  }
+
+  /** Changes what `identify` reports, for all files. */
+  reidentify(change: Partial<FileIdentity>): void {
+    this.#identity = { ...this.#identity, ...change };
   }
 
   async identify(): Promise<FileIdentity> {
-    return { inode: this.#copies, changedNanos: 0n };
+    return this.#identity;
   }
 
   /** Empties the page cache. */

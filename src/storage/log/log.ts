@@ -641,7 +641,11 @@ export class Log {
         wantSpare: () => {
           if (!spares.ready) void spares.prepare();
         },
-        onSealed: (sealed, size) => this.#files.trim(sealed, size),
+        onSealed: (sealed, size) => {
+          this.#files.trim(sealed, size);
+          // In a copy of the directory, the footer's copy shows that the next segment must be there too.
+          void this.#jobs.run(async () => await this.#running?.checkpointer.writeCopies());
+        },
         onNoSpace: () => space.makeRoom((error) => this.#onStuck?.(error)),
         onFatal: (error) => {
           this.#failure = error;

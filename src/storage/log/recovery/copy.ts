@@ -10,7 +10,7 @@ import {
   readManifest,
   writeManifest,
 } from "../files/manifest.ts";
-import { filePath } from "../files/paths.ts";
+import { filePath, parseCopyName, parseName } from "../files/paths.ts";
 import { unlessMissing } from "../files/replace-file.ts";
 import { LATER_SUFFIX } from "../files/set-aside.ts";
 import { asDamage, unlessDamaged } from "../files/unreadable.ts";
@@ -45,6 +45,40 @@ export async function recoverCopy(
     await closeRecovered(found);
   }
   return undefined;
+}
+
+/**
+ * Whether the segment after the `sealed` one may have been created after the copying program listed `names`. The copy
+ * of a footer is written when that segment is already in use.
+ */
+export function mayBeUnlisted(names: readonly string[], sealed: number): boolean {
+  return !names.map(parseCopyName).some((copy) => copy?.kind === "footer" && copy.number === sealed);
+}
+
+type CopiedLog = {
+  readonly manifest: Manifest | undefined;
+  /** The segment in which the log ends. */
+  readonly last: number;
+  readonly segments: readonly number[];
+  /** The paths that the manifest does not list. */
+  readonly unlisted: readonly string[];
+};
+
+/** The paths of the checkpoints and footers that were written after the point at which a copy's log ends. */
+export function laterFiles(
+  directory: string,
+  names: readonly string[],
+  { manifest, last, segments, unlisted }: CopiedLog,
+): string[] {
+  const listed = manifest?.segments.find(({ file }) => file > last);
+  if (listed !== undefined)
+    throw new CorruptionError(filePath(directory, listed.file, "segment"), 0, "the log ends before it");
+  const isLater = (name: string): boolean => {
+    const { kind, number } = parseCopyName(name) ?? parseName(name) ?? { number: 0 };
+    if (kind === "footer" && segments.includes(number)) return number >= last;
+    return unlisted.includes(`${directory}/${name}`) && number > (manifest?.image ?? 0);
+  };
+  return names.filter(isLater).map((name) => `${directory}/${name}`);
 }
 
 export function isSound({ files, active }: Recovered): boolean {

@@ -36,7 +36,7 @@ import { asDamage, readAround, unlessDamaged } from "../files/unreadable.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
 import { type FlushPosition, isLiveCopy, readFlushMark } from "../write/flush-mark.ts";
 import { recoverFromBest } from "./checkpoints.ts";
-import { type Copy, isSound, recoverCopy } from "./copy.ts";
+import { type Copy, isSound, laterFiles, mayBeUnlisted, recoverCopy } from "./copy.ts";
 import {
   findSuccessor,
   openDespiteHeader,
@@ -133,7 +133,7 @@ class Recovery {
       cut: this.#cut,
       untrimmed: this.#untrimmed,
       leftovers: this.#leftovers,
-      unlisted: this.#unlisted,
+      unlisted: this.#unlisted.filter((path) => !this.#later.includes(path)),
       repaired: this.#repaired,
       nextFile: this.#nextFile,
     };
@@ -165,27 +165,12 @@ class Recovery {
       const replayed = manifest === undefined || number >= manifest.replayFile;
       await this.#openSegment(number, replayed);
     }
-    this.#checkEnd(manifest);
-    if (this.#copy !== undefined) this.#findLater(names, manifest);
-  }
-
-  /** Collects the checkpoints and footers that were written after the point at which a copy's log ends. */
-  #findLater(names: readonly string[], manifest: Manifest | undefined): void {
-    const { directory } = this.#options;
+    this.#checkEnd(manifest, names);
+    if (this.#copy === undefined) return;
     const last = this.#active?.number ?? this.#successor;
-    const listed = manifest?.segments.find(({ file }) => file > last);
-    if (listed !== undefined)
-      throw new CorruptionError(filePath(directory, listed.file, "segment"), 0, "the log ends before it");
-    for (const name of names) {
-      const copy = parseCopyName(name);
-      const { kind, number } = copy ?? parseName(name) ?? { number: 0 };
-      const path = `${directory}/${name}`;
-      const at = this.#unlisted.indexOf(path);
-      const isOfSegment = kind === "footer" && this.#segments.includes(number);
-      if (isOfSegment ? number < last : at < 0 || number <= (manifest?.image ?? 0)) continue;
-      if (at >= 0) this.#unlisted.splice(at, 1);
-      this.#later.push(path);
-    }
+    this.#later.push(
+      ...laterFiles(directory, names, { manifest, last, segments: this.#segments, unlisted: this.#unlisted }),
+    );
   }
 
   /**
@@ -508,7 +493,7 @@ class Recovery {
     table.put(index, getU64(bytes, start + 1), bytes[start]!, file.number, at, end - start - 17);
   }
 
-  #checkEnd(manifest: Manifest | undefined): void {
+  #checkEnd(manifest: Manifest | undefined, names: readonly string[]): void {
     const { directory } = this.#options;
     this.#gaps?.end(this.#hardState?.term);
     const damage = [...this.#files, this.#active].find((file) => file?.damage !== undefined)?.damage;
@@ -523,8 +508,11 @@ class Recovery {
     if (this.#active === undefined && this.#successor === 0 && mark !== undefined) {
       throw new CorruptionError(filePath(directory, mark.file, "segment"), 0, "the segment is missing");
     }
-    // A copy lacks a segment that was created after its files were listed. The start creates it again.
-    const isUnlisted = this.#copy?.isLive === true && this.#successor >= this.#nextFile;
+    const isUnlisted =
+      this.#copy?.isLive === true &&
+      this.#successor >= this.#nextFile &&
+      mayBeUnlisted(names, this.#previous);
+    // The start creates that segment again.
     if (this.#active === undefined && isUnlisted) this.#nextFile = this.#successor;
     else if (this.#active === undefined && this.#successor !== 0) {
       throw new CorruptionError(filePath(directory, this.#successor, "segment"), 0, "the segment is missing");

@@ -145,7 +145,7 @@ export class Checkpointer {
   /** Reads the second copies of the manifest and the footers, and writes those that are missing or damaged. */
   renewCopies(): Promise<void> {
     this.#copied = new WeakSet();
-    return this.#writeCopies();
+    return this.writeCopies();
   }
 
   /** Bytes of log since the last checkpoint, which a restart has to replay. */
@@ -213,7 +213,7 @@ export class Checkpointer {
     await superseded.add(old, image.bytes);
     files.retire(drop);
     await files.settled();
-    await this.#writeCopies();
+    await this.writeCopies();
   }
 
   /** No log leads from an earlier checkpoint to a snapshot, so a start must never fall back to one. */
@@ -224,17 +224,21 @@ export class Checkpointer {
   }
 
   /** A copy that cannot be written fails nothing. The next checkpoint, or the scrubber, tries again. */
-  async #writeCopies(): Promise<void> {
+  async writeCopies(): Promise<void> {
     const { directory, disk, digest, files } = this.#options;
     const manifest = this.#current;
-    if (manifest === undefined) return;
     let hasWritten = false;
     const copy = async (of: Manifest | LogFile, path: string, bytes: Uint8Array): Promise<void> => {
       if (await ensureContent(disk, path, bytes)) hasWritten = true;
       this.#copied.add(of);
     };
     const copyAll = async (): Promise<void> => {
-      await copy(manifest, filePath(directory, manifest.image, "manifest"), encodeManifest(manifest, digest));
+      if (manifest !== undefined && !this.#copied.has(manifest))
+        await copy(
+          manifest,
+          filePath(directory, manifest.image, "manifest"),
+          encodeManifest(manifest, digest),
+        );
       for (const file of files.files.filter((each) => each.sealedBytes > 0 && !this.#copied.has(each))) {
         const next = files.files.find(({ kind, number }) => kind === "segment" && number > file.number);
         const bytes = encodeFooterCopy(file, file.kind === "run" ? 0 : (next?.number ?? 0), digest);

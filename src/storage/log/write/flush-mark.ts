@@ -8,7 +8,6 @@
 //
 // While the member runs, its marks have an origin, which shows a later start whether it has the same files or a copy.
 
-import { utf8ToBytes } from "../../../base/bytes.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
@@ -18,12 +17,16 @@ import type { Logger } from "../../../ports/logger.ts";
 import { isDiskErrorCode } from "../errors.ts";
 import { FORMAT_VERSION, getU32, getU64, putU32, putU64 } from "../files/format.ts";
 import type { LogFile, LogFiles } from "../files/log-file.ts";
-import { FLUSH_MARK_NAME, LOCK_NAME } from "../files/paths.ts";
+import { FLUSH_MARK_NAME } from "../files/paths.ts";
 import { removeIfPresent, unlessMissing } from "../files/replace-file.ts";
+import { isCopied, type Origin, originOf } from "./origin.ts";
 
 const MAGIC = 0x4d464e43; // "CNFM"
 export const MARK_BYTES = 32;
-const ORIGIN_AT = 24;
+const STAMP_AT = 24;
+/** The parts of the origin that a mark has no room for. They follow the marks, and are written at each start. */
+const FILES_AT = 2 * MARK_BYTES;
+const FILES_BYTES = 8;
 const CRC_AT = MARK_BYTES - 4;
 /** A flush is recorded one to two intervals later. By then the clients have received their responses. */
 const LAG_MILLIS = 1_000;
@@ -34,24 +37,14 @@ const SYNC_SHARE = 0.02;
 /** Everything in the log before this position was flushed. */
 export type FlushPosition = { readonly file: number; readonly offset: number };
 
-/** `origin` is 0 after a clean stop. */
-type StoredMark = FlushPosition & { readonly origin: number };
-
-/**
- * A number that changes when the directory is copied, also over itself. Some programs replace the files, but skip those
- * that look the same. Others overwrite them all, including the lock, which the member never writes. 0 if it is unknown.
- */
-async function originOf({ disk, directory, digest }: LogFiles): Promise<number> {
-  const mark = await disk.identify?.(`${directory}/${FLUSH_MARK_NAME}`);
-  const lock = await disk.identify?.(`${directory}/${LOCK_NAME}`);
-  return mark === undefined ? 0 : digest.crc32(utf8ToBytes(`${mark.inode} ${lock?.changedNanos}`));
-}
+/** The stamp is 0 after a clean stop. */
+type StoredMark = FlushPosition & Origin;
 
 /** Whether the directory is a copy of one whose member had not stopped. */
 export async function isLiveCopy(files: LogFiles): Promise<boolean> {
   const { disk, directory, digest } = files;
-  const origin = (await unlessMissing(readFlushMark(disk, directory, digest)))?.origin ?? 0;
-  return origin !== 0 && origin !== (await originOf(files));
+  const stored = await unlessMissing(readFlushMark(disk, directory, digest));
+  return stored !== undefined && isCopied(stored, await originOf(files));
 }
 
 /** Returns undefined if both marks are damaged. */
@@ -63,10 +56,10 @@ export async function readFlushMark(
 ): Promise<StoredMark | undefined> {
   const file = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "read");
   try {
-    const bytes = new Uint8Array(2 * MARK_BYTES);
+    const bytes = new Uint8Array(FILES_AT + FILES_BYTES);
     await file.read(bytes, 0);
-    const lagging = decode(bytes, digest);
-    const newest = decode(bytes.subarray(MARK_BYTES), digest);
+    const lagging = decode(bytes, 0, digest);
+    const newest = decode(bytes, MARK_BYTES, digest);
     if (lagging === undefined || newest === undefined) return lagging ?? newest;
     return which === "newest" && isAfter(newest, lagging) ? newest : lagging;
   } catch (error) {
@@ -77,10 +70,17 @@ export async function readFlushMark(
   }
 }
 
-function decode(bytes: Uint8Array, digest: Digest): StoredMark | undefined {
+function decode(content: Uint8Array, at: number, digest: Digest): StoredMark | undefined {
+  const bytes = content.subarray(at);
   if (getU32(bytes, 0) !== MAGIC || getU32(bytes, 4) !== FORMAT_VERSION) return undefined;
   if (digest.crc32(bytes.subarray(0, CRC_AT)) !== getU32(bytes, CRC_AT)) return undefined;
-  return { file: getU64(bytes, 8), offset: getU64(bytes, 16), origin: getU32(bytes, ORIGIN_AT) };
+  return {
+    file: getU64(bytes, 8),
+    offset: getU64(bytes, 16),
+    stamp: getU32(bytes, STAMP_AT),
+    markFile: getU32(content, FILES_AT),
+    lockFile: getU32(content, FILES_AT + 4),
+  };
 }
 
 function isAfter(one: FlushPosition, other: FlushPosition): boolean {
@@ -98,7 +98,7 @@ export type FlushMarkOptions = {
 export class FlushMark {
   readonly #options: FlushMarkOptions;
   #disk: DiskFile;
-  #origin = 0;
+  #stamp = 0;
   /** Flushes run one at a time, so they can share a buffer. */
   readonly #newest = new Uint8Array(MARK_BYTES);
   /** The newest durable position, the position at the last timer tick, and the position that is written to the file. */
@@ -130,10 +130,15 @@ export class FlushMark {
     if (found === undefined) await removeIfPresent(disk, `${directory}/${FLUSH_MARK_NAME}`);
     const handle = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "write");
     const mark = new FlushMark(options, handle, found ?? { file, offset: 0 });
-    mark.#origin = await originOf(options);
-    if (found === undefined) {
+    const { stamp, markFile, lockFile } = await originOf(options);
+    const files = new Uint8Array(FILES_BYTES);
+    putU32(files, 0, markFile);
+    putU32(files, 4, lockFile);
+    mark.#stamp = stamp;
+    if (found !== undefined) await handle.write([files], FILES_AT).catch((error) => mark.#failed(error));
+    else {
       try {
-        await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES)], 0);
+        await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES), files], 0);
         await handle.sync();
         await disk.syncDirectory(directory);
       } catch (error) {
@@ -166,7 +171,7 @@ export class FlushMark {
     const old = this.#disk;
     const made = await FlushMark.open(this.#options, undefined, this.#noted.file as FileNumber);
     this.#disk = made.#disk;
-    this.#origin = made.#origin;
+    this.#stamp = made.#stamp;
     await this.#write(this.#noted, 0);
     await this.#write(this.#latest, MARK_BYTES);
     await old.close();
@@ -265,7 +270,7 @@ export class FlushMark {
     putU32(bytes, 4, FORMAT_VERSION);
     putU64(bytes, 8, file);
     putU64(bytes, 16, offset);
-    putU32(bytes, ORIGIN_AT, this.#origin);
+    putU32(bytes, STAMP_AT, this.#stamp);
     putU32(bytes, CRC_AT, this.#options.digest.crc32(bytes.subarray(0, CRC_AT)));
     return bytes;
   }
@@ -279,7 +284,7 @@ export class FlushMark {
     this.#syncTimer?.cancel();
     this.#timer?.cancel();
     await this.#noting;
-    this.#origin = 0;
+    this.#stamp = 0;
     await this.#note(this.#latest);
     await this.#syncing;
     if (this.#isDirty) await this.#sync();

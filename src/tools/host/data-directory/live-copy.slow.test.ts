@@ -162,17 +162,38 @@ type Change = (segment: Uint8Array, from: number, to: number) => Uint8Array;
 const sector = (offset: number): number => Math.ceil(offset / 512) * 512;
 const lateWrites: Change = (bytes, from) => bytes.fill(0, from);
 
-for (const [what, isCopy, outcome, change] of [
-  ["lacks the last writes", true, "starts", lateWrites],
-  ["lacks the last writes", false, "refuses", lateWrites],
-  ["was overtaken by the member", true, "starts", (bytes, from) => bytes.fill(0, from, sector(from + 4000))],
-  ["has overtaken a write", true, "starts", (bytes, from) => bytes.fill(0, from + 1000)],
-  ["has a zeroed sector", true, "refuses", (bytes, from) => bytes.fill(0, sector(from), sector(from) + 512)],
-  ["has lost the end of its last write", true, "refuses", (bytes, _, to) => bytes.fill(0, to - 1000)],
-  ["has a garbled write", true, "refuses", (bytes, _, to) => bytes.fill(1, to - 1000, to - 996)],
-  ["is truncated", true, "refuses", (bytes, from) => bytes.slice(0, from)],
-] satisfies [string, boolean, string, Change][])
-  test(`${isCopy ? "a copy" : "an original"} that ${what} ${outcome}`, async () => {
+const IDENTITIES = {
+  "a copy": { inode: 9n },
+  "a copy in the same inodes": { changedNanos: 9n },
+  "a copy in reused inodes": { bornNanos: 9n, changedNanos: 9n },
+  "an original": {},
+  "an original with a new owner": { changedNanos: 9n, access: "other" },
+};
+
+for (const [what, kind, outcome, change] of [
+  ["lacks the last writes", "a copy", "starts", lateWrites],
+  ["lacks the last writes", "a copy in the same inodes", "starts", lateWrites],
+  ["lacks the last writes", "a copy in reused inodes", "starts", lateWrites],
+  ["lacks the last writes", "an original", "refuses", lateWrites],
+  ["lacks the last writes", "an original with a new owner", "refuses", lateWrites],
+  [
+    "was overtaken by the member",
+    "a copy",
+    "starts",
+    (bytes, from) => bytes.fill(0, from, sector(from + 4000)),
+  ],
+  ["has overtaken a write", "a copy", "starts", (bytes, from) => bytes.fill(0, from + 1000)],
+  [
+    "has a zeroed sector",
+    "a copy",
+    "refuses",
+    (bytes, from) => bytes.fill(0, sector(from), sector(from) + 512),
+  ],
+  ["has lost the end of its last write", "a copy", "refuses", (bytes, _, to) => bytes.fill(0, to - 1000)],
+  ["has a garbled write", "a copy", "refuses", (bytes, _, to) => bytes.fill(1, to - 1000, to - 996)],
+  ["is truncated", "a copy", "refuses", (bytes, from) => bytes.slice(0, from)],
+] satisfies [string, keyof typeof IDENTITIES, string, Change][])
+  test(`${kind} that ${what} ${outcome}`, async () => {
     const { cluster, leader } = await prepared(1);
     await fillSegments(cluster, leader);
     const mark = () => new DataView(leader.disk.bytesOf(`${LOG}/FLUSHED`).buffer);
@@ -181,10 +202,26 @@ for (const [what, isCopy, outcome, change] of [
     const path = `${LOG}/${String(mark().getUint32(40, true)).padStart(10, "0")}.segment`;
     leader.kill();
     leader.disk.place(path, change(leader.disk.bytesOf(path), from, mark().getUint32(48, true)));
-    if (isCopy) leader.disk.renumber();
+    leader.disk.reidentify(IDENTITIES[kind]);
     assert.equal(await start(cluster, leader), outcome);
     if (outcome === "starts") await keepsWriting(cluster, leader);
   });
+
+test("a copy that has lost its newest segments is refused", async () => {
+  const { cluster, leader } = await prepared(1);
+  await fillSegments(cluster, leader);
+  await wait(cluster, leader);
+  const newest = new DataView(leader.disk.bytesOf(`${LOG}/FLUSHED`).buffer).getUint32(40, true);
+  const isLost = (path: string) => Number(/(\d+)\.segment$/.exec(path)?.[1]) >= newest;
+  putBack(
+    leader,
+    copyOf(
+      leader,
+      pathsOf(leader).filter((path) => !isLost(path)),
+    ),
+  );
+  assert.equal(await start(cluster, leader), "refuses");
+});
 
 test("a copy of a stopped member must have every write", async () => {
   const { cluster, leader } = await prepared(1);
