@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { isAbsolute, join, relative, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { format } from "node:util";
 import { LEAST_UPPER_BOUND, originalPositionFor, TraceMap } from "@jridgewell/trace-mapping";
 import { packageRoot } from "../../src/node/process/package-root.ts";
 import { withImports } from "../../test/framework/imports.ts";
@@ -88,7 +89,7 @@ export function failureText({ name, file = "?", line = 1, column = 1, details }:
   let error: unknown = details.error.cause ?? details.error.message;
   for (; error instanceof Error && error.cause !== undefined; error = error.cause)
     lines.push(`${error.stack}\ncaused by:`);
-  lines.push(error instanceof Error ? `${error.stack}` : String(error));
+  lines.push(error instanceof Error ? `${error.stack}` : format("%s", error));
   // A StartError has its reason there.
   if (error instanceof Error && "fields" in error) lines.push(JSON.stringify(error.fields));
   return withSourcePositions(lines.join("\n"));
