@@ -477,15 +477,29 @@ test("data waits for the client's window and is sent as it is extended, trailers
   assert.equal(last!.type, FrameType.Headers);
 });
 
-test("streams share a slow connection fairly", () => {
+/** Calls methods on a connection that has no window left, and returns the streams of the frames that are then sent. */
+function frameOrder(frames: number, ...calls: Buffer[]): string {
   const session = new PeerSession().greet();
   session.exchange(frame(FrameType.Settings, 0, 0, [0, 4, 0x10, 0, 0, 0]));
-  session.exchange(call(1, "/t.T/List", Buffer.alloc(40, 200)), call(3, "/t.T/List", Buffer.alloc(40, 200)));
-  const order = session
-    .exchange(frame(FrameType.WindowUpdate, 0, 0, u32(16384 * 8)))
-    .filter((sent) => sent.type === FrameType.Data)
-    .map((sent) => sent.streamId);
-  assert.deepEqual(order, [1, 3, 1, 3, 1, 3, 1, 3]);
+  session.exchange(call(1, "/t.T/List", Buffer.alloc(4, 164)));
+  session.exchange(...calls);
+  return session
+    .exchange(frame(FrameType.WindowUpdate, 0, 0, u32(16384 * frames)))
+    .filter((sent) => sent.type === FrameType.Data && sent.streamId > 1)
+    .map((sent) => sent.streamId)
+    .join("");
+}
+
+/** A complete response of this many times 16,000 bytes. */
+const list = (id: number, parts: number): Buffer => call(id, "/t.T/List", Buffer.alloc(parts, 160));
+
+test("large responses of one size finish one after the other", () => {
+  assert.equal(frameOrder(16, list(3, 5), list(5, 5), list(7, 5)), "333335555577777");
+});
+
+test("smaller responses and the messages of an open stream pass large responses", () => {
+  const chat = Buffer.concat([open(9, "/t.T/Chat"), frame(FrameType.Data, 0, 9, message(Buffer.alloc(10)))]);
+  assert.match(frameOrder(12, list(3, 100), list(5, 100), list(7, 2), chat), /^[379]{6}3+$/);
 });
 
 test("a blocked socket bounds the data requested from sources", () => {

@@ -1,6 +1,6 @@
-// Sending half of a connection: flow control, round-robin over the streams, and one socket write per turn. Data that
-// fits the windows goes directly into the output; other data is queued on its stream, and each round sends one frame
-// per stream. Only flush() may write to the socket.
+// Sending half of a connection: flow control, and one socket write per turn. Data that fits the windows goes directly
+// into the output. Other data is queued on its stream, and is sent frame by frame in the order of send-order.ts. Only
+// flush() may write to the socket.
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
@@ -15,6 +15,7 @@ import {
 } from "../../node/http2/protocol.ts";
 import type { MessageSource } from "../../ports/call.ts";
 import { DRAIN_BYTES, OUTPUT_BYTES_HIGH, OUTPUT_BYTES_LOW, OUTPUT_BYTES_MAX } from "./limits.ts";
+import { SendOrder } from "./send-order.ts";
 import type { SocketInput } from "./socket-input.ts";
 import { NO_ROOM, QueuedSource, type QueueItem, type Stream } from "./stream.ts";
 
@@ -64,8 +65,7 @@ export class Sender {
   #takenBefore = 0;
   /** The bytes that the socket had sent at the last call of hasAdvanced(), or Infinity if it was not congested. */
   #takenWhenCongested = Number.POSITIVE_INFINITY;
-  #roundFirst: Stream | undefined = undefined;
-  #roundLast: Stream | undefined = undefined;
+  #order = new SendOrder();
   #drained: Stream[] = [];
   /** Streams that their owners have ended since the last flush. */
   #ending: Stream[] = [];
@@ -98,7 +98,7 @@ export class Sender {
 
   /** Some data is queued, because it is large or had to wait for the client. */
   get hasQueue(): boolean {
-    return this.#roundFirst !== undefined;
+    return !this.#order.isEmpty;
   }
 
   /** Bytes that the socket has not sent yet. */
@@ -238,26 +238,13 @@ export class Sender {
 
   #enter(stream: Stream): void {
     if (stream.inRound || stream.items === undefined || this.#dead) return;
-    stream.inRound = true;
-    stream.nextInRound = undefined;
-    if (this.#roundLast === undefined) this.#roundFirst = stream;
-    else this.#roundLast.nextInRound = stream;
-    this.#roundLast = stream;
+    this.#order.add(stream);
     this.#touch();
   }
 
-  #nextInRound(): Stream {
-    const stream = this.#roundFirst!;
-    this.#roundFirst = stream.nextInRound;
-    if (this.#roundFirst === undefined) this.#roundLast = undefined;
-    stream.nextInRound = undefined;
-    stream.inRound = false;
-    return stream;
-  }
-
   #pump(): void {
-    while (this.#roundFirst !== undefined && this.#window > 0 && this.backlog < OUTPUT_BYTES_HIGH) {
-      const stream = this.#nextInRound();
+    while (!this.#order.isEmpty && this.#window > 0 && this.backlog < OUTPUT_BYTES_HIGH) {
+      const stream = this.#order.take();
       if (stream.items === undefined || this.#windowOf(stream) <= 0) continue;
       if (!this.#sendFrame(stream)) continue;
       if (stream.items !== undefined) {
@@ -396,7 +383,7 @@ export class Sender {
   credit(bytes: number): boolean {
     if (this.#window + bytes > WINDOW_BYTES_MAX) return false;
     this.#window += bytes;
-    if (this.#roundFirst !== undefined) this.#touch();
+    if (!this.#order.isEmpty) this.#touch();
     return true;
   }
 
@@ -414,7 +401,7 @@ export class Sender {
     if (this.#dead) return;
     this.#flushScheduled = true; // The calls below add to this flush, so they must not request another flush.
     if (this.#ending.length > 0) this.#endStreams();
-    if (this.#roundFirst !== undefined) this.#pump();
+    if (!this.#order.isEmpty) this.#pump();
     this.#flushScheduled = false;
     const bytes = this.output.length;
     if (bytes === 0) return;
@@ -463,14 +450,13 @@ export class Sender {
       this.#paused = false;
       this.#input.resume();
     }
-    if (this.#roundFirst !== undefined) this.#touch();
+    if (!this.#order.isEmpty) this.#touch();
   }
 
   /** Discards the output: the connection is closed. */
   stop(): void {
     this.#dead = true;
-    this.#roundFirst = undefined;
-    this.#roundLast = undefined;
+    this.#order = new SendOrder();
     this.#ending = [];
     this.#setInSocket(0);
     this.output.drop();

@@ -89,9 +89,10 @@ export class Stream {
   endWhenSent = false;
   /** The owner has ended the stream; the trailers are written with the next flush. */
   ending = false;
-  /** The stream is in the sender's round-robin list. */
+  /** The stream is in the sender's order. */
   inRound = false;
-  nextInRound: Stream | undefined = undefined;
+  /** For a large complete response, the power of four that is its size. Otherwise 0. */
+  line = 0;
 
   constructor(id: number, receiveWindow: number) {
     this.id = id;
