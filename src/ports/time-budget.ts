@@ -24,6 +24,8 @@ export const ALLOWANCES = {
   resumed: { sliceMillis: 4, pause: 0 },
   /** Long reads, large transactions and hashes. */
   calculation: { sliceMillis: 1, pause: 0 },
+  /** The parts of long responses of the JSON gateway. */
+  json: { sliceMillis: 2, pause: 0 },
   /** Events for the watchers that are behind. */
   pastEvents: { sliceMillis: 1, pause: 0 },
   /** A snapshot that this member receives or imports. */

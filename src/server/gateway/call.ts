@@ -5,6 +5,7 @@ import type { HeldMemory } from "../../base/held-memory.ts";
 import { type InputAccount, newCharge } from "../../base/input-account.ts";
 import type { Method, RequestStream } from "../../ports/call.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import type { TimeBudget } from "../../ports/time-budget.ts";
 import { LocalCall } from "../../service/local-call.ts";
 import { containCall } from "../../service/pipeline.ts";
 import type { MethodDescriptor } from "../../wire/descriptor.ts";
@@ -19,6 +20,7 @@ import { newUpload, type Uploads } from "./uploads.ts";
 /** What all calls share. */
 export type CallParts = MessageLimits & {
   readonly clock: Pick<Clock, "now" | "after">;
+  readonly timeBudget: TimeBudget;
   readonly memory: HeldMemory;
   readonly uploads: Uploads;
   /** Limits the unread responses of all calls, both before and after their conversion to JSON. */
@@ -27,6 +29,8 @@ export type CallParts = MessageLimits & {
   readonly traffic: Pick<TransportStats, "bytesReceived" | "bytesSent">;
 };
 
+/** A call gives up the thread after converting this many bytes to JSON. */
+const STEP_BYTES = 64 << 10;
 /** A timer with a longer delay would fire immediately. */
 const TIMER_MILLIS_MAX = 2 ** 31 - 1;
 
@@ -48,9 +52,11 @@ export class GatewayCall {
   readonly #onInput = (bytes: number): void => {
     if (!this.#messages.isExhausted) this.#parts.uploads.received(this.#upload, bytes);
   };
+  /** A socket whose reader keeps up drains in the same turn, so a long response would never give up the thread. */
   readonly #onDrain = (): void => {
-    this.#local?.resume();
-    this.#streamed?.work();
+    if (this.#isResuming) return;
+    this.#isResuming = true;
+    this.#parts.timeBudget.schedule("json", () => this.#resume());
   };
   readonly #upload = newUpload(() => this.#setReading(this.#wantsInput));
   readonly #unread = newCharge(() => this.#dropReader());
@@ -63,6 +69,9 @@ export class GatewayCall {
   /** The reason if the call was aborted externally. */
   #reason: EtcdError | undefined;
   #isGone = false;
+  #isResuming = false;
+  /** The bytes of responses since the last pause. */
+  #stepBytes = 0;
 
   constructor(parts: CallParts, route: Route, exchange: Exchange) {
     this.#parts = parts;
@@ -107,6 +116,17 @@ export class GatewayCall {
     }
   }
 
+  #resume(): void {
+    this.#isResuming = false;
+    this.#stepBytes = 0;
+    try {
+      this.#local?.resume();
+      this.#streamed?.work();
+    } catch (error) {
+      this.#exchange.onException(error);
+    }
+  }
+
   #setReading(wantsInput: boolean): void {
     this.#wantsInput = wantsInput;
     if (wantsInput && !this.#upload.isWaiting) this.#exchange.resume();
@@ -130,7 +150,11 @@ export class GatewayCall {
       onPart: (part, last) => {
         traffic.bytesSent += part.length;
         if (last) stats.sent++;
-        if (!this.#writer.part(part, last)) local.pause();
+        const hasRoom = this.#writer.part(part, last);
+        this.#stepBytes += part.length;
+        if (hasRoom && this.#stepBytes < STEP_BYTES) return;
+        local.pause();
+        if (hasRoom) this.#onDrain();
       },
       onUnread: (bytes) => {
         if (!unread.set(this.#unread, bytes)) this.#dropReader();

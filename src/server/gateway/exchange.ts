@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { InputAccount } from "../../base/input-account.ts";
 import { relayOf } from "../../node/audit/relay.ts";
-import { contain, type ExceptionHandler, exceptionHandlerOf } from "../../node/net/containment.ts";
+import { type ExceptionHandler, exceptionHandlerOf } from "../../node/net/containment.ts";
 import { send } from "../../node/net/http-reply.ts";
 import type { Relay } from "../../ports/call.ts";
 import { UnreadOutput } from "./unread-output.ts";
@@ -128,11 +128,7 @@ export class HttpExchange implements Exchange {
     const bytes = Buffer.from(part);
     if (!unread.add(bytes.length)) return false;
     this.#line.push(bytes);
-    if (!isLast) {
-      // Continue in the next turn, so that a large message does not block the member.
-      setImmediate(() => contain(this.#request, this.onDrain));
-      return false;
-    }
+    if (!isLast) return true;
     const line = Buffer.concat(this.#line);
     this.#line = [];
     return this.#writeChunk(line, () => unread.add(-line.length));

@@ -7,6 +7,7 @@ import { InputAccount } from "../../base/input-account.ts";
 import { isWebSocket } from "../../node/http1/connection.ts";
 import { InputQueue, type TurnClock } from "../../node/net/input-queue.ts";
 import type { MethodTable } from "../../ports/call.ts";
+import { TimeBudget } from "../../ports/time-budget.ts";
 import { methodOf } from "../../wire/descriptor.ts";
 import { type ClientRequests, type MethodStatsSource, uncounted, uncountedClients } from "../grpc/stats.ts";
 import { type CallParts, GatewayCall, type Route } from "./call.ts";
@@ -51,6 +52,7 @@ export class Gateway {
       traffic: this.traffic,
       account: memory.unfinished,
       queue: new InputQueue(clock),
+      timeBudget: new TimeBudget(clock),
       uploads: new Uploads(clock, memory, maxReceiveBytes),
     };
     this.#clientRequests = options.clientRequests ?? uncountedClients;
