@@ -2,15 +2,18 @@
 // a simulated disk, small limits, and clients that do not read.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { errors } from "../base/errors.ts";
 import { HeldMemory } from "../base/held-memory.ts";
 import type { BidiMethod, UnaryMethod } from "../ports/call.ts";
-import { rangeRequest } from "../sim/client.ts";
+import { putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
   decodeRangeResponse,
   decodeWatchResponse,
+  encodePutRequest,
   encodeRangeRequest,
   encodeWatchRequest,
+  SortOrder,
 } from "../wire/generated/etcdserverpb.ts";
 import { HealthService } from "./health.ts";
 import { LocalCall, type LocalCallOptions } from "./local-call.ts";
@@ -18,13 +21,18 @@ import { methodTable } from "./methods.ts";
 
 const ALL = encodeRangeRequest(rangeRequest("k", "l"));
 
-function list(serving: Serving, memory: HeldMemory, options: LocalCallOptions = {}): LocalCall {
+function list(
+  serving: Serving,
+  memory: HeldMemory,
+  options: LocalCallOptions = {},
+  request = ALL,
+): LocalCall {
   const { member } = serving.machine;
   const method = methodTable(member, new HealthService(), memory).get(
     "/etcdserverpb.KV/Range",
   ) as UnaryMethod;
   const call = new LocalCall(options);
-  method.handle(call, ALL);
+  method.handle(call, request);
   return call;
 }
 
@@ -59,6 +67,20 @@ test("with many unread responses, short lists are also encoded while they are re
   assert.equal(chunks, 0, "nothing is encoded before the client reads");
   while (!call.done) call.read(1);
   assert.equal(decodeRangeResponse(call.messages[0]!).kvs.length, 10);
+});
+
+test("the rows of a sorted list count until its client has read them", async () => {
+  const serving = await Serving.start();
+  for (let n = 0; n < 2000; n++)
+    serving.begin("KV/Put", encodePutRequest(putRequest(`k${n}`, "v".repeat(100))));
+  await serving.pass(1000);
+  const memory = new HeldMemory({ requestBytesMax: 10_000 });
+  const sorted = encodeRangeRequest(rangeRequest("k", "l", { sortOrder: SortOrder.DESCEND }));
+  const [first, second] = [1, 2].map(() => list(serving, memory, { reading: false, memory }, sorted));
+  await serving.pass(50);
+  assert.deepEqual([first!.error, second!.error], [undefined, errors.tooManyRequests]);
+  for (const call of [first!, second!]) call.read();
+  assert.deepEqual([decodeRangeResponse(first!.messages[0]!).kvs.length, memory.requests], [2000, 0]);
 });
 
 test("a watcher above the memory limit is rejected on its stream, and cancelling one frees memory", async () => {

@@ -29,8 +29,10 @@ export type OrderedRows = {
   readonly found: number | undefined;
 };
 
-/** Keys read per slice. This bounds the longest step, and is the initial capacity for rows. */
+/** Keys read per slice. This bounds the longest step. */
 const KEYS_PER_SLICE = 512;
+/** The room for the first rows. They are read before it is known whether the range has a place in a lane. */
+const FIRST_ROWS = 4 * KEYS_PER_SLICE;
 /** When a sort meets a cold value, the same part of this many rows is read with it. */
 const ROWS_AHEAD = 4096;
 /** The largest segment of the log, and its page. */
@@ -116,16 +118,18 @@ class Rows {
   length = 0;
   /** Number of rows in the whole range, if all were read. */
   found: number | undefined;
+  /** The sort keys. Empty if the rows stay in the order of their keys. */
   #numbers: Float64Array;
+  readonly #expected: number;
   readonly #source: RowSource;
   readonly #request: RangeRequest;
   readonly #sign: number;
 
   constructor(source: RowSource, request: RangeRequest, max: number) {
     const { view, at } = source;
-    const expected = Math.min(max, view.countIfFast(request.key, request.rangeEnd, at) ?? KEYS_PER_SLICE);
-    this.names = new Int32Array(expected);
-    this.#numbers = new Float64Array(expected);
+    this.#expected = Math.min(max, view.countIfFast(request.key, request.rangeEnd, at) ?? KEYS_PER_SLICE);
+    this.names = new Int32Array(Math.min(this.#expected, FIRST_ROWS));
+    this.#numbers = new Float64Array(request.sortTarget === SortTarget.KEY ? 0 : this.names.length);
     this.#source = source;
     this.#request = request;
     // In descending order etcd's sort swaps the two sides of each comparison. Negated numbers give the same
@@ -167,21 +171,24 @@ class Rows {
   #add(slice: SlotList): void {
     const { view } = this.#source;
     const { sortTarget } = this.#request;
-    if (this.length + slice.length > this.names.length) this.#grow();
+    while (this.length + slice.length > this.names.length) this.#grow();
     view.prefetch(slice);
     for (let i = 0; i < slice.length; i++) {
       const slot = slice.slots[i]! as Slot;
       if (!isWanted(view, slot, this.#request)) continue;
-      this.names[this.length] = view.nameOf(slot);
-      this.#numbers[this.length++] = this.#sign * numberOf(view, slot, sortTarget);
+      if (sortTarget !== SortTarget.KEY)
+        this.#numbers[this.length] = this.#sign * numberOf(view, slot, sortTarget);
+      this.names[this.length++] = view.nameOf(slot);
     }
   }
 
   #grow(): void {
-    const capacity = 2 * this.names.length + KEYS_PER_SLICE;
+    const { length } = this.names;
+    const capacity = length < this.#expected ? this.#expected : 2 * length + KEYS_PER_SLICE;
     const names = new Int32Array(capacity);
     names.set(this.names);
     this.names = names;
+    if (this.#request.sortTarget === SortTarget.KEY) return;
     const numbers = new Float64Array(capacity);
     numbers.set(this.#numbers);
     this.#numbers = numbers;

@@ -25,6 +25,8 @@ class Work {
   readonly ended: string[] = [];
   readonly begun = new Set<string>();
   stepsMade = 0;
+  /** The calculations that have begun and not ended, and so hold their memory. */
+  holding = 0;
 
   /** Starts a calculation with the given number of steps. */
   begin(name: string, steps: number, options: PacedOptions = {}): Cancellation {
@@ -38,6 +40,8 @@ class Work {
   }
 
   *#count(name: string, steps: number): Steps<void> {
+    this.holding++;
+    using _ = { [Symbol.dispose]: () => this.holding-- };
     for (let i = 0; i < steps; i++) {
       this.stepsMade++;
       if (i > 5000) this.begun.add(name);
@@ -123,4 +127,12 @@ test("a waiting calculation fails as soon as its caller has left", () => {
   );
   cancellation.cancel(errors.canceled);
   assert.deepEqual(ended, ["released", errors.canceled]);
+});
+
+test("a calculation that waits for its lane holds no memory", () => {
+  const work = new Work();
+  for (let i = 0; i < 20; i++) work.begin(`sort ${i}`, 10_000, { size: 1 << 20 });
+  assert.equal(work.holding, 1);
+  while (work.clock.step());
+  assert.deepEqual([work.ended.length, work.holding], [20, 0]);
 });

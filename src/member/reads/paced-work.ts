@@ -49,7 +49,7 @@ export interface PacedWaiter<T> {
 type Job = Work & {
   readonly start: () => Steps<unknown>;
   readonly options: PacedOptions;
-  readonly steps: Steps<unknown>;
+  steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
   readonly cancellation: Cancellation | undefined;
   node: QueueNode<Job> | undefined;
@@ -88,7 +88,7 @@ export class PacedWork {
     return this.#scheduled;
   }
 
-  /** If the calculation throws because of damaged or cold data, `start` is called again later. */
+  /** `start` is called again if the calculation must wait for its lane, or throws because of damaged or cold data. */
   run<T>(start: () => Steps<T>, waiter: PacedWaiter<T>, options: PacedOptions = {}): void {
     const { call, cancellation = call?.cancellation, size = 0 } = options;
     const job: Job = {
@@ -107,7 +107,13 @@ export class PacedWork {
     this.pace.left = FIRST_STEPS;
     if (this.#advance(job)) return;
     if (size < LANE_SIZE_MIN || this.#lanes.enter(job)) this.#enqueue(job);
-    else job.node = this.#waiting.add(job, undefined, cancellation);
+    else {
+      // It begins again when it has a place, and holds no memory until then.
+      job.steps.return(undefined);
+      job.steps = start();
+      job.cold = undefined;
+      job.node = this.#waiting.add(job, undefined, cancellation);
+    }
     this.#schedule();
   }
 

@@ -6,6 +6,7 @@ import type { Revision } from "../../base/brand.ts";
 import { allocate, copyBytes, EMPTY } from "../../base/bytes.ts";
 import { type ColdCall, ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
+import { CALL_BYTES } from "../../base/held-memory.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { rangesSteps } from "../../core/apply/estimate.ts";
 import { countRows, orderRows, type RowSource } from "../../core/apply/pick-rows.ts";
@@ -20,7 +21,7 @@ import { describeRange } from "../../member/observe/describe-request.ts";
 import type { PacedWaiter } from "../../member/reads/paced-work.ts";
 import { retryLater } from "../../member/reads/retry-later.ts";
 import type { Replica } from "../../member/replica.ts";
-import type { MessageSource } from "../../ports/call.ts";
+import type { MessageSource, ServerCall } from "../../ports/call.ts";
 import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import { logWait, type Reply, rangeTailSize, recordReply, writeRangeTail, writeRows } from "./parts.ts";
@@ -76,6 +77,12 @@ export function* prepare(source: RowSource, request: RangeRequest, pace: Pace): 
   return { names, rowBytes, more, count };
 }
 
+/** Charges the rows to the call, because they wait for its client outside the lanes. Returns false at the limit. */
+export function keepRows(call: ServerCall, ranges: readonly Prepared[]): boolean {
+  const bytes = ranges.reduce((sum, { names }) => sum + names.byteLength, 0);
+  return bytes <= CALL_BYTES || call.keep(bytes);
+}
+
 class OrderedReply implements PacedWaiter<Prepared> {
   readonly source: RowSource;
   readonly #reply: Reply;
@@ -111,6 +118,7 @@ class OrderedReply implements PacedWaiter<Prepared> {
 
   done(prepared: Prepared, busyMillis: number): void {
     const { replica, headers, call, request } = this.#reply;
+    if (!keepRows(call, [prepared])) return void this.failed(errors.tooManyRequests);
     const head = allocate(headers.size(this.#revision));
     headers.write(this.#revision, head, 0);
     const rows = new OrderedSource(this.#reply, this.source, request, prepared, head, this.#pin);

@@ -29,7 +29,7 @@ import {
   type TxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
-import { OrderedSource, type Prepared, prepare } from "../range/ordered-reply.ts";
+import { keepRows, OrderedSource, type Prepared, prepare } from "../range/ordered-reply.ts";
 import type { Ranges } from "../range/parts.ts";
 
 /** A transaction that looks at up to this many keys and bytes is served in one step. */
@@ -117,8 +117,8 @@ export function serveLongTxn(
     refusal,
     done: ({ succeeded, prepared }, busyMillis) => {
       const { ranges, refused } = succeeded ? success : failure;
-      if (refused !== undefined) {
-        waiter.failed(refused);
+      if (refused !== undefined || !keepRows(call, prepared)) {
+        waiter.failed(refused ?? errors.tooManyRequests);
         return;
       }
       comparesPin.release();
