@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import type { ServerCall, UnaryMethod } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { createPutRequest, encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
+import { op, putRequest, rangeRequest } from "../../sim/client.ts";
+import { createPutRequest, encodePutRequest, encodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { pipelineOf } from "../testing/requests.ts";
 import { LoadCounter, watchesByCaller } from "./load.ts";
 
@@ -14,7 +15,7 @@ function start() {
   const clock = { now: () => time.now } as Pick<Clock, "now">;
   const counter = new LoadCounter(clock);
   const pipeline = pipelineOf({ count: counter }, { clock });
-  const sender = (key: string, host: string, name = "", method = "Put") => {
+  const sender = (key: string, host: string, name = "", method = "Put", request?: Uint8Array) => {
     const { handle } = pipeline.method(`/etcdserverpb.KV/${method}`, {
       kind: "unary",
       handle: () => void time.handled++,
@@ -27,7 +28,7 @@ function start() {
         return { name };
       },
     } as ServerCall;
-    const message = encodePutRequest({ ...createPutRequest(), key: utf8ToBytes(key) });
+    const message = request ?? encodePutRequest({ ...createPutRequest(), key: utf8ToBytes(key) });
     return () => handle(call, message);
   };
   return { time, counter, sender };
@@ -51,6 +52,18 @@ test("the reads of a prefix add nothing to its written bytes", () => {
   // A read has its key in the same field as a put.
   for (const method of ["Put", "Range", "Range"]) sender("/shop/a", "10.0.0.1", "", method)();
   assert.deepEqual(counter.report().prefixes, [{ name: "/shop", reads: 2, lists: 0, writes: 1, bytes: 9 }]);
+});
+
+test("a transaction counts as a write only if a branch writes", () => {
+  const { counter, sender } = start();
+  const [get, put] = [op.range(rangeRequest("/shop/a")), op.put(putRequest("/shop/a", ""))];
+  const txns = [[get], [], [put]].map((failure) =>
+    encodeTxnRequest({ compare: [], success: [get], failure }),
+  );
+  for (const txn of txns) sender("", "10.0.0.1", "", "Txn", txn)();
+  assert.deepEqual(counter.report().prefixes, [
+    { name: "/shop", reads: 2, lists: 0, writes: 1, bytes: txns[2]!.length },
+  ]);
 });
 
 test("of a million requests few are sampled, and callers that take turns get their shares", () => {

@@ -48,8 +48,10 @@ export class LoadCounter implements Stage {
     const rule = FLOWS.get(path);
     if (rule === undefined) return undefined;
     return (request) => {
-      if (this.#isSampled(request.arrived))
-        this.#add(request.call, rule.flowOf(request), rule.writes ? request.bytes.length : 0);
+      if (!this.#isSampled(request.arrived)) return undefined;
+      const read = rule.readFlowOf?.(request);
+      const bytes = rule.writes && read === undefined ? request.bytes.length : 0;
+      this.#add(request.call, read ?? rule.flowOf(request), bytes);
       return undefined;
     };
   }

@@ -11,6 +11,7 @@ import {
   decodeRangeRequest,
   type RangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { Reader } from "../../wire/reader.ts";
 import type { Request } from "../request.ts";
 
 // Field numbers of etcdserverpb.proto. A RequestOp contains a range, put or delete request.
@@ -19,6 +20,9 @@ const TXN_BRANCHES = [2, 3];
 const COMPARE_KEY = [3];
 const OP_REQUESTS = [1, 2, 3];
 const REQUEST_KEY = [1];
+const RANGE_TAG = 0x0a;
+/** More than the default of --max-txn-ops allows in the compares and both branches. */
+const TXN_FIELDS_MAX = 512;
 
 /**
  * Limits the per-prefix flows, because clients choose the prefixes. Beyond this limit, requests are told apart by their
@@ -29,7 +33,12 @@ export const PREFIX_FLOWS_MAX = 32;
 export const PROBE_FLOW = "read health";
 const PROBE_KEY = /(?:^|\/)health$/;
 
-export type FlowRule = { readonly writes: boolean; readonly flowOf: (request: Request) => string };
+export type FlowRule = {
+  readonly writes: boolean;
+  readonly flowOf: (request: Request) => string;
+  /** The flow of a request that only reads, although its method can write. It takes a pass over the request. */
+  readonly readFlowOf?: (request: Request) => string | undefined;
+};
 
 const RANGE: FlowRule = {
   writes: false,
@@ -42,7 +51,13 @@ export const FLOWS: ReadonlyMap<string, FlowRule> = new Map([
   ["/etcdserverpb.KV/RangeStream", RANGE],
   ["/etcdserverpb.KV/Put", writeRule((request) => request.decode(decodePutRequest).key)],
   ["/etcdserverpb.KV/DeleteRange", writeRule((request) => request.decode(decodeDeleteRangeRequest).key)],
-  ["/etcdserverpb.KV/Txn", writeRule(({ bytes }) => txnKey(bytes))],
+  [
+    "/etcdserverpb.KV/Txn",
+    {
+      ...writeRule(({ bytes }) => txnKey(bytes)),
+      readFlowOf: flow((request) => (hasOnlyRanges(request.bytes) ? readTxnFlow(request) : undefined)),
+    },
+  ],
   ["/etcdserverpb.Lease/LeaseGrant", { writes: true, flowOf: () => "grant leases" }],
   ["/etcdserverpb.Lease/LeaseRevoke", { writes: true, flowOf: () => "revoke leases" }],
 ]);
@@ -60,7 +75,7 @@ function writeRule(keyOf: (request: Request) => Uint8Array): FlowRule {
 }
 
 /** A request that cannot be decoded is still assigned a flow. The method reports the decoding error later. */
-function flow(nameOf: (request: Request) => string): (request: Request) => string {
+function flow<Name>(nameOf: (request: Request) => Name): (request: Request) => Name | "" {
   return (request) => {
     try {
       return nameOf(request);
@@ -93,6 +108,17 @@ function txnKey(message: Uint8Array): Uint8Array {
   if (compare.length > 0) return firstField(compare, COMPARE_KEY);
   const request = firstField(firstField(message, TXN_BRANCHES), OP_REQUESTS);
   return firstField(request, REQUEST_KEY);
+}
+
+/** Looks only at the first operations, which bounds the work. */
+function hasOnlyRanges(message: Uint8Array): boolean {
+  const reader = new Reader(message, 0, message.length);
+  for (let fields = 0; fields < TXN_FIELDS_MAX && reader.at < reader.end; fields++) {
+    const tag = reader.tag();
+    if (!TXN_BRANCHES.includes(tag >>> 3)) reader.skip(tag);
+    else if (reader.bytesField()[0] !== RANGE_TAG) return false;
+  }
+  return true;
 }
 
 /** A flow is named without the last slash. */
