@@ -14,6 +14,7 @@ export const LIMIT_ADVICE = {
   "long-reads":
     "a snapshot, hash or list kept compaction from freeing space: check its client and where that writes, or raise --quota-backend-bytes",
   "answer-size": "read or delete the keys in smaller ranges",
+  "transaction-size": "split the transaction, or raise --max-txn-ops if it has more operations than that",
   "header-size": FAULTY,
   "concurrent-calls": "raise --max-concurrent-streams",
   "http-bodies": "send fewer concurrent HTTP requests, or smaller ones",

@@ -200,7 +200,7 @@ export class KvService {
     }
     const message = request.decode(decodeTxnRequest);
     const refused = checkTxn(message, this.#replica.options.txnOpsMax);
-    if (refused !== undefined) call.fail(refused);
+    if (refused !== undefined) this.#refuse(call, refused);
     else if (isReadOnlyTxn(message)) this.#readTxn(request, message);
     else if (mayBeExpensive(message)) this.#txnInSteps(request.retain(), false);
     else {
@@ -349,6 +349,8 @@ export class KvService {
   }
 
   #refuse(call: ServerCall, error: EtcdError): void {
+    if (error === errors.tooManyOps)
+      this.#replica.counters.onLimit("transaction-size", call.peer.remoteAddress);
     if (error === errors.noSpace) this.#parts.alarms.whenRaised(() => call.fail(error));
     else call.fail(retryableIfSentAway(call, error));
   }

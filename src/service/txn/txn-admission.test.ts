@@ -83,6 +83,8 @@ test("a transaction that writes is rejected before it is proposed if it scans th
   const ownKeys = times(1500, (i) => op.put(putRequest(`z${i}`, "")));
   const index = engine.appliedIndex;
   const nothing = op.txn(txnOf([], []));
+  const limits: string[] = [];
+  serving.machine.member.replica.counters.onLimit = (limit) => void limits.push(limit);
   for (const request of [
     txnOf(
       [],
@@ -106,7 +108,10 @@ test("a transaction that writes is rejected before it is proposed if it scans th
     txnOf([], [], [op.txn(txnOf([], [], deletes))]),
     txnOf([], [...ownKeys, ...times(1500, () => op.delete(deleteRequest("z", "\0")))]),
   ])
-    assert.equal(await succeeded(serving, request), errors.tooManyOps);
+    assert.deepEqual(
+      [await succeeded(serving, request), limits.splice(0)],
+      [errors.tooManyOps, ["transaction-size"]],
+    );
   assert.equal(engine.appliedIndex, index);
   assert.equal(
     await succeeded(
