@@ -134,7 +134,7 @@ export interface ServerCall {
   caller: Caller | undefined;
   /** Set before the method is called, if the call is audited or traced. */
   observer?: CallObserver | undefined;
-  /** Set before the method is called, while the member is slow. */
+  /** Set before the method is called, if it reads or writes keys. */
   ticket?: Ticket | undefined;
   /**
    * Set if the Lock or Election service makes this call on behalf of a client. A cleanup removes what another call has

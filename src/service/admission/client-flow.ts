@@ -1,103 +1,122 @@
-// The calls of one client in one flow that have about the same deadline. None of them may be rejected until the flow has been
-// losing calls to a saturated resource, because only that proves that it would not be answered in time anyway.
+// Judges the calls of one client in one flow that have about the same deadline. None of them may be rejected unless the
+// resource that they need is saturated, and the flow loses calls or is about to (docs/limits.md, "Overload").
+import { FlowCounts, SECOND } from "./flow-counts.ts";
 import { type Resource, STANDING_MILLIS } from "./saturation.ts";
 
-/** A share below one in this many is minor: of a flow's calls that are lost, and of the largest flow's size. */
-export const MINOR_FACTOR = 4;
-/** A flow is overloaded after losing calls in this many periods in a row. A client that exits loses all of them in one. */
-const LOSING_PERIODS = 3;
-/** The time over which rates are measured, and for which an overloaded flow's calls may wait. */
-const SECOND = 1000;
+/** A flow loses calls if it does so more than once for this many answers. */
+const ANSWERS_PER_LOSS = 4;
+/** A flow is overloaded after this many bad periods. A client that exits, or a burst, makes only one. */
+const BAD_PERIODS = 3;
+/** A growing flow is doomed if, within this time, a call will need this share of its timeout. */
+const [FORECAST_MILLIS, DOOMED_SHARE] = [2000, 0.8];
+/** A forecast needs this many open calls, which have waited for this share of their timeout. Less proves no trend. */
+const [FORECAST_CALLS_MIN, WAITED_SHARE] = [100, 0.25];
 /**
- * The permitted wait grows to the whole timeout within this time, which ends the overload. Workers that come back after each
- * rejection look like a flood, and would otherwise be rejected forever.
+ * The wait of an overloaded flow. A longer queue serves fewer calls, because its objects reach the old generation. For
+ * the same reason an overload outlasts its last rejection by `QUIET_MILLIS`, so that a relapse builds no queue.
  */
-const RELAX_MILLIS = 60_000;
+const [WAIT_MILLIS, QUIET_MILLIS] = [250, 10_000];
+/** A queued call gets longer. Otherwise each one would be rejected at the head of a queue that has become slower. */
+const QUEUED_FACTOR = 4;
+/** Workers that come back after each rejection look like a flood, so an overload must be proved again after this time. */
+const PROOF_MILLIS = 60_000;
 
 export class ClientFlow {
-  /** The calls that were admitted and have not ended. */
-  open = 0;
+  readonly #counts = new FlowCounts();
   readonly #resource: Resource;
-  /** The calls of this period. */
-  #served = 0;
-  #lost = 0;
-  #losingPeriods = 0;
-  /** Per second. */
-  #answers = 0;
-  #rejections = 0;
-  /** The highest rate of answers. The present rate would starve the flow after a pause, or when an fsync takes long. */
-  #capacity = 0;
-  /** That of the last lost call. Its age stands in if the client gives up long before its deadline, or sends none. */
-  #timeoutMillis = 0;
-  /** `lostAt` is the end of the last series of losses. */
-  #overload: { readonly since: number; readonly lostAt: number } | undefined = undefined;
+  readonly #timeoutMillis: number;
+  /** The timeout, or the age of the last lost call if the client gives up long before it. */
+  #patienceMillis: number;
+  #badPeriods = 0;
+  #overload: { readonly since: number; readonly provedAt: number } | undefined = undefined;
   #rejectedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(resource: Resource) {
+  constructor(resource: Resource, timeoutMillis: number) {
     this.#resource = resource;
+    this.#timeoutMillis = timeoutMillis;
+    this.#patienceMillis = timeoutMillis;
   }
 
   get isOver(): boolean {
-    return this.open === 0 && this.#overload === undefined;
+    return this.#counts.open === 0 && this.#overload === undefined;
   }
 
   /** Rejections count, because they keep the open calls of a flood few, and their reading can still fill the thread. */
   get size(): number {
-    return this.open + 2 * this.#rejections;
+    return this.#counts.open + 2 * this.#counts.rejections;
+  }
+
+  get permittedMillis(): number {
+    if (this.#overload === undefined || !this.#resource.isBusy) return Number.POSITIVE_INFINITY;
+    return Math.min(Math.max(WAIT_MILLIS, this.#patienceMillis / 20), this.#patienceMillis / 3);
   }
 
   /** Whether a new call, which has waited for `ageMillis` to be read, must be rejected. */
-  isFull(now: number, ageMillis: number): boolean {
-    if (!this.#resource.isBusy || this.open === 0) return false;
-    return Math.max(ageMillis, (this.open * SECOND) / this.#capacity) > this.permittedMillis(now);
+  isFull(ageMillis: number): boolean {
+    const { open, capacity } = this.#counts;
+    return open > 0 && Math.max(ageMillis, (open * SECOND) / capacity) > this.permittedMillis;
   }
 
-  /** A queued call gets longer. Otherwise each one would be rejected at the head of a queue that has become slower. */
-  isLate(now: number, ageMillis: number): boolean {
-    return this.#resource.isBusy && ageMillis > Math.max(this.permittedMillis(now), this.#timeoutMillis / 2);
+  /** Whether a queued call must be rejected. */
+  isLate(ageMillis: number): boolean {
+    const permitted = this.permittedMillis;
+    return ageMillis > permitted && ageMillis > Math.min(QUEUED_FACTOR * permitted, this.#patienceMillis / 2);
   }
 
-  permittedMillis(now: number): number {
-    if (this.#overload === undefined) return Number.POSITIVE_INFINITY;
-    const relaxed = (this.#timeoutMillis * (now - this.#overload.lostAt)) / RELAX_MILLIS;
-    return Math.min(SECOND, this.#timeoutMillis / 3) + relaxed;
+  admitted(now: number): void {
+    this.#counts.arrived();
+    this.#counts.opened(now);
   }
 
-  served(): void {
-    this.#served++;
+  refused(now: number): void {
+    this.#counts.arrived();
+    this.#rejected(now);
   }
 
-  rejected(now: number): void {
+  /** Ends an admitted call. */
+  ended(outcome: "served" | "rejected" | "lost", now: number, started: number, deadline: number): void {
+    this.#counts.ended(now, now - started);
+    if (outcome === "served") this.#counts.served();
+    else if (outcome === "rejected") this.#rejected(now);
+    else this.#lost(started, now - started, deadline - started);
+  }
+
+  #rejected(now: number): void {
     this.#rejectedAt = now;
-    this.#rejections++;
+    this.#counts.rejected();
   }
 
-  lost(started: number, ageMillis: number, timeoutMillis: number): void {
-    // A call that is canceled early has not been lost to a queue.
-    if (2 * ageMillis < Math.min(timeoutMillis, STANDING_MILLIS)) return;
-    this.#lost++;
-    this.#timeoutMillis = 2 * ageMillis < timeoutMillis ? ageMillis : timeoutMillis;
-    if (started > (this.#overload?.since ?? started)) this.#capacity = Math.max(0, this.#capacity - 1);
+  #lost(started: number, ageMillis: number, timeoutMillis: number): void {
+    if (2 * ageMillis >= Math.min(timeoutMillis, STANDING_MILLIS)) {
+      this.#patienceMillis = 2 * ageMillis < timeoutMillis ? ageMillis : timeoutMillis;
+      this.#counts.lost(started > (this.#overload?.since ?? started));
+    }
+    // On a saturated member, a call that is canceled early has waited in the client, behind unread requests.
+    else if (this.#resource.isSaturated) this.#counts.lost(false);
   }
 
   /** Ends a period of `millis`. */
   judge(now: number, millis: number): void {
     const overload = this.#overload;
+    const { served, lost, hasGrown } = this.#counts.endPeriod(millis);
     // Rejections remove the queue, so an overloaded flow needs only a busy resource.
     const isShort = overload === undefined ? this.#resource.isSaturated : this.#resource.isBusy;
-    if (isShort && MINOR_FACTOR * this.#lost > this.#served) this.#losingPeriods++;
-    else if (!isShort || this.#served > 0) this.#losingPeriods = 0;
-    if (this.#lost > 0 && this.#losingPeriods >= LOSING_PERIODS)
-      this.#overload = { since: now, ...overload, lostAt: now };
+    const isDoomed = this.#isDoomed(now);
+    const isBad = isShort && (ANSWERS_PER_LOSS * lost > served || (isDoomed && hasGrown));
+    if (isBad) this.#badPeriods++;
+    else if (!isShort || (served > 0 && !isDoomed)) this.#badPeriods = 0;
+    if (isBad && this.#badPeriods >= BAD_PERIODS) this.#overload = { since: now, ...overload, provedAt: now };
     else if (overload !== undefined) {
-      const quietMillis = now - Math.max(overload.lostAt, this.#rejectedAt);
-      if (quietMillis > STANDING_MILLIS || now - overload.lostAt > RELAX_MILLIS) this.#overload = undefined;
+      const quietMillis = now - Math.max(overload.provedAt, this.#rejectedAt);
+      if (quietMillis > QUIET_MILLIS || now - overload.provedAt > PROOF_MILLIS) this.#overload = undefined;
     }
-    const kept = Math.exp(-millis / SECOND);
-    this.#answers = this.#answers * kept + this.#served;
-    this.#rejections *= kept;
-    this.#capacity = Math.max(this.#capacity, this.#answers);
-    this.#served = 0;
-    this.#lost = 0;
+  }
+
+  #isDoomed(now: number): boolean {
+    const { open, arrivals, answers, capacity, growth } = this.#counts;
+    if (open < FORECAST_CALLS_MIN || growth <= 0 || arrivals <= capacity) return false;
+    if (this.#counts.waitedMillis(now) < WAITED_SHARE * this.#timeoutMillis) return false;
+    const expectedMillis = (open * SECOND + growth * FORECAST_MILLIS) / Math.max(1, answers);
+    return expectedMillis > DOOMED_SHARE * this.#timeoutMillis;
   }
 }

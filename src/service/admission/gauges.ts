@@ -27,6 +27,7 @@ export function gaugesOf(replica: Replica, memory: HeldMemory, { requests, reads
       memory.responses + memory.lists > 0,
     logFill: () => (requests.holdsWrites || writes.hasQueue ? 1 : replica.proposals.fill("log")),
     appliedIndex: () => replica.engine.appliedIndex,
+    unapplied: () => replica.engine.committedIndex - replica.engine.appliedIndex,
     term: () => (replica.engine.leader === 0n ? 0 : replica.engine.term),
   };
 }

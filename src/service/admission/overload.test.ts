@@ -31,7 +31,7 @@ type Load = Sending & {
   readonly cancelMillis?: number;
 };
 
-const SATURATED = { busyShare: 1, hasQueue: true, logFill: 0, applies: true, term: 1 };
+const SATURATED = { busyShare: 1, hasQueue: true, logFill: 0, applies: true, unapplied: 0, term: 1 };
 
 class Member {
   readonly clock = new ManualClock(10_000);
@@ -53,6 +53,7 @@ class Member {
         hasQueue: () => state.hasQueue,
         logFill: () => state.logFill,
         appliedIndex: () => this.#appliedIndex,
+        unapplied: () => state.unapplied,
         term: () => state.term,
       },
       onLimit: (_limit, _address, whose) => this.shed.push(`${whose!.client} ${whose!.flow}`),
@@ -120,6 +121,12 @@ function overloaded(timeoutMillis: number): Member {
 }
 
 const IDLE = { busyShare: 0.1, hasQueue: false };
+/** Twice the load that is served. No call times out within eight seconds. */
+const growing = (perStep: number): Load => ({
+  perStep,
+  timeoutMillis: 5000,
+  latencyMillis: (n) => STEP_MILLIS * n,
+});
 
 for (const [what, state, load, rejects] of [
   ["a busy thread with a queue", {}, {}, true],
@@ -137,7 +144,23 @@ for (const [what, state, load, rejects] of [
   ["a queue that loses one call in three", {}, { latencyMillis: (n: number) => (n % 3 ? 900 : 2000) }, true],
   ["a client that waits as long as it takes", {}, { timeoutMillis: NO_DEADLINE }, false],
   ["a client that gives up without a deadline", {}, { timeoutMillis: NO_DEADLINE, cancelMillis: 3000 }, true],
-  ["a client that cancels its calls early", {}, { timeoutMillis: 60_000, cancelMillis: 500 }, false],
+  ["a client that cancels its calls early", {}, { timeoutMillis: 60_000, cancelMillis: 500 }, true],
+  [
+    "a client that cancels its calls early on an idle member",
+    IDLE,
+    { timeoutMillis: 60_000, cancelMillis: 500 },
+    false,
+  ],
+  ["a queue that grows towards the timeout", {}, growing(8), true],
+  ["a queue that grows towards the timeout on an idle member", IDLE, growing(8), false],
+  [
+    "a queue of few calls that grows towards the timeout",
+    {},
+    { ...growing(1), latencyMillis: (n: number) => 4 * n },
+    false,
+  ],
+  ["a queue that grows far from the timeout", {}, { ...growing(8), timeoutMillis: 60_000 }, false],
+  ["a small flow behind the entries of other members", { unapplied: 200 }, {}, false],
   ["a readiness probe", {}, { method: "Range", key: "/registry/health" }, false],
 ] as const)
   test(`${what} gets ${rejects ? "calls" : "no call"} rejected`, () => {
@@ -206,41 +229,52 @@ test("an overloaded flow is limited only while its resource is busy", () => {
   assert.deepEqual(member.offer(1000, { ...load, latencyMillis: () => 1500 }), [0]);
 });
 
-test("a queued call of an overloaded flow is late after half of its timeout", () => {
+test("a queued call of an overloaded flow is late after a second, or half of its timeout", () => {
   for (const [timeoutMillis, lateMillis] of [
-    [5000, 2500],
+    [5000, 1000],
     [400, 200],
   ] as const) {
     const member = overloaded(timeoutMillis);
     let ticket: Ticket | undefined;
     for (; ticket === undefined; member.pass(STEP_MILLIS)) ({ ticket } = member.send({ timeoutMillis }));
     const other = member.send({ timeoutMillis, host: "other" }).ticket!;
-    const time = member.clock.time - STEP_MILLIS;
-    assert.deepEqual(
-      [ticket.isLate(time + lateMillis), ticket.isLate(time + lateMillis + 100)],
-      [false, true],
-    );
-    assert.equal(other.isLate(time + timeoutMillis), false);
+    const load = { timeoutMillis, perStep: 4 };
+    member.offer(lateMillis - 2 * STEP_MILLIS, load);
+    assert.equal(ticket.isLate(member.clock.time), false);
+    member.offer(2 * STEP_MILLIS, load);
+    assert.deepEqual([ticket.isLate(member.clock.time), other.isLate(member.clock.time)], [true, false]);
+    Object.assign(member.state, IDLE);
+    member.pass(3000);
+    assert.equal(ticket.isLate(member.clock.time), false, "a pause is no saturation");
   }
 });
 
-test("workers that come back after each rejection are admitted again within a minute, and a later burst is served whole", () => {
-  const member = overloaded(5000);
-  const workers = { timeoutMillis: 5000, latencyMillis: () => 3000 };
-  assert.ok(member.offer(60_000, workers)[0]! > 0);
-  member.offer(10_000, workers);
-  assert.deepEqual(member.offer(3000, workers), [0]);
-  assert.deepEqual(member.offer(STEP_MILLIS, { ...workers, perStep: 1000 }), [0]);
+test("a relapse is limited at once, and a later burst is served whole", () => {
+  for (const [calmMillis, rejects] of [
+    [8000, true],
+    [12_000, false],
+  ] as const) {
+    const member = overloaded(5000);
+    member.offer(6000, { timeoutMillis: 5000, latencyMillis: () => 20 });
+    member.offer(calmMillis, { timeoutMillis: 5000, latencyMillis: () => 120 });
+    assert.equal(member.offer(STEP_MILLIS, { timeoutMillis: 5000, perStep: 1000 })[0]! > 0, rejects);
+  }
+});
+
+test("a small flow is not rejected beside a burst that came before any call was counted", () => {
+  const member = new Member();
+  member.offer(STEP_MILLIS, { host: "other", perStep: 500, timeoutMillis: NO_DEADLINE });
+  assert.deepEqual(member.offer(8000, {}), [0]);
 });
 
 test("a write that has waited too long to be read takes the unread ones with it, once in a period", () => {
   const member = overloaded(5000);
   const shed = member.shed.length;
-  for (const ageMillis of [900, 1400, 1400])
+  for (const ageMillis of [200, 1400, 1400])
     assert.equal(member.send({ timeoutMillis: 5000, ageMillis }).error, errors.tooManyRequests);
   assert.deepEqual(
     member.unread.map((times) => times.map((each) => Math.round(each / 100))),
-    [[10, 40]],
+    [[3, 48]],
   );
   assert.equal(member.shed.length - shed, 5);
 });
@@ -248,5 +282,5 @@ test("a write that has waited too long to be read takes the unread ones with it,
 test("a member that keeps up counts no call", () => {
   const member = new Member();
   member.offer(3000, { latencyMillis: () => 80 });
-  assert.equal(member.send().ticket, undefined);
+  assert.equal(member.send().ticket, member.send().ticket);
 });

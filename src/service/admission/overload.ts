@@ -1,4 +1,4 @@
-// Rejects the excess of a client that loses calls to a standing queue (docs/limits.md, "Overload"). Otherwise the queue
+// Rejects the excess of a client whose calls a standing queue makes too late (docs/limits.md, "Overload"). Otherwise the queue
 // would begin each request just before its client gives up. This file follows each call from its arrival to its end,
 // wherever it waits; saturation.ts measures the resources, and client-flow.ts judges each flow.
 import { Code, type EtcdError, errors } from "../../base/errors.ts";
@@ -7,11 +7,13 @@ import type { ServerCall, Ticket } from "../../ports/call.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Check, Stage } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
-import { ClientFlow, MINOR_FACTOR } from "./client-flow.ts";
+import { ClientFlow } from "./client-flow.ts";
 import { FLOWS, isLeaseFlow, PREFIX_FLOWS_MAX, PROBE_FLOW } from "./request-flow.ts";
 import { type Gauges, PERIOD_MILLIS, Saturation, STANDING_MILLIS } from "./saturation.ts";
 
 const LOST: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable]);
+/** The calls that have waited behind a flood are still late when it has ended. */
+const FADING_MILLIS = 4000;
 
 export type OverloadOptions = {
   readonly clock: Pick<Clock, "now">;
@@ -28,7 +30,10 @@ export class Overload implements Stage {
   #sample: ServerCall | undefined;
   #sampledAt = 0;
   #countsUntil = Number.NEGATIVE_INFINITY;
-  /** The size of the largest flow, at the end of the last period. */
+  /** The open calls that have arrived while none was counted, such as a burst. They share one ticket. */
+  #uncounted = 0;
+  readonly #commonTicket: Ticket = { isLate: () => false, ended: () => void this.#uncounted-- };
+  /** The size of the largest flow or backlog, in the last few seconds. */
   #sizeMax = 0;
   #mayRejectUnread = true;
 
@@ -40,8 +45,12 @@ export class Overload implements Stage {
   checkFor({ path }: Rpc): Check | undefined {
     const rule = FLOWS.get(path);
     if (rule === undefined) return undefined;
-    return (request) =>
-      this.#isCounting(request) ? this.#admit(request, rule.flowOf(request), rule.writes) : undefined;
+    return (request) => {
+      if (this.#isCounting(request)) return this.#admit(request, rule.flowOf(request), rule.writes);
+      this.#uncounted++;
+      request.call.ticket = this.#commonTicket;
+      return undefined;
+    };
   }
 
   /** Calls are counted for a while after one has taken a whole period, so a member that keeps up pays nothing. */
@@ -60,16 +69,15 @@ export class Overload implements Stage {
   #admit(request: Request, wanted: string, writes: boolean): EtcdError | undefined {
     if (wanted === PROBE_FLOW) return undefined;
     const { call, arrived, owner } = request;
-    const millis = this.#saturation.measure(arrived);
-    if (millis > 0) this.#judge(arrived, millis);
+    this.#judge(arrived);
     // gRPC clients send headers ahead of messages, so this also shows how long a request has waited to be read.
     const started = call.started ?? arrived;
     const [flow, name] = this.#flowOf(request, wanted, writes, call.deadline - started);
-    if (this.#isMinor(flow) || !flow.isFull(arrived, arrived - started)) {
+    if (this.#isMinor(flow) || !flow.isFull(arrived - started)) {
       call.ticket = this.#open(flow, started, call.deadline);
       return undefined;
     }
-    flow.rejected(arrived);
+    flow.refused(arrived);
     this.#countsUntil = arrived + STANDING_MILLIS;
     const unread = writes && !isLeaseFlow(wanted) ? this.#rejectUnread(request, flow) : 0;
     for (let left = 1 + unread; left > 0; left--)
@@ -79,19 +87,22 @@ export class Overload implements Stage {
 
   /** A small flow suffers from the flood, and is not its cause. */
   #isMinor(flow: ClientFlow): boolean {
-    return MINOR_FACTOR * flow.size < this.#sizeMax;
+    return 2 * flow.size < this.#sizeMax;
   }
 
   #open(flow: ClientFlow, started: number, deadline: number): Ticket {
-    flow.open++;
+    flow.admitted(started);
     return {
-      isLate: (now) => flow.isLate(now, now - started) && !this.#isMinor(flow),
+      isLate: (now) => {
+        // The process may have been paused since the last arrival.
+        this.#judge(now);
+        return flow.isLate(now - started) && !this.#isMinor(flow);
+      },
       ended: (error) => {
         const now = this.#options.clock.now();
-        flow.open--;
-        if (error === errors.tooManyRequests) flow.rejected(now);
-        else if (now <= deadline && (error === undefined || !LOST.has(error.code))) flow.served();
-        else flow.lost(started, now - started, deadline - started);
+        const isServed = now <= deadline && (error === undefined || !LOST.has(error.code));
+        const outcome = error === errors.tooManyRequests ? "rejected" : isServed ? "served" : "lost";
+        flow.ended(outcome, now, started, deadline);
       },
     };
   }
@@ -102,15 +113,23 @@ export class Overload implements Stage {
    */
   #rejectUnread({ call, arrived }: Request, flow: ClientFlow): number {
     const { started = arrived, deadline } = call;
-    const time = arrived - flow.permittedMillis(arrived);
+    const time = arrived - flow.permittedMillis;
     if (started >= time || !this.#mayRejectUnread) return 0;
     this.#mayRejectUnread = false;
     return call.rejectUnread?.(time, deadline + time - started) ?? 0;
   }
 
-  #judge(now: number, millis: number): void {
+  /** Measures the resources and judges the flows, if a period has ended. */
+  #judge(now: number): void {
+    const millis = this.#saturation.measure(now);
+    if (millis === 0) return;
     this.#mayRejectUnread = true;
-    this.#sizeMax = 0;
+    // Unapplied entries also stand for the floods of other members, and for calls that have timed out.
+    this.#sizeMax = Math.max(
+      this.#sizeMax * Math.exp(-millis / FADING_MILLIS),
+      this.#uncounted,
+      this.#options.gauges.unapplied(),
+    );
     for (const [owner, flows] of this.#flows) {
       for (const [key, flow] of flows) {
         flow.judge(now, millis);
@@ -132,7 +151,7 @@ export class Overload implements Stage {
     const key = kind + (hasOwn ? wanted : call.peer.remoteAddress);
     let flow = flows.get(key);
     if (flow === undefined) {
-      flow = new ClientFlow(writes ? this.#saturation.threadOrLog : this.#saturation.thread);
+      flow = new ClientFlow(writes ? this.#saturation.threadOrLog : this.#saturation.thread, timeoutMillis);
       flows.set(key, flow);
     }
     return [flow, hasOwn ? wanted : OTHER];

@@ -5,9 +5,9 @@
 export const PERIOD_MILLIS = 100;
 /** A queue stands once it has lasted this long. One that is left by a pause or a garbage collection is gone sooner. */
 export const STANDING_MILLIS = 2000;
-/** A rest of this length is no relief for a resource. */
+/** The use of a resource is averaged over about this time. */
 const SHORT_MILLIS = 500;
-/** A thread is busy if it sleeps for less than a tenth of a period. */
+/** A resource is busy if it rests for less than a tenth of its time. */
 const BUSY_SHARE = 0.9;
 
 export type Gauges = {
@@ -18,16 +18,18 @@ export type Gauges = {
   /** The pending proposals as a share of those that the log takes at a time. From 1 on, further writes wait. */
   logFill(): number;
   appliedIndex(): number;
+  /** The committed entries that are not applied yet. */
+  unapplied(): number;
   /** The leader's term, or 0 without a leader. Calls must then fail with an error that clients retry on another member. */
   term(): number;
 };
 
 export class Resource {
-  #restMillis = Number.POSITIVE_INFINITY;
+  #share = 0;
   #queuedMillis = 0;
 
   get isBusy(): boolean {
-    return this.#restMillis < SHORT_MILLIS;
+    return this.#share >= BUSY_SHARE;
   }
 
   /** Whether work has been waiting for it in most periods of `STANDING_MILLIS`. */
@@ -36,9 +38,9 @@ export class Resource {
   }
 
   /** A long period may have been a pause of the process, so it never makes a queue stand by itself. */
-  observe(millis: number, isBusy: boolean, hasQueue: boolean): void {
-    this.#restMillis = isBusy ? 0 : this.#restMillis + millis;
-    const change = isBusy && hasQueue ? Math.min(millis, SHORT_MILLIS) : -2 * millis;
+  observe(millis: number, share: number, hasQueue: boolean): void {
+    this.#share = share + (this.#share - share) * Math.exp(-millis / SHORT_MILLIS);
+    const change = share >= BUSY_SHARE && hasQueue ? Math.min(millis, SHORT_MILLIS) : -2 * millis;
     this.#queuedMillis = Math.min(Math.max(0, this.#queuedMillis + change), 2 * STANDING_MILLIS);
   }
 }
@@ -70,12 +72,14 @@ export class Saturation {
     if (appliedIndex !== this.#appliedIndex) this.#appliedAt = now;
     // A log that commits nothing has an outage, however many writes wait for it.
     const fill = now - this.#appliedAt < STANDING_MILLIS && Number.isFinite(millis) ? gauges.logFill() : 0;
-    const isBusy = busyMillis - this.#busyMillis >= BUSY_SHARE * millis;
+    const share = Math.min(1, (busyMillis - this.#busyMillis) / millis);
     // Half of the proposals keep the log in use, and they are a queue for the thread that applies them.
     const isLogBusy = fill >= 1 / 2;
-    const hasQueue = isBusy && (isLogBusy || gauges.hasQueue());
-    this.thread.observe(millis, isBusy, hasQueue);
-    this.threadOrLog.observe(millis, isBusy || isLogBusy, hasQueue || fill >= 1);
+    const hasQueue = share >= BUSY_SHARE && (isLogBusy || gauges.hasQueue());
+    this.thread.observe(millis, share, hasQueue);
+    // The log is seen only at the end of a period, and a long one may have been a pause of the process.
+    const logShare = isLogBusy ? Math.min(1, SHORT_MILLIS / millis) : 0;
+    this.threadOrLog.observe(millis, Math.max(share, logShare), hasQueue || fill >= 1);
     this.#measuredAt = now;
     this.#busyMillis = busyMillis;
     this.#term = term;

@@ -1,25 +1,35 @@
-// Goal: a call is rejected only when that helps. Method: each drawn history is played on real members with rejections and
-// without. A client that gets 99 % of its calls in time without them must have none rejected.
+// Goal: only a flow that saturates a member is rejected, and that helps. Method: each drawn history is played on real
+// members with rejections and without.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeDigest } from "../../node/digest.ts";
 import { forEachSeed } from "../testing/seeds.ts";
 import { drawPlan, type Plan } from "../twin/plan.ts";
-import { playTwins } from "../twin/play.ts";
+import { play, playTwins } from "../twin/play.ts";
 
 /** This costs much less than a turn of the event loop. */
 const turn = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
-test("a client that is answered in time without rejections gets none", async (t) => {
-  const gains: number[] = [];
-  await forEachSeed({ short: 40, long: 2000 }, async (random) => {
+test("rejections need a saturated resource, spare small flows, are seldom regretted, and gain answers", async (t) => {
+  const regretted: number[] = [];
+  let [seeds, changed, gained] = [0, 0, 0];
+  await forEachSeed({ short: 100, long: 2000 }, async (random, seed) => {
     const plan = drawPlan(random);
-    const { violations, gain } = await playTwins(plan, { digest: nodeDigest(), turn });
+    const { violations, regrets, gain } = await playTwins(plan, { digest: nodeDigest(), turn });
     assert.deepEqual(violations, [], `${violations.join("\n")}\n${JSON.stringify(plan)}`);
-    if (gain !== 0) gains.push(gain);
+    if (regrets.length > 0) regretted.push(seed);
+    [seeds, changed, gained] = [seeds + 1, changed + Number(gain !== 0), gained + gain];
   });
-  const total = gains.reduce((sum, gain) => sum + gain, 0);
-  t.diagnostic(`rejections changed ${gains.length} histories, and ${total} more calls were answered in time`);
+  t.diagnostic(
+    `rejections changed ${changed} of ${seeds} histories, and ${gained} more calls were answered in time`,
+  );
+  t.diagnostic(`in ${regretted.length} histories, a rejected client would have been served`);
+  assert.ok(
+    regretted.length <= Math.ceil(seeds / 100),
+    `served without rejections in the seeds ${regretted}`,
+  );
+  // A few histories may have no flood.
+  if (seeds >= 100) assert.ok(gained > 0);
 });
 
 test("a light client is not rejected beside workers whose rejected calls fill the thread", async () => {
@@ -31,5 +41,27 @@ test("a light client is not rejected beside workers whose rejected calls fill th
     { ...both, host: "10.1.0.2", calls: "get", pattern: workers, timeoutMillis: 2000 },
   ];
   const plan = { seed: 1, members: 1, millis: 22_000, clients, faults: [] };
-  assert.deepEqual((await playTwins(plan, { digest: nodeDigest(), turn })).violations, []);
+  const [lightClient] = await play(plan, { digest: nodeDigest(), turn }, true);
+  assert.equal(lightClient!.rejected, 0);
+});
+
+test("workers that come back after each rejection are admitted again a minute after a flood", async () => {
+  const both = {
+    prefix: "/registry/events/",
+    host: "10.1.0.1",
+    calls: "get",
+    linkMillis: 0,
+    member: 0,
+  } as const;
+  const flood = { kind: "steady", load: 0, peak: { from: 0, to: 8000, load: 2 } } as const;
+  const clients: Plan["clients"] = [flood, { kind: "workers", workers: 120, pauseMillis: 1000 } as const].map(
+    (pattern) => ({ ...both, pattern, timeoutMillis: 5000 }),
+  );
+  const rejectedUntil = async (millis: number): Promise<number> =>
+    (
+      await play({ seed: 1, members: 1, millis, clients, faults: [] }, { digest: nodeDigest(), turn }, true)
+    )[1]!.rejected;
+  const rejected = await rejectedUntil(70_000);
+  assert.ok(rejected > 0);
+  assert.equal(await rejectedUntil(90_000), rejected);
 });

@@ -7,14 +7,26 @@ import { encodePutRequest, encodeRangeRequest, encodeTxnRequest } from "../../wi
 import { op, putRequest, rangeRequest } from "../client.ts";
 import type { Host } from "./host.ts";
 import { CALL_MILLIS, type ClientPlan } from "./plan.ts";
+import type { Utilization } from "./utilization.ts";
 
-export type Outcomes = { sent: number; inTime: number; rejected: number };
+export type Outcomes = {
+  sent: number;
+  inTime: number;
+  rejected: number;
+  /** The rejections while no resource of the call was saturated. */
+  needless: number;
+  /** The rejections before the client had sent more than a small load. */
+  whileSmall: number;
+};
+
+/** A small share of what a member's thread can serve. */
+const SMALL_LOAD = 0.1;
 
 type Sent = { readonly at: number; readonly host: Host; call: LocalCall | undefined; isOver: boolean };
 type Transfer = { readonly arrives: number; readonly arrived: () => void };
 
 export class TwinClient {
-  readonly outcomes: Outcomes = { sent: 0, inTime: 0, rejected: 0 };
+  readonly outcomes: Outcomes = { sent: 0, inTime: 0, rejected: 0, needless: 0, whileSmall: 0 };
   readonly #plan: ClientPlan;
   readonly #hosts: readonly Host[];
   readonly #request: readonly [path: string, message: Uint8Array];
@@ -26,6 +38,8 @@ export class TwinClient {
   readonly #unread = new Set<LocalCall>();
   /** When the workers that have no open call send their next one. */
   readonly #wakeUps = new Fifo<number>();
+  /** A thread's time runs ahead of the steps, so its rejections are judged when the samples have caught up. */
+  readonly #unjudged = new Fifo<{ readonly at: number; readonly resources: readonly Utilization[] }>();
   #offered = 0;
   #now = 0;
 
@@ -37,13 +51,17 @@ export class TwinClient {
   }
 
   get isWaiting(): boolean {
-    return this.#sent.length > 0;
+    return this.#sent.length + this.#unjudged.length > 0;
   }
 
   /** `now` is the time since the history began. */
   step(now: number, isSending: boolean): void {
     const millis = now - this.#now;
     this.#now = now;
+    while ((this.#unjudged.first?.at ?? now) < now) {
+      const { at, resources } = this.#unjudged.shift()!;
+      if (!resources.some((resource) => resource.isSaturated(at))) this.outcomes.needless++;
+    }
     // A status is only a few bytes, which do not wait for the link.
     for (const call of this.#unread) if (call.done || call.error !== undefined) this.#readStatus(call);
     if (isSending) for (let due = this.#due(millis); due > 0; due--) this.#send();
@@ -94,7 +112,7 @@ export class TwinClient {
     const isSlow = isRead && this.#plan.linkMillis > 0;
     const onEnd = (call: LocalCall): void => {
       if (!this.#end(sent)) return;
-      if (call.error === errors.tooManyRequests) this.outcomes.rejected++;
+      if (call.error === errors.tooManyRequests) this.#rejected(sent.host, isRead);
       else if (call.error === undefined && sent.host.now - sent.at <= timeoutMillis) this.outcomes.inTime++;
     };
     sent.call = sent.host.call(...this.#request, {
@@ -107,6 +125,20 @@ export class TwinClient {
       lost: () => this.#end(sent),
     });
     if (isSlow) this.#unread.add(sent.call);
+  }
+
+  #rejected(host: Host, isRead: boolean): void {
+    // A write waits for the log, which is as slow as the members that commit it.
+    const resources = isRead ? [host.thread] : this.#hosts.flatMap(({ thread, disk }) => [thread, disk]);
+    this.outcomes.rejected++;
+    this.#unjudged.push({ at: host.now, resources });
+    if (this.#isSmall) this.outcomes.whileSmall++;
+  }
+
+  get #isSmall(): boolean {
+    const { pattern } = this.#plan;
+    if (pattern.kind !== "steady") return pattern.kind === "workers" && pattern.workers === 1;
+    return Math.max(pattern.load, this.#now < pattern.peak.from ? 0 : pattern.peak.load) <= SMALL_LOAD;
   }
 
   #transfer(arrived: () => void): void {

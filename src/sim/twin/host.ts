@@ -5,6 +5,7 @@ import type { LocalCall } from "../../service/local-call.ts";
 import type { ProcessClock } from "../clock.ts";
 import { Machine, type MachineOptions } from "../machine.ts";
 import { CALL_MILLIS } from "./plan.ts";
+import { Utilization } from "./utilization.ts";
 
 /** Reading a request costs this share of serving it, also if it is then rejected. */
 const READ_SHARE = 0.05;
@@ -27,6 +28,10 @@ export class Host {
   slowdown = 1;
   /** The time at which the history began. */
   began = 0;
+  readonly thread = new Utilization();
+  /** Only the time for bytes counts. The rest of an fsync is shared by any number of writes. */
+  readonly disk = new Utilization();
+  #appendedBytes = 0;
   #memory = new HeldMemory();
   #socket: (() => void)[] = [];
 
@@ -47,6 +52,11 @@ export class Host {
     this.#memory = new HeldMemory();
     if (!(await this.machine.start())) return;
     this.#socket = [];
+    const { spend } = this.#clock;
+    this.#clock.spend = (millis) => {
+      this.thread.add(this.now, millis);
+      spend(millis);
+    };
     const { hub } = this.machine.member.replica;
     const notify = hub.notify.bind(hub);
     hub.notify = (slots) => {
@@ -93,6 +103,16 @@ export class Host {
     })!;
     if (call.done) options.onEnd(call);
     return call;
+  }
+
+  /** `now` is the time since the history began. */
+  sample(now: number): void {
+    const { memberIfAny, diskMillis } = this.machine;
+    const bytes = memberIfAny?.replica.log.writer.appendedBytes ?? 0;
+    this.disk.add(now, Math.max(0, bytes - this.#appendedBytes) * diskMillis.perByte);
+    this.#appendedBytes = bytes;
+    this.disk.sample(now);
+    this.thread.sample(now);
   }
 
   #spend(calls: number): void {

@@ -1,5 +1,5 @@
-// Plays a history of a twin run on real members, and judges the rule for overload by comparing two runs: a client that is
-// answered in time without rejections must get none (docs/design/simulations.md).
+// Plays a history of a twin run on real members, with rejections and without, and judges the rule for overload by what a
+// member can know (docs/design/simulations.md).
 import { sleep } from "../../ports/clock.ts";
 import type { Digest } from "../../ports/digest.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
@@ -30,6 +30,8 @@ export type Platform = { readonly digest: Digest; readonly turn: () => Promise<v
 
 export type Verdict = {
   readonly violations: readonly string[];
+  /** The clients that were rejected, but would have been served. Only hindsight shows that. */
+  readonly regrets: readonly string[];
   /** The calls that are answered in time thanks to the rejections; negative if they did harm. */
   readonly gain: number;
 };
@@ -37,15 +39,19 @@ export type Verdict = {
 export async function playTwins(plan: Plan, platform: Platform): Promise<Verdict> {
   const rejecting = await play(plan, platform, true);
   // Until the first rejection, both twins are the same.
-  if (rejecting.every(({ rejected }) => rejected === 0)) return { violations: [], gain: 0 };
+  if (rejecting.every(({ rejected }) => rejected === 0)) return { violations: [], regrets: [], gain: 0 };
   const patient = await play(plan, platform, false);
-  const violations = patient.flatMap(({ sent, inTime }, n) => {
+  const violations = rejecting.flatMap(({ needless, whileSmall }, n) => [
+    ...(needless > 0 ? [`client ${n} has ${needless} calls rejected without a saturated resource`] : []),
+    ...(whileSmall > 0 ? [`client ${n} has ${whileSmall} calls of a small load rejected`] : []),
+  ]);
+  const regrets = patient.flatMap(({ sent, inTime }, n) => {
     const { rejected } = rejecting[n]!;
     const text = `client ${n} has ${rejected} calls rejected, but gets ${inTime} of ${sent} in time without rejections`;
     return rejected > 0 && inTime >= IN_TIME_SHARE * sent ? [text] : [];
   });
   const total = (run: readonly Outcomes[]): number => run.reduce((sum, { inTime }) => sum + inTime, 0);
-  return { violations, gain: total(rejecting) - total(patient) };
+  return { violations, regrets, gain: total(rejecting) - total(patient) };
 }
 
 export async function play(plan: Plan, { digest, turn }: Platform, rejects: boolean): Promise<Outcomes[]> {
@@ -69,6 +75,7 @@ export async function play(plan: Plan, { digest, turn }: Platform, rejects: bool
   for (const fault of plan.faults) clock.after(fault.from, () => void inject(fault, hosts, clock));
   const clients = plan.clients.map((client) => new TwinClient(client, hosts));
   const step = (): void => {
+    for (const host of hosts) host.sample(clock.now() - began);
     for (const client of clients) client.step(clock.now() - began, clock.now() - began < plan.millis);
     clock.after(STEP_MILLIS, step);
   };
