@@ -16,14 +16,14 @@ test("checksums match the published test vectors", () => {
 
 test("long inputs have the right checksum at any alignment", () => {
   const bytes = Uint8Array.from({ length: 20_000 }, (_, i) => Math.imul(i, 0x9e3779b1) >>> 24);
-  for (const length of [47, 48, 49, 300, 8191, 8192, 8193, 8240, 19_000])
+  for (const length of [47, 48, 49, 300, 767, 768, 783, 784, 1000, 8191, 8192, 8193, 8240, 8960, 19_000])
     for (const at of [0, 1, 7])
       assert.equal(crc32cRange(bytes, at, at + length), slowCrc32c(bytes.subarray(at, at + length)));
 });
 
 test("chained checksums of two parts equal the checksum of the whole", async () => {
   await fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), (bytes, at) => {
+    fc.property(fc.uint8Array({ maxLength: 3000, size: "max" }), fc.nat(3000), (bytes, at) => {
       const cut = Math.min(at, bytes.length);
       const whole = slowCrc32c(bytes);
       assert.equal(crc32c(bytes), whole);

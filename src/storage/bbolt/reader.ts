@@ -253,6 +253,13 @@ export class BucketCursor {
     return this.#leaf.offset;
   }
 
+  /** Whether the next row's key follows this row's value in the same page. */
+  get isFollowed(): boolean {
+    const element = PAGE_HEADER_BYTES + this.#index * ELEMENT_BYTES;
+    if (this.#index >= this.#leaf.count) return false;
+    return element + readU32(this.page, element + 4) === this.valueAt + this.valueLength;
+  }
+
   next(): boolean {
     while (!this.#leaf.leaf || this.#index >= this.#leaf.count) {
       if (!this.#nextLeaf()) return false;

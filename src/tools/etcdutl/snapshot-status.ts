@@ -42,9 +42,13 @@ function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void
   const name = bucketName(bucket);
   const fields = new KeyValueFields();
   counted.hash = crc32c(bucket.name, counted.hash);
-  while (rows.next()) {
-    // The value directly follows the key in the page, so one checksum call covers both.
-    counted.hash = crc32cRange(rows.page, rows.keyAt, rows.valueAt + rows.valueLength, counted.hash);
+  // One call covers the adjacent rows of a page, because the checksum of a long input is twice as fast.
+  for (let unhashedAt: number | undefined; rows.next();) {
+    unhashedAt ??= rows.keyAt;
+    if (!rows.isFollowed) {
+      counted.hash = crc32cRange(rows.page, unhashedAt, rows.valueAt + rows.valueLength, counted.hash);
+      unhashedAt = undefined;
+    }
     if (name === BucketName.Key) countKey(rows, fields, counted);
     if (name === BucketName.Meta && latin1FromBytes(rows.key()) === MetaKey.StorageVersion) {
       counted.version = utf8FromBytes(rows.value());
