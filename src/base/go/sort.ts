@@ -22,6 +22,9 @@ const SHIFTS_MAX = 5;
 /** The number of swaps that choosing a pivot takes if the range is in descending order. */
 const PIVOT_SWAPS_MAX = 12;
 
+/** The elements of a partition between two looks at the pace. */
+const SCAN_STEPS = 256;
+
 /** Sorts positions 0 to `length` of `data` in ascending order. Not stable; O(n log n) comparisons. */
 export function goSort(data: Sortable, length: number): void {
   finish(goSortSteps(data, length, UNPACED));
@@ -118,24 +121,38 @@ function* partition(
   pace: Pace,
 ): Steps<{ middle: number; untouched: boolean }> {
   data.swap(start, pivot);
-  let i = start + 1;
-  let j = end - 1;
-  let untouched = true;
-  for (;;) {
-    while (i <= j && data.less(i, start)) {
-      i++;
-      if (--pace.left <= 0) yield;
-    }
-    while (i <= j && !data.less(j, start)) {
-      j--;
-      if (--pace.left <= 0) yield;
-    }
-    if (i > j) break;
-    data.swap(i++, j--);
-    untouched = false;
+  const scan: Scan = { i: start + 1, j: end - 1, untouched: true };
+  while (scan.i <= scan.j) {
+    const before = scan.j - scan.i;
+    advance(data, start, scan);
+    pace.left -= before - (scan.j - scan.i);
+    if (pace.left <= 0) yield;
   }
-  data.swap(j, start);
-  return { middle: j, untouched };
+  data.swap(scan.j, start);
+  return { middle: scan.j, untouched: scan.untouched };
+}
+
+/** The elements before `i` are smaller than the pivot, and those after `j` are not. */
+type Scan = { i: number; j: number; untouched: boolean };
+
+/**
+ * Goes on for about `SCAN_STEPS` elements. Inside the generator, V8 would compile this loop during the first long range,
+ * and then leave that code with a deoptimization at the end of every later one.
+ */
+function advance(data: Sortable, pivot: number, scan: Scan): void {
+  let { i, j } = scan;
+  const rest = Math.max(0, j - i - SCAN_STEPS);
+  while (j - i >= rest) {
+    if (data.less(i, pivot)) i++;
+    else {
+      while (j - i >= rest && !data.less(j, pivot)) j--;
+      if (j - i < rest) break;
+      data.swap(i++, j--);
+      scan.untouched = false;
+    }
+  }
+  scan.i = i;
+  scan.j = j;
 }
 
 /**

@@ -29,6 +29,8 @@ const COMMON_BYTES_MAX = 16 << 10;
 const READ_COST = 8;
 const BYTES_PER_COST = 32;
 const PLACE_COST = 3;
+/** Rows that are ranked between two looks at the pace. */
+const RANKED_ROWS = 256;
 /** The values of fewer rows are seldom neighbours in the log. */
 const PLACED_ROWS_MIN = 1024;
 
@@ -71,8 +73,7 @@ export function* rankValues(
 ): Steps<Float64Array> {
   const ranks = new Float64Array(length);
   const heads = new Float64Array(length);
-  const rows = new Int32Array(length);
-  for (let i = 0; i < length; i++) rows[i] = i;
+  const rows = new Int32Array(length).map((_, i) => i);
   // Groups of rows with equal bytes so far: start, end, and the number of bytes known to be equal.
   const groups = length > 0 ? [0, length, 0] : [];
   while (groups.length > 0) {
@@ -83,17 +84,33 @@ export function* rankValues(
     if (end - begin >= PLACED_ROWS_MIN) yield* sortByPlace(group, placeOf, pace);
     const from = yield* readHeads(group, known, read, pace);
     yield* goSortSteps(new Column(heads, rows, begin), end - begin, pace);
-    for (let i = begin; i < end;) {
-      const head = heads[i]!;
-      const first = i;
-      for (; i < end && heads[i] === head; i++) {
-        ranks[rows[i]!] = first;
-        if (--pace.left <= 0) yield;
-      }
-      if (i - first > 1 && head % BASE !== 0) groups.push(first, i, from + HEAD_BYTES);
+    const tied = (first: number, last: number): void => void groups.push(first, last, from + HEAD_BYTES);
+    for (let at = begin; at < end; at += RANKED_ROWS) {
+      pace.left -= rankHeads(group, at, ranks, tied);
+      if (pace.left <= 0) yield;
     }
   }
   return ranks;
+}
+
+/**
+ * Ranks some sorted rows by their heads, and reports each run of equal heads whose values go on. Returns the number of
+ * rows. This is no generator, for the reason given in go/sort.ts.
+ */
+function rankHeads(
+  { rows, heads, begin, end }: Group,
+  at: number,
+  ranks: Float64Array,
+  tied: (begin: number, end: number) => void,
+): number {
+  const to = Math.min(end, at + RANKED_ROWS);
+  for (let i = at; i < to; i++) {
+    const head = heads[i]!;
+    const first = i > begin && heads[i - 1] === head ? ranks[rows[i - 1]!]! : i;
+    ranks[rows[i]!] = first;
+    if (first < i && (i + 1 === end || heads[i + 1] !== head) && head % BASE !== 0) tied(first | 0, i + 1);
+  }
+  return to - at;
 }
 
 type Group = {
