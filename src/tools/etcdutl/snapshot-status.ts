@@ -3,6 +3,7 @@
 import { statSync } from "node:fs";
 import { latin1FromBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { crc32c, crc32cRange } from "../../base/crc32c.ts";
+import { newFoldingCrc32c } from "../../base/crc32c-fold.ts";
 import { FormatError } from "../../base/format-error.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
@@ -17,7 +18,16 @@ import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
 import { NewestRows } from "../host/newest-rows.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
 
-type Counted = { hash: number; revision: number; readonly alive: NewestRows; version: string };
+/** Below this size, V8 would need longer to optimize the fold than it saves. */
+const FOLDED_BYTES_MIN = 32 << 20;
+
+type Counted = {
+  readonly checksum: typeof crc32cRange;
+  hash: number;
+  revision: number;
+  readonly alive: NewestRows;
+  version: string;
+};
 
 function refuse(error: unknown, what: string): never {
   if (error instanceof FormatError || error instanceof DecodeError)
@@ -42,11 +52,11 @@ function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void
   const name = bucketName(bucket);
   const fields = new KeyValueFields();
   counted.hash = crc32c(bucket.name, counted.hash);
-  // One call covers the adjacent rows of a page, because the checksum of a long input is twice as fast.
+  // One call covers the adjacent rows of a page, because long inputs are faster.
   for (let unhashedAt: number | undefined; rows.next();) {
     unhashedAt ??= rows.keyAt;
     if (!rows.isFollowed) {
-      counted.hash = crc32cRange(rows.page, unhashedAt, rows.valueAt + rows.valueLength, counted.hash);
+      counted.hash = counted.checksum(rows.page, unhashedAt, rows.valueAt + rows.valueLength, counted.hash);
       unhashedAt = undefined;
     }
     if (name === BucketName.Key) countKey(rows, fields, counted);
@@ -59,7 +69,8 @@ function countBucket(bucket: Bucket, rows: BucketCursor, counted: Counted): void
 /** Checks and counts in one pass. As in etcd, damage to the tree is reported before a row that cannot be parsed. */
 function statusOf(file: BoltFile): SnapshotStatus {
   const alive = NewestRows.forFile(file.size);
-  const counted: Counted = { hash: 0, revision: 0, alive, version: "" };
+  const checksum = file.size < FOLDED_BYTES_MIN ? crc32cRange : newFoldingCrc32c();
+  const counted: Counted = { checksum, hash: 0, revision: 0, alive, version: "" };
   let unparsed: ExitError | undefined;
   const findings = checkFile(file, file.source, (bucket, rows) => {
     try {
