@@ -48,7 +48,9 @@ export async function measureLists(
       list(scatteredKey(page * SCATTERED_PAGE_KEYS), SCATTERED_END, SCATTERED_PAGE_KEYS),
     ),
     "page of a list": await sample(cluster, (page) => list(keyOf(page * PAGE_KEYS), keyPrefixEnd, PAGE_KEYS)),
-    "sort by value": await bytesOf(cluster, () => list(scatteredKey(0), SCATTERED_END, 10, BY_VALUE)),
+    "sort by value": await cluster
+      .rest()
+      .then(() => costOf(cluster, () => list(scatteredKey(0), SCATTERED_END, 10, BY_VALUE))),
     "deletion of a watched prefix": await measureDeletion(cluster, follower),
   };
 }
@@ -90,8 +92,7 @@ async function measureDeletion(cluster: SteppedCluster, connection: Connection):
 }
 
 /**
- * For a request that cannot be repeated. The other counts would depend on whether it meets a periodic write to the disk, and on
- * when the client reads.
+ * The events exceed a socket's buffer, so the other counts would depend on when the client reads.
  */
 async function bytesOf(cluster: SteppedCluster, request: () => Promise<void>): Promise<Cost> {
   const { counts } = await costOf(cluster, request);

@@ -9,6 +9,8 @@ const HEARTBEAT_MILLIS = 100;
 /** An election takes a random time. Waiting until this one gives the periodic timers the same phase in every run. */
 const ELECTED_MILLIS = 3000;
 const START_HEARTBEATS = 5;
+/** The flush mark is written and fsynced within this time after the last flush. */
+const REST_MILLIS = 5000;
 /** A wait ends after about 20 s of the members' time. */
 const WAITS_MAX = 200;
 /** Members that need more rounds than this while their clocks are stopped would never finish. */
@@ -47,6 +49,11 @@ export class SteppedCluster {
     await this.settle();
     for (let i = 0; i < START_HEARTBEATS; i++) await this.settle(HEARTBEAT_MILLIS);
     return member;
+  }
+
+  /** Lets the periodic writes to the disk end, for a request that cannot be repeated. */
+  async rest(): Promise<void> {
+    for (let left = REST_MILLIS; left > 0; left -= HEARTBEAT_MILLIS) await this.settle(HEARTBEAT_MILLIS);
   }
 
   async connect({ server }: SteppedMember): Promise<Connection> {
