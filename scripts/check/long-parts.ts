@@ -119,11 +119,11 @@ export const CAMPAIGNS: readonly Campaign[] = [
     ],
   },
   {
-    schedule: "weekly/goodput",
-    covers: ["src/service/admission/", "bench/goodput/", "interop/go/offer/"],
+    schedule: "weekly/floods",
+    covers: ["src/service/admission/", "bench/floods/", "interop/go/offer/"],
     needs: [needs.CGROUPS],
-    steps: [campaign("goodput")],
-    sample: campaign("goodput lists --loads 5 --deadlines 5 --rounds 1 --measure cairn"),
+    steps: [campaign("floods"), campaign("floods --cluster --rounds 3")],
+    sample: campaign("floods lists --rounds 1 --against none"),
   },
   {
     schedule: "weekly/operator-errors",

@@ -28,35 +28,28 @@ type Phase struct {
 	Workers int
 	// Calls per second.
 	Rate float64
-	// How often a failed call is repeated at once.
-	Retries int
-	// In seconds. Answers are counted for Seconds, after Settle. Then calls arrive at CalmRate for Calm.
-	Deadline, Settle, Seconds, Calm float64
-	CalmRate                        float64
-	// In the calm part, a call that takes longer than this many seconds is not normal.
-	Normal float64
+	// In seconds. Answers are counted for Seconds, after Settle.
+	Deadline, Settle, Seconds float64
 }
 
 type Result struct {
 	// Per second of the counted part.
-	Offered  float64 `json:"offered"`
 	Answered float64 `json:"answered"`
 	// Calls of the whole phase.
-	Rejected int64 `json:"rejected"`
-	Failed   int64 `json:"failed"`
-	// From the start of the calm part until no call fails any more, and nine of ten have been normal for a second.
-	RecoverySeconds float64 `json:"recoverySeconds"`
-	FailedLeases    int64   `json:"failedLeases"`
-	FailedProbes    int64   `json:"failedProbes"`
+	Rejected     int64 `json:"rejected"`
+	Failed       int64 `json:"failed"`
+	FailedLeases int64 `json:"failedLeases"`
+	FailedProbes int64 `json:"failedProbes"`
 }
 
 const (
-	listedKeys, listedBytes = 500, 400
+	listedKeys, listedBytes = 500, 1000
 	txnPuts, txnBytes       = 100, 50
 	putBytes, largePutBytes = 100, 10_000
+	updateBytes             = 1000
 	writtenKeys             = 1000
-	// The kubelet's timeout for its lease, and kube-apiserver's for its probe.
-	leaseTimeout, probeTimeout = 10 * time.Second, 2 * time.Second
+	// kube-scheduler's timeout for its lease, and kube-apiserver's for its probe.
+	leaseTimeout, probeTimeout = 5 * time.Second, 2 * time.Second
 )
 
 var background = context.Background()
@@ -69,12 +62,15 @@ func main() {
 	flag.StringVar(&files.TrustedCAFile, "cacert", "", "CA of the servers")
 	flag.StringVar(&files.CertFile, "cert", "", "client certificate")
 	flag.StringVar(&files.KeyFile, "key", "", "its key")
-	kind := flag.String("calls", "puts", "lists, transactions, large-puts or puts")
+	kind := flag.String("calls", "puts", "lists, transactions, updates, large-puts or puts")
 	flag.Parse()
 	// The client shares the CPUs with the servers.
 	debug.SetGCPercent(400)
 
-	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), TLS: must(files.ClientConfig()), Logger: zap.NewNop()}
+	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), Logger: zap.NewNop()}
+	if !files.Empty() {
+		config.TLS = must(files.ClientConfig())
+	}
 	flood, others := callOf(*kind, must(clientv3.New(config))), must(clientv3.New(config))
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var phase Phase
@@ -94,6 +90,12 @@ func callOf(kind string, client *clientv3.Client) call {
 		return put(putBytes)
 	case "large-puts":
 		return put(largePutBytes)
+	case "updates":
+		value := strings.Repeat("v", updateBytes)
+		return func(ctx context.Context, n int64) error {
+			always := clientv3.Compare(clientv3.ModRevision(key(n)), ">", -1)
+			return second(client.Txn(ctx).If(always).Then(clientv3.OpPut(key(n), value)).Else(clientv3.OpGet(key(n))).Commit())
+		}
 	case "transactions":
 		var puts []clientv3.Op
 		for n := range int64(txnPuts) {
@@ -115,41 +117,21 @@ func callOf(kind string, client *clientv3.Client) call {
 func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 	began := time.Now()
 	elapsed := func() float64 { return time.Since(began).Seconds() }
-	calmAt := phase.Settle + phase.Seconds
-	endsAt := calmAt + phase.Calm
-	isCounted := func(at float64) bool { return at >= phase.Settle && at < calmAt }
+	endsAt := phase.Settle + phase.Seconds
 	running, stop := context.WithCancel(background)
 	var all sync.WaitGroup
-	var sent, offered, answered, lastFailureMillis atomic.Int64
-	calm := make([]tenth, int(10*phase.Calm))
+	var sent, answered atomic.Int64
 
 	one := func() {
-		start := elapsed()
-		if isCounted(start) {
-			offered.Add(1)
-		}
-		var err error
-		for try := 0; try == 0 || (err != nil && try <= phase.Retries && running.Err() == nil); try++ {
-			ctx, cancel := context.WithTimeout(running, durationOf(phase.Deadline))
-			err = flood(ctx, sent.Add(1))
-			cancel()
-			if errors.Is(err, rpctypes.ErrTooManyRequests) {
-				atomic.AddInt64(&result.Rejected, 1)
-			} else if err != nil && running.Err() == nil {
-				atomic.AddInt64(&result.Failed, 1)
-			}
-		}
-		if err == nil && isCounted(elapsed()) {
+		ctx, cancel := context.WithTimeout(running, time.Duration(phase.Deadline*float64(time.Second)))
+		defer cancel()
+		switch err, now := flood(ctx, sent.Add(1)), elapsed(); {
+		case errors.Is(err, rpctypes.ErrTooManyRequests):
+			atomic.AddInt64(&result.Rejected, 1)
+		case err != nil && running.Err() == nil:
+			atomic.AddInt64(&result.Failed, 1)
+		case err == nil && now >= phase.Settle && now < endsAt:
 			answered.Add(1)
-		}
-		if err != nil && running.Err() == nil {
-			raise(&lastFailureMillis, int64(1000*(start-calmAt)))
-		}
-		if at := int(10 * (start - calmAt)); start >= calmAt && at < len(calm) {
-			calm[at].calls.Add(1)
-			if err == nil && elapsed()-start <= phase.Normal {
-				calm[at].normal.Add(1)
-			}
 		}
 	}
 	repeat := func(failures *int64, timeout time.Duration, call func(context.Context) error) {
@@ -180,42 +162,15 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 		})
 	}
 	for started := 0.0; elapsed() < endsAt; time.Sleep(5 * time.Millisecond) {
-		now := elapsed()
-		for due := phase.Rate*min(now, calmAt) + phase.CalmRate*max(0, now-calmAt); started < due; started++ {
+		for due := phase.Rate * elapsed(); started < due; started++ {
 			all.Go(one)
 		}
 	}
 	stop()
 	all.Wait()
-	result.Offered = float64(offered.Load()) / phase.Seconds
 	result.Answered = float64(answered.Load()) / phase.Seconds
-	result.RecoverySeconds = max(float64(lastFailureMillis.Load())/1000, secondsUntilNormal(calm))
 	return result
 }
-
-// The calls that began in one tenth of a second.
-type tenth struct{ calls, normal atomic.Int64 }
-
-// Single calls are slow without a flood too, because a CPU quota stretches every garbage collection.
-func secondsUntilNormal(calm []tenth) float64 {
-	for first := 0; first+10 <= len(calm); first++ {
-		var calls, normal int64
-		for at := first; at < first+10; at++ {
-			calls, normal = calls+calm[at].calls.Load(), normal+calm[at].normal.Load()
-		}
-		if 10*normal >= 9*calls {
-			return float64(first) / 10
-		}
-	}
-	return float64(len(calm)) / 10
-}
-
-func raise(most *atomic.Int64, value int64) {
-	for old := most.Load(); value > old && !most.CompareAndSwap(old, value); old = most.Load() {
-	}
-}
-
-func durationOf(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 
 func second[T any](_ T, err error) error { return err }
 
