@@ -505,7 +505,11 @@ class Recovery {
     if (damage !== undefined && this.#identity === undefined) throw damage.error;
     this.#hardState = raiseHardState(this.#hardState, this.#table.startIndex, this.#table.startTerm);
     const mark = this.#flushMark;
-    if (this.#active === undefined && this.#successor === 0 && mark !== undefined) {
+    const hasNoEnd = this.#active === undefined && this.#successor === 0;
+    // Without its first segment, a young log would begin with the prepared one, and look empty.
+    const hasNoStart =
+      manifest === undefined && mark !== undefined && mark.offset > 0 && mark.file < this.#segments[0]!;
+    if (mark !== undefined && (hasNoEnd || hasNoStart)) {
       throw new CorruptionError(filePath(directory, mark.file, "segment"), 0, "the segment is missing");
     }
     const isUnlisted =

@@ -223,6 +223,21 @@ test("a copy that has lost its newest segments is refused", async () => {
   assert.equal(await start(cluster, leader), "refuses");
 });
 
+test("a member that has lost its first segment, and kept the prepared one, is refused", async () => {
+  const cluster = await started(1);
+  const leader = await cluster.leader();
+  const segments = () => pathsOf(leader).filter((path) => path.endsWith(".segment"));
+  while (segments().length < 2) await cluster.put(leader, "before", "v".repeat(100));
+  putBack(
+    leader,
+    copyOf(
+      leader,
+      pathsOf(leader).filter((path) => path !== segments()[0]),
+    ),
+  );
+  await assert.rejects(cluster.finish("a start", leader.start()), /the segment is missing/);
+});
+
 test("a copy of a stopped member must have every write", async () => {
   const { cluster, leader } = await prepared(1);
   const segments = copyOf(
