@@ -150,6 +150,8 @@ export class GatewayCall {
       onPart: (part, last) => {
         traffic.bytesSent += part.length;
         if (last) stats.sent++;
+        // As in etcd, the deadline cannot cut off a response that is ready.
+        if (this.#route.method.kind === "unary") this.#timer?.cancel();
         const hasRoom = this.#writer.part(part, last);
         this.#stepBytes += part.length;
         if (hasRoom && this.#stepBytes < STEP_BYTES) return;

@@ -139,6 +139,29 @@ test("a call is canceled by its timeout, and when its client disconnects", async
   assert.deepEqual(reasons, [errors.deadlineExceeded, errors.canceled]);
 });
 
+test("a timeout does not cut off a response that has begun", async () => {
+  const head = encodeRangeResponse({ ...createRangeResponse(), kvs: [{ ...createKeyValue(), version: 1 }] });
+  const tail = encodeRangeResponse({ ...createRangeResponse(), count: 1 });
+  let release = (): void => {};
+  handle = (call) => {
+    if (call.metadata("authorization") === undefined) return;
+    const parts = [head];
+    const next = (_: number, wake: () => void) => {
+      release = () => {
+        parts.push(tail);
+        wake();
+      };
+      return parts.shift();
+    };
+    call.sendFrom({ totalBytes: head.length + tail.length, next, release: () => {} });
+    call.end();
+    // A later call with the same timeout shows that the first one's has passed.
+    void post("/v3/kv/range", { "grpc-timeout": "20m" }).then(() => release());
+  };
+  const text = await post("/v3/kv/range", { "grpc-timeout": "20m", authorization: "a" });
+  assert.equal(text, '200 {"kvs":[{"version":"1"}],"count":"1"}');
+});
+
 test("a large response is read only as fast as the client reads it", async () => {
   const value = Buffer.alloc(1 << 20, "x");
   const one = encodeRangeResponse({ ...createRangeResponse(), kvs: [{ ...createKeyValue(), value }] });
