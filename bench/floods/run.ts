@@ -1,4 +1,5 @@
 // Runs the benchmark of floods on this build and on others in turn, and prints the medians.
+import { spawnSync } from "node:child_process";
 import { makeCertificates } from "../../test/framework/certificates.ts";
 import { whyNoCgroups } from "../../test/framework/cgroup.ts";
 import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
@@ -55,7 +56,12 @@ async function measureAll(): Promise<Result[]> {
   // Builds everything now, because a build would disturb a running flood.
   for (const name of ["offer", "etcdctl"] as const) await peer(name);
   const commands = [cairnOnShippedNode([])];
-  for (const other of others) commands.push(await serverNamed(other));
+  for (const other of others) {
+    const command = await serverNamed(other);
+    if (spawnSync(command.argv[0]!, ["--version"]).error !== undefined)
+      refuse(USAGE, `--against: "${other}" is neither a commit nor a program.`);
+    commands.push(command);
+  }
   const tls = values.cluster ? await makeCertificates(makeRunDir("floods")) : undefined;
   const pending = Array.from({ length: rounds }, () => floods)
     .flat()
