@@ -129,7 +129,9 @@ export class TwinClient {
 
   #rejected(host: Host, isRead: boolean): void {
     // A write waits for the log, which is as slow as the members that commit it.
-    const resources = isRead ? [host.thread] : this.#hosts.flatMap(({ thread, disk }) => [thread, disk]);
+    const resources = isRead
+      ? [host.thread]
+      : this.#hosts.flatMap(({ thread, disk, log }) => [thread, disk, log]);
     this.outcomes.rejected++;
     this.#unjudged.push({ at: host.now, resources });
     if (this.#isSmall) this.outcomes.whileSmall++;

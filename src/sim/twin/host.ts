@@ -9,6 +9,8 @@ import { Utilization } from "./utilization.ts";
 
 /** Reading a request costs this share of serving it, also if it is then rejected. */
 const READ_SHARE = 0.05;
+/** A slow log takes 200 large puts at a time. */
+const LOG_BYTES = 200 * 8192;
 
 export type CallOptions = {
   readonly address: string;
@@ -31,6 +33,9 @@ export class Host {
   readonly thread = new Utilization();
   /** Only the time for bytes counts. The rest of an fsync is shared by any number of writes. */
   readonly disk = new Utilization();
+  /** In use while half of the bytes are pending that the log takes for one fsync. A slow fsync then limits large puts. */
+  readonly log = new Utilization();
+  #sampledAt = 0;
   #appendedBytes = 0;
   #memory = new HeldMemory();
   #socket: (() => void)[] = [];
@@ -111,8 +116,11 @@ export class Host {
     const bytes = memberIfAny?.replica.log.writer.appendedBytes ?? 0;
     this.disk.add(now, Math.max(0, bytes - this.#appendedBytes) * diskMillis.perByte);
     this.#appendedBytes = bytes;
-    this.disk.sample(now);
-    this.thread.sample(now);
+    const replica = memberIfAny?.replica;
+    if (replica !== undefined && replica.engine.leader !== 0n && replica.proposals.bytes >= LOG_BYTES / 2)
+      this.log.add(this.#sampledAt, now - this.#sampledAt);
+    this.#sampledAt = now;
+    for (const resource of [this.thread, this.disk, this.log]) resource.sample(now);
   }
 
   #spend(calls: number): void {
