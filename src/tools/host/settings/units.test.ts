@@ -70,6 +70,30 @@ test("a start script gives the directory that the shell gives the member", async
   );
 });
 
+test("a start script that has the server's name is followed, and a launcher is not", async () => {
+  for (const [script, directory] of [
+    ['exec /bin/etcd --data-dir /d "$@"', "/d"],
+    ['if true; then exec node /opt/etcd.js "$@"; fi', "/a.etcd"],
+  ]) {
+    const { directories } = await found("ExecStart=/sbin/etcd --name a", "", {
+      "/sbin/etcd": `#!/bin/sh\n${script}`,
+    });
+    assert.deepEqual(directories, [directory]);
+  }
+});
+
+test("a disabled unit that is not understood does not hide an enabled one", async () => {
+  const { directories, unread } = await found(
+    "ExecStart=/bin/etcd --data-dir /d",
+    "#!/bin/sh\nif true; then etcd; fi",
+    {
+      "/etc/systemd/system/multi-user.target.wants/etcd.service": "",
+      "/lib/systemd/system/etcd-member.service": "[Service]\nExecStart=/e/a.conf",
+    },
+  );
+  assert.deepEqual([directories, unread], [["/d"], []]);
+});
+
 test("what is not understood gives no member, and is named with its file and line", async () => {
   for (const [place, settings, text] of [
     [`${UNIT}:3`, "ExecStart=/bin/etcd\nEnvironment=ETCD_DATA_DIR=/%v"],

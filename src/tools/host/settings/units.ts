@@ -22,7 +22,13 @@ const SERVER_CALL =
 export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {
   const names = candidatesOf(units);
   const answers = units.files.root === "" ? await askSystemd(names) : NO_ANSWERS;
-  return names.flatMap((name) => launchOfUnit(name, units, answers) ?? []);
+  const launchOf = (name: string, mayBlock?: boolean) => launchOfUnit(name, units, answers, mayBlock) ?? [];
+  const enabled = new Map(
+    names.filter((name) => units.isEnabled(name)).map((name) => [name, launchOf(name)]),
+  );
+  // Systems such as Flatcar ship a unit that nobody uses.
+  const hasMember = [...enabled.values()].flat().length > 0;
+  return names.flatMap((name) => enabled.get(name) ?? launchOf(name, !hasMember));
 }
 
 function candidatesOf(units: UnitFiles): string[] {
@@ -34,11 +40,12 @@ function candidatesOf(units: UnitFiles): string[] {
   );
 }
 
-/** Undefined if the unit starts no member, or is not understood. */
+/** Undefined if the unit starts no member, or is not understood. Unless it `mayBlock`, that is not recorded. */
 export function launchOfUnit(
   name: string,
   units: UnitFiles,
   answers: Answers = NO_ANSWERS,
+  mayBlock = true,
 ): Launch | undefined {
   const service = new Service(name, units, answers);
   const line = service.list("ExecStart").at(-1);
@@ -63,7 +70,7 @@ export function launchOfUnit(
     return launchOf(service, units, start, { program: words[0]!, scripts: wrappers.scripts });
   } catch (error) {
     if (!(error instanceof NotUnderstood)) throw error;
-    if (start !== undefined || isMeant()) files.refuse(error.message);
+    if (mayBlock && (start !== undefined || isMeant())) files.refuse(error.message);
     return undefined;
   }
 }

@@ -28,6 +28,8 @@ const DECIDING =
 const PREPARING = /^(|cd|export|unset|set|\.|source|mkdir|chown|chmod|touch|rm|ulimit|umask|echo|sleep)$/;
 /** A shell sets these by itself. */
 const SHELL_VARIABLES = /^(HOSTNAME|PWD|OLDPWD|UID|EUID|PPID|RANDOM|SECONDS|IFS|BASH\w*)$/;
+const SETTINGS =
+  /(\bETCD_|--(name|data-dir|wal-dir|config-file|listen-|initial-|advertise-|peer-|client-cert|cert-file))/;
 const SET_OPTION = /^([-+][aeuxo]+|allexport|pipefail|errexit|nounset|xtrace)$/;
 const SCRIPT_BYTES_MAX = 64 << 10;
 /** Scripts may call each other in a circle. */
@@ -57,7 +59,8 @@ export class Wrappers {
   /** How the server is started in the end. Undefined if the command leads to another program. */
   serverOf(start: Start): Start | undefined {
     const { words, place } = start;
-    if (serverArgs(words) !== undefined) return start;
+    if (serverArgs(words) !== undefined)
+      return this.#hasSettings(start) ? this.#inScript(start, words, true) : start;
     const name = basename(words[0] ?? "");
     // Such as `etcd gateway` or `cairn backup run`.
     if (serverArgs([name]) !== undefined) return undefined;
@@ -76,6 +79,14 @@ export class Wrappers {
     if (!words.slice(1, at).some((word) => word.includes("c")))
       return this.#inScript(start, words.slice(at), false);
     return this.#run(words[at]!, shellOf(start), words.slice(at + 1), () => place);
+  }
+
+  /** Whether the program is a start script that has the server's name. A launcher, such as npm's, only passes its arguments on. */
+  #hasSettings({ words: [program = ""], directory }: Start): boolean {
+    const text = program.includes("/") ? scriptAt(resolve(directory, program), this.#files) : undefined;
+    return (
+      text?.startsWith("#!") === true && text.split("\n").some((line) => SETTINGS.test(line.split("#")[0]!))
+    );
   }
 
   #afterEnv(start: Start): Start | undefined {
