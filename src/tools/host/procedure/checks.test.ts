@@ -115,6 +115,14 @@ test("no command relies on a member that serves but cannot write", () => {
       checks.checkStop(caller(), beside(peer("c", "stopped"))),
       /c does not serve.*c: member start --apply \| a: again$/,
     ],
+    ...(["tls", "login"] as const).map((kind) => {
+      const unseen = peer("a", "waiting", { failure: { kind, text: "denied" } });
+      return [
+        `a stop without the right ${kind}`,
+        checks.checkStop(caller(), beside(c, unseen)),
+        /cannot be asked/,
+      ] as const;
+    }),
     ["a stop of the first", checks.checkStop(caller(), beside(c))],
   ]);
 });

@@ -140,6 +140,11 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
 /** Refuses to end a quorum, which needs --accept-outage. A voter that does not count for it can always be stopped. */
 export function checkStop(caller: Caller, found: Surroundings): Refusal | undefined {
   const { local, again } = caller;
+  const failure = found.own?.status === undefined ? found.own?.failure : undefined;
+  if (found.others.length > 0 && (failure?.kind === "tls" || failure?.kind === "login"))
+    return new Refusal(
+      `${local.name} cannot be asked whether the quorum needs it (${failure.text}). Correct ${failure.kind === "tls" ? "--cacert, --cert and --key" : "--user"}. To stop it anyway, add --accept-outage`,
+    );
   const cluster = found.own && countsForQuorum(found.own) ? clusterOf([found.own]) : undefined;
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
   const reason = `without ${local.name} there would be no quorum`;

@@ -211,7 +211,9 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
   const { flags: own, hostPath } = local.settings;
   const peerFile = (name: "trusted-ca" | "cert" | "key"): string =>
     own[`peer-${name}-file`] ? hostPath(own[`peer-${name}-file`]!) : "";
-  const tls = options.tls ?? (await readTls(clientFilesOf(local.settings, "")));
+  // A flag replaces only the file that it names.
+  const ownTls = await readTls(clientFilesOf(local.settings, ""));
+  const tls = (ownTls ?? options.tls) && { ...ownTls, ...options.tls };
   const peerTls = await readTls({
     cacert: peerFile("trusted-ca"),
     cert: peerFile("cert"),
