@@ -108,6 +108,12 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
       /needs --accept-loss/,
     ],
     [FILE, [[/^a restore \//, { loss: "A key." }]], /needs --accept-loss/],
+    [FILE, [[/^a restore \//, { loginProblem: "the joins need --user" }]], /^the joins need --user/],
+    [
+      `${FILE} --accept-loss`,
+      [[/restore/, { sourceId: "x", restoredFrom: "x" }]],
+      /already restored from this source, on b/,
+    ],
     [FILE, [[/^c member stop/, { error: "only in its memory" }]], /^c: only in its memory/],
     ["member restart", [[/^c member list/, { clusterId: "2" }]], /^a and c belong to different clusters/],
     [
@@ -156,6 +162,22 @@ test("a second run stops nobody, and does not restore over the writes made since
     [/join/, "cut"],
   ]);
   assert.ok(!next.at(-1)!.text.includes("--again"), next.at(-1)!.text);
+});
+
+test("a second run gives up no writes of members that have run since the first", async () => {
+  const restored = { restored: true, restoredAt: Date.parse("2027-01-02"), restoredClusterId: "2" };
+  for (const [clusterId, modified, code] of [
+    ["1", "2027-01-03", 1],
+    ["1", "2027-01-01", 0],
+    ["2", "2027-01-03", 0],
+  ] as const) {
+    const run = await drive(`${FILE} --accept-loss --apply`, [
+      [/^a restore \//, restored],
+      [/^b restore/, { clusterId, copies: [{ path: "/own", modified }] }],
+    ]);
+    assert.deepEqual([run.code, run.acts.length], [code, code === 0 ? 3 : 0]);
+    if (code === 1) assert.equal(run.next[0]!.text, `cairn ${FILE} --ssh=a,b,c --again`);
+  }
 });
 
 test("a rolling command begins with a member that is down, and names the hosts that are left", async () => {

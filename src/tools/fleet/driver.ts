@@ -7,6 +7,7 @@ import { credentialsOf } from "../../cli/connection/context.ts";
 import { variableName } from "../../cli/connection/environment.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
+import { outliveTerminal } from "../host/procedure/hang-up.ts";
 import { KUBECONFIGS } from "../host/procedure/kubernetes.ts";
 import type { Line, LineKind } from "../host/procedure/lines.ts";
 import { type Next, type Print, Refusal, type Run, type Step, waitUntil } from "../host/procedure/plan.ts";
@@ -47,6 +48,8 @@ export function withDriver(
   return withResult(async (invocation) => {
     const driver = driverOf(invocation, await hostsOf(invocation.flags, transport));
     const typed = driver.again();
+    // Node forgets that nohup has set SIGHUP to be ignored, and the checks before the plan can take minutes.
+    if (driver.applies && !process.stdout.isTTY) outliveTerminal();
     try {
       const problems = (await Promise.all(driver.hosts.map((host) => host.problem()))).filter(Boolean);
       if (problems.length > 0) throw new Refusal(`${problems.join("\n")}\n${UNCHANGED}`);

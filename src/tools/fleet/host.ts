@@ -13,13 +13,15 @@ export type Answer<Own = unknown> = Result & { readonly member?: MemberJson } & 
 
 export type Login = { readonly username?: string | undefined; readonly password?: string | undefined };
 
+export const LOCK = "/run/cairn-ssh.lock";
+
 const CAIRN = 'exec cairn "$@"';
 /**
  * A plan outlives its connection, so a driver that is run again waits here for the command of the earlier one. A member
  * that the command starts must not inherit the lock.
  */
 const CAIRN_IN_TURN = [
-  "mask=$(umask); umask 077; exec 9>>/run/cairn-ssh.lock; umask $mask",
+  `mask=$(umask); umask 077; exec 9>>${LOCK}; umask $mask`,
   `flock -n 9 || { echo ${markOf("waiting")}Waiting for an earlier command on this host. >&2; flock 9; } || exit`,
   `${MARK_VARIABLE}=1 cairn "$@" 9>&-; exit`,
 ].join("; ");

@@ -7,7 +7,7 @@ import { copyTable } from "../host/copies/copy-table.ts";
 import { fullLines, summaryLines } from "../host/copies/lost-keys.ts";
 import type { Skipped } from "../host/copies/search.ts";
 import { asDryRun, type Plan, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import type { MemberJson } from "../host/procedure/procedure.ts";
+import { type MemberJson, UNCHANGED } from "../host/procedure/procedure.ts";
 import {
   apply,
   type Driver,
@@ -26,18 +26,26 @@ export type Copies = {
   readonly copies: readonly Candidate[];
   readonly skipped: readonly Skipped[];
   readonly hasData: boolean;
+  readonly clusterId?: string | undefined;
+  /** The id of the source, if the member's data is the result of a restore on this node. */
+  readonly restoredFrom?: string | undefined;
 };
 
 /** What `cairn restore` adds to its result. */
 type Restoring = {
   /** True once the source is the member's data, although the restore may not have finished. */
   readonly restored: boolean;
+  /** The time of that restore on its host's clock, and the cluster that it has made. */
+  readonly restoredAt: number;
+  readonly restoredClusterId: string;
   /** The restored cluster has been in use, which the command reports as an error. */
   readonly writtenSince: boolean;
   /** The other members of the old cluster. After the restore, only their names are known. */
   readonly others: readonly { readonly name: string; readonly peerUrls?: readonly string[] }[];
   /** With --evidence. */
   readonly source: Data;
+  readonly sourceId: string;
+  readonly loginProblem: string;
   readonly alternative: readonly string[];
 };
 
@@ -88,6 +96,10 @@ async function restore(driver: Driver, nodes: readonly Node[], source: Shell): P
     );
   if (!planned.writtenSince) host.require(planned);
   requireWholeCluster(driver, rest, planned);
+  if (isRestored) requireUntouched(driver, first, rest, planned);
+  else requireFirstTime(driver, nodes, planned);
+  if (planned.loginProblem !== undefined && rest.length > 0)
+    throw new Refusal(`${planned.loginProblem}. ${UNCHANGED}`);
 
   const confirmed = [...memberFlags, ...(acceptsLoss ? [sh`--accept-loss`] : [])];
   const stop = sh`member stop --accept-outage ${confirmed}`;
@@ -188,6 +200,42 @@ function requireWholeCluster(
     throw new Refusal(
       `no host of --ssh has the member ${missing.map(({ name }) => name).join(", ")}. Add its host, or use --gone if its machine is switched off or destroyed`,
     );
+}
+
+/** The order of the hosts must not turn a repeated command into a second restore. */
+function requireFirstTime(driver: Driver, nodes: readonly Node[], { sourceId }: Answer<Restoring>): void {
+  const done = nodes
+    .slice(1)
+    .find(({ restoredFrom }) => restoredFrom !== undefined && restoredFrom === sourceId);
+  if (done === undefined || driver.invocation.flags.bool("again")) return;
+  const order = [done, ...nodes.filter((node) => node !== done)].map(({ host }) => host.name);
+  driver.continueWith({ ssh: [sh`--ssh=${order.join(",")}`] });
+  throw new Refusal(
+    `the cluster was already restored from this source, on ${done.host.name}. With that host first, the command does only what is left. To restore once more, add --again. ${UNCHANGED}`,
+  );
+}
+
+/** The loss that was accepted is that of the first run. A member that has run since may have writes that no plan has shown. */
+function requireUntouched(
+  { again, memberFlags }: Driver,
+  first: Node,
+  rest: readonly Node[],
+  { restoredAt = Number.POSITIVE_INFINITY, restoredClusterId, writtenSince }: Answer<Restoring>,
+): void {
+  const revived = rest.filter(
+    ({ clusterId, copies, member }) =>
+      clusterId !== undefined &&
+      clusterId !== restoredClusterId &&
+      copies.some(({ path, modified }) => path === member.dataDirectory && Date.parse(modified) > restoredAt),
+  );
+  if (revived.length === 0) return;
+  const join = sh`cairn member join ${memberFlags} --endpoints=${first.member.endpoint ?? ""}`;
+  throw new Refusal(
+    `${revived.map(({ host }) => host.name).join(", ")} ran on the old data after ${first.host.name} was restored, and may have writes that no plan has shown. The next command shows them. ${UNCHANGED}`,
+    ...(writtenSince
+      ? revived.map(({ host }) => ({ on: host.name, command: join }))
+      : [asDryRun(again(sh`--again`))]),
+  );
 }
 
 /** The first host's plan knows neither the stopped members' data nor the files of other hosts. */

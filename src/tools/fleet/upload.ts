@@ -1,6 +1,6 @@
 // Lends a snapshot file of this machine to the host that restores it. The copy has every Secret, so only root can read
-// it, and it is deleted afterwards.
-import { createHash } from "node:crypto";
+// it. The script that receives it deletes it when its connection ends, however this command has ended.
+import { randomUUID } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { humanBytes } from "../../base/go/human-bytes.ts";
@@ -9,15 +9,16 @@ import { fileCall } from "../../cli/exit.ts";
 import { systemClock } from "../../client/clock.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
-import type { Host } from "./host.ts";
+import { type Host, LOCK } from "./host.ts";
 
 const REPORT_MILLIS = 5000;
 /** Another user may be able to write to a directory of backups, or for temporary files, but not to /var/lib. */
 const folder = "/var/lib/cairn-ssh";
-/** A connection that is cut ends the input too, so the size is checked. */
-const RECEIVE = [
-  `umask 077; mkdir -p ${folder} && cat >"$1.$$" && [ "$(wc -c <"$1.$$")" -eq "$2" ]`,
-  'touch -d "@$3" "$1.$$" && mv "$1.$$" "$1" && exit; rm -f "$1.$$"; exit 1',
+const RECEIVED = "The file is received.";
+/** A connection that is cut ends the input too, so the size is checked. A restore that goes on still needs the file. */
+const LEND = [
+  `umask 077; trap 'rm -f "$1"' EXIT; mkdir -p ${folder} && head -c "$2" >"$1" && [ "$(wc -c <"$1")" -eq "$2" ]`,
+  `touch -d "@$3" "$1" && echo ${RECEIVED} >&2 && cat >/dev/null && flock ${LOCK} true`,
 ].join(" && ");
 
 /** Calls `use` with the path on the host. A `file` that this machine does not have is such a path already. */
@@ -30,34 +31,41 @@ export async function withFileOn(
   const stats = fileCall("stat", file, () => statSync(file, { throwIfNoEntry: false }));
   if (stats === undefined) return await use(file);
   if (!stats.isFile()) throw new Refusal(`${file} is not a file`);
-  // A restore recognizes its own repetition by the file's name, size and time, so the copy gets the same ones each time.
-  const hash = createHash("sha256");
-  for await (const chunk of chunksOf(file, stats, "Reading", print)) hash.update(chunk);
-  const path = `${folder}/${hash.digest("hex").slice(0, 16)}.db`;
+  const path = `${folder}/${randomUUID().slice(0, 8)}.db`;
   print(
     `Copying ${resolve(file)} (${humanBytes(stats.size)}) to ${host.name}:${path}, until this command ends.`,
   );
-  const { code, problem } = await host.run({
-    text: RECEIVE,
+  const [received, returned] = [Promise.withResolvers<undefined>(), Promise.withResolvers<void>()];
+  async function* input(size: Stats): AsyncGenerator<Buffer> {
+    yield* chunksOf(file, size, print);
+    await returned.promise;
+  }
+  const lending = host.run({
+    text: LEND,
     args: [sh`${path} ${stats.size} ${Math.ceil(stats.mtimeMs / 1000)}`],
-    input: chunksOf(file, stats, "Copying", print),
+    input: input(stats),
+    onLine: ({ text }) => text === RECEIVED && received.resolve(undefined),
   });
-  if (code !== 0) throw new Refusal(`${file} could not be copied to ${host.name}: ${problem}`);
   try {
+    const failed = await Promise.race([received.promise, lending]);
+    if (failed !== undefined)
+      throw new Refusal(`${file} could not be copied to ${host.name}: ${failed.problem}`);
     await use(path);
   } finally {
-    const removal = await host.run({ text: 'rm -f "$1"', args: [sh`${path}`] });
-    if (removal.code !== 0) print(`Warning: ${path} is still on ${host.name}: ${removal.problem}`);
+    returned.resolve();
+    await lending;
   }
 }
 
-async function* chunksOf(file: string, { size }: Stats, verb: string, print: Print): AsyncGenerator<Buffer> {
+async function* chunksOf(file: string, { size }: Stats, print: Print): AsyncGenerator<Buffer> {
   let [bytes, reported] = [0, systemClock.now()];
   for await (const chunk of fileCall("open", file, () => guarded.readStream(resolve(file), false))) {
     yield chunk as Buffer;
     bytes += (chunk as Buffer).length;
     if (systemClock.now() - reported < REPORT_MILLIS) continue;
-    print(`${verb} ${file}: ${humanBytes(bytes)} of ${humanBytes(size)}.`);
+    print(`Copying ${file}: ${humanBytes(bytes)} of ${humanBytes(size)}.`);
     reported = systemClock.now();
   }
+  // The host would wait for the rest forever.
+  if (bytes < size) throw new Error(`${file} has become shorter`);
 }

@@ -1,12 +1,14 @@
 // The copies of this node, from which `cairn restore --ssh` makes one table for all nodes. It changes nothing.
 import { statSync } from "node:fs";
 import { bool } from "../../cli/specs.ts";
+import { hexId } from "../../core/cluster/ids.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
 import type { Copies } from "../fleet/restore.ts";
 import type { Data } from "../host/copies/choice.ts";
 import { inventoryOf } from "../host/copies/inventory.ts";
 import { inspectLocalHistory, isUsable } from "../host/procedure/local-data.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
+import { readReceipt } from "./receipt.ts";
 
 /** With a source, the result describes that instead. Its checksums of rows would bloat every other result. */
 export const EVIDENCE = {
@@ -40,5 +42,14 @@ export async function recordCopies(procedure: Procedure): Promise<void> {
     intact: isUsable(facts),
     isDirectory: true,
   };
-  record({ copies: hasData ? [own, ...copies] : copies, skipped, hasData } satisfies Copies);
+  const clusterId = facts.clusterId === undefined ? undefined : hexId(facts.clusterId);
+  const receipt = readReceipt(local.dataDirectory);
+  const restoredFrom = receipt?.clusterId === clusterId ? receipt?.source : undefined;
+  record({
+    copies: hasData ? [own, ...copies] : copies,
+    skipped,
+    hasData,
+    clusterId,
+    restoredFrom,
+  } satisfies Copies);
 }

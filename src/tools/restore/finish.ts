@@ -25,7 +25,7 @@ import { startByHand, startSteps, stopSteps } from "../host/procedure/stop-and-s
 import { replaceData } from "./data-directory.ts";
 import { type Fence, readFence } from "./fence.ts";
 import { type Receipt, readReceipt, writeReceipt } from "./receipt.ts";
-import type { Source } from "./source.ts";
+import { isSourceOf, type Source } from "./source.ts";
 
 /** Handles a command that follows an interrupted restore, or repeats the last one. Returns false for a new restore. */
 export async function finishEarlierRestore(
@@ -62,14 +62,19 @@ export async function finishEarlierRestore(
   return true;
 }
 
-function recordRestored({ record }: Procedure, { stopped, gone }: Receipt, restored = true): void {
-  record({ restored, others: [...stopped, ...gone].map((name) => ({ name })) });
+function recordRestored(
+  { record }: Procedure,
+  { stopped, gone, time, clusterId }: Receipt,
+  restored = true,
+): void {
+  const others = [...stopped, ...gone].map((name) => ({ name }));
+  record({ restored, others, restoredAt: time, restoredClusterId: clusterId });
 }
 
 async function finishReplacement(procedure: Procedure, source: Source, fence: Fence): Promise<void> {
   const { local, print, again } = procedure;
   const { receipt } = fence;
-  const isSame = receipt.source === source.id;
+  const isSame = isSourceOf(source, receipt);
   recordRestored(procedure, receipt, isSame);
   print(
     `The restore of ${timeText(receipt.time)} was interrupted${isSame ? "" : ". It had another source, and is completed first"}.`,
@@ -96,7 +101,7 @@ async function isRepeated(
   receipt: Receipt,
 ): Promise<boolean> {
   const { clusterId = 0n, memberId, members = [], revision = 0 } = facts;
-  if (receipt.source !== source.id || !isUsable(facts) || hexId(clusterId) !== receipt.clusterId)
+  if (!isSourceOf(source, receipt) || !isUsable(facts) || hexId(clusterId) !== receipt.clusterId)
     return false;
   if (invocation.flags.bool("again")) return false;
   if (acceptsLoss && !receipt.hadAcceptLoss && receipt.isFinished && revision > receipt.revision)

@@ -82,6 +82,11 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   const repeated = await member.restore(...apply);
   assert.match(repeated.text, /already restored .* has been written to since.*--again/);
   assert.deepEqual([repeated.code, (await member.facts()).revision], [1, revision]);
+  cpSync(file, `${file}.fetched`);
+  assert.match(
+    (await member.restore(`${file}.fetched`, "--accept-loss", "--apply")).text,
+    /already restored/,
+  );
   assert.match(
     (await member.restore(file, "--again", "--apply")).text,
     /Lost: .*"after".*needs --accept-loss/s,

@@ -131,7 +131,10 @@ async function run(invocation: Invocation): Promise<void> {
     const source =
       file === undefined ? other : fileSource(file, flags.bool("skip-hash-check"), procedure.local);
     // The file's own state is another source than the file with the WAL, and so no repetition of that restore.
-    const chosen = flags.bool(NO_REPLAY.name) ? { ...source, id: `${source.id} unreplayed` } : source;
+    const chosen = flags.bool(NO_REPLAY.name)
+      ? { ...source, id: `${source.id} unreplayed`, storedId: undefined }
+      : source;
+    if (flags.bool(EVIDENCE.name) && chosen !== OWN_DATA) procedure.record({ sourceId: chosen.id });
     await restoreCluster(procedure, chosen).catch((error: unknown) => {
       throw error instanceof BackupError ? new Refusal(error.message) : error;
     });

@@ -50,9 +50,10 @@ import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { stopSteps } from "../host/procedure/stop-and-start.ts";
 import { stage } from "./data-directory.ts";
 import { inspectDestination, requireAccess, withPeerUrls } from "./destination.ts";
-import { recordSource } from "./evidence.ts";
+import { EVIDENCE, recordSource } from "./evidence.ts";
 import { fenceEmptyDirectory } from "./fence.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
+import { loginProblem } from "./login.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { requireQuotaForFile, requireQuotaForOwnData } from "./quota.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
@@ -305,10 +306,12 @@ class Restore {
 
   /** Returns the snapshot's revision. */
   async #describeSnapshot(file: BoltFile): Promise<number> {
-    const { local, print } = this.#procedure;
+    const { local, print, record, invocation } = this.#procedure;
     const { keys, bytes, revision } = await measure(file, this.#work);
     print(`Data      ${countOf(keys, "key")} at revision ${revision}, ${humanBytes(bytes)}`);
-    printUserChanges(readTables(file), this.#facts.users ?? [], print);
+    const tables = readTables(file);
+    printUserChanges(tables, this.#facts.users ?? [], print);
+    if (invocation.flags.bool(EVIDENCE.name)) record({ loginProblem: loginProblem(this.#procedure, tables) });
     requireRoom(local, roomForMember(bytes, this.#facts.format));
     await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);
     return revision;

@@ -1,9 +1,8 @@
 // What a restore can start from: a snapshot file, a point in a backup, or the local member's own data. Each becomes a
 // database with its original revisions, so that the rest of the restore is the same for all three.
-import { statSync } from "node:fs";
 import { resolve } from "node:path";
 import { FormatError } from "../../base/format-error.ts";
-import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import type { StoppedState } from "../../member/snapshot/backup.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
 import { isWithin } from "../../node/host/same-path.ts";
@@ -27,6 +26,7 @@ import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import type { WalFacts } from "../host/procedure/loss.ts";
 import { Refusal } from "../host/procedure/plan.ts";
+import { fileIds } from "./file-id.ts";
 
 /** A snapshot file, or a point in a backup. */
 export type Snapshot = {
@@ -55,9 +55,15 @@ export type Source = {
   readonly name: string;
   /** Equal if the same command is run again, even if the newest point of a backup has moved on. */
   readonly id: string;
+  /** Matches other ids of this source that a receipt may have. */
+  readonly storedId?: RegExp | undefined;
   /** Verifies the source, and calls `use` with it; with undefined for the member's own data. */
   open(use: (snapshot: Snapshot | undefined) => Promise<void>): Promise<void>;
 };
+
+export function isSourceOf({ id, storedId }: Source, receipt: { readonly source: string }): boolean {
+  return receipt.source === id || storedId?.test(receipt.source) === true;
+}
 
 export const OWN_DATA: Source = {
   name: "the member's own data",
@@ -68,12 +74,13 @@ export const OWN_DATA: Source = {
 export function fileSource(typed: string, skipsHashCheck: boolean, { dataDirectory }: LocalMember): Source {
   const path = resolve(typed);
   // The restore itself replaces a file in the member's directory, such as member/snap/db.
-  const stats = isWithin(`${dataDirectory}/member`, path)
-    ? undefined
-    : fileCall("open", path, () => statSync(path));
+  const [id, storedId] = isWithin(`${dataDirectory}/member`, path)
+    ? [`file ${path} undefined undefined`]
+    : fileIds(path);
   return {
     name: path,
-    id: `file ${path} ${stats?.size} ${stats?.mtimeMs}`,
+    id,
+    storedId,
     open: (use) => withSnapshotFile(path, skipsHashCheck, use),
   };
 }

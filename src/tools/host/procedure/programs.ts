@@ -35,6 +35,10 @@ const IGNORING_HANG_UP = `trap '' HUP; command -v "$0" >/dev/null || { printf ${
 /** One dropped connection causes up to two signals: one from the login shell, and one from the kernel. */
 const HANG_UPS_MAX = 2;
 
+export function ignoringHangUp(command: readonly string[]): readonly string[] {
+  return existsSync(SHELL) ? [SHELL, "-c", IGNORING_HANG_UP, ...command] : command;
+}
+
 /**
  * Never rejects. `problem` has the command line and the last line of its error output. The command must be safe to
  * repeat, like the step that runs it: SIGHUP still ends a program that has only just started, or that resets the signal.
@@ -56,13 +60,11 @@ function runOnce(
   command: readonly string[],
   seconds: number,
 ): Promise<{ outcome: Outcome; mayBeHungUp?: boolean }> {
-  const [program, ...args] = command;
+  const [program] = command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
-    const [file, words] = existsSync(SHELL)
-      ? [SHELL, ["-c", IGNORING_HANG_UP, ...command]]
-      : [program!, args];
-    const child = execFile(file, words, options, (error, output, errors) => {
+    const [file, ...words] = ignoringHangUp(command);
+    const child = execFile(file!, words, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.
       if (error === null && child.stdout!.readableEnded) return resolve({ outcome: { ok: true, output } });
       const isMissing = error?.code === NOT_FOUND || (error?.code === 127 && errors.endsWith(NOT_FOUND));
