@@ -6,17 +6,9 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { brokenCommands, HOSTILE } from "../cli/testing/hostile-text.ts";
 import { printable } from "./printable.ts";
-import { hereDocument, recordedWords, replaceWords, sh, shellWords, wordsOf } from "./shell.ts";
+import { hereDocument, recordedWords, replaceWords, sh } from "./shell.ts";
 
 const unit = fc.constantFrom(..."'\"\\$`(){}#;&|<>*?~! \n\t\r\u001b\u007f\u009b\u202ea7né");
-
-test("a command gives back its words, unless it needs a shell", async () => {
-  const words = fc.array(fc.string({ unit }), { minLength: 1 });
-  await fc.assert(fc.property(words, (given) => assert.deepEqual(wordsOf(shellWords(given)), [...given])));
-  assert.deepEqual(wordsOf(sh`a --b=${"c d"} ${"-e"}`), ["a", "--b=c d", "./-e"]);
-  for (const command of [sh`a && b`, sh`a "$b"`, sh`a > b`, sh`a *`])
-    assert.equal(wordsOf(command), undefined);
-});
 
 test("bash reads back any value, in a word, between quotes and in a substitution, and ignores it in a comment", async () => {
   await fc.assert(

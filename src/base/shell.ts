@@ -33,35 +33,6 @@ export function shellWords(words: readonly string[]): Shell {
   return words.map(quoted).join(" ") as Shell;
 }
 
-/** A word, or a part of one, as `quoted` writes it. */
-const PIECE = /([\w@%+=:,./-]+)|'([^']*)'|\\(')|\$'([^']*)'|( +)/gy;
-
-/** The argument vector of a command. Undefined if it has any other syntax, such as && or a variable. */
-export function wordsOf(command: Shell): string[] | undefined {
-  const words = [""];
-  let length = 0;
-  for (const [piece, plain, literal, quote, escaped, gap] of command.trim().matchAll(PIECE)) {
-    length += piece.length;
-    if (gap === undefined) words[words.length - 1] += plain ?? literal ?? quote ?? unescaped(escaped!);
-    else words.push("");
-  }
-  return length === command.trim().length ? words : undefined;
-}
-
-function unescaped(text: string): string {
-  const byte = (_: string, digits: string): string =>
-    `%${Number.parseInt(digits, 8).toString(16).padStart(2, "0")}`;
-  return text.replace(/\\[\\n]|(?:\\[0-7]{3})+/g, (found) =>
-    found === "\\\\" ? "\\" : found === "\\n" ? "\n" : decodeURIComponent(found.replace(/\\(...)/g, byte)),
-  );
-}
-
-/** Places a command's arguments beside its flags. Unlike a value of `sh`, one that begins with a dash need not be a file. */
-export function withArguments(args: readonly string[], flags: readonly Shell[]): Shell[] {
-  const words = args.map((word) => shellWords([word]));
-  return args.some((word) => /^-./s.test(word)) ? [...flags, sh`--`, ...words] : [...words, ...flags];
-}
-
 /** Gives a command these lines as its input. None of them can end the document. */
 export function hereDocument(lines: readonly string[]): Shell {
   let end = "EOF";

@@ -112,7 +112,7 @@ function checkedPassword(text: string): string {
  * is kept.
  */
 async function typedLine(prompt: string, screen: NodeJS.WriteStream): Promise<string> {
-  const { spawnSync } = await import("node:child_process");
+  const { spawnSync } = await import("../node/programs.ts");
   const stty = (mode: string): boolean => spawnSync("stty", [mode], { stdio: "inherit" }).status === 0;
   const interrupt = (): never => process.exit(INTERRUPTED);
   for (const signal of ENDING_SIGNALS) process.on(signal, interrupt);

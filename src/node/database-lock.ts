@@ -3,10 +3,11 @@
 // outlives that command. macOS takes the same lock as it opens the file. On Windows, or if flock(1) is missing, a
 // holder is seen only where the system shows it. Otherwise the state is "unknown", and the user must make sure that no
 // etcd is running. The file is never written to.
-import { spawnSync } from "node:child_process";
+
 import * as fs from "node:fs";
 import { unlessRefused } from "./host/unless-refused.ts";
 import { type LockFiles, type LockMode, openLocking, openUnlessHeld, PLAIN_FILES } from "./locking-open.ts";
+import { spawnSync } from "./programs.ts";
 import { readText } from "./read-text.ts";
 
 export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Promise<void> };

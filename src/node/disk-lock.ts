@@ -4,7 +4,6 @@
 // is a socket in the directory (decision 011). macOS and Windows lock the file as they open it. If no lock works, or if a
 // holder could be hidden, the directory must not be used.
 
-import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname } from "node:path";
@@ -12,6 +11,7 @@ import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
 import { isFlocked, seesAllFlocks, tryLockDatabase } from "./database-lock.ts";
 import { type LockFiles, openLocking, openUnlessHeld, PLAIN_FILES } from "./locking-open.ts";
+import { spawnSync } from "./programs.ts";
 import { hasSocketLock, type Lock, tryLockWithSocket } from "./socket-lock.ts";
 
 /** At this size of the lock file, every holder has a socket. Unlike content, a size needs no space on a full disk. */

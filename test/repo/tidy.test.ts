@@ -393,6 +393,7 @@ const HARMLESS_FILE_CALL =
 const UNGUARDED: readonly (readonly [RegExp, string])[] = [
   [/^src\/tools\/lab(-state)?\//, "the lab's directory is private"],
   [/^src\/tools\/member\/sandbox\/trial\.ts/, "only root can write /run"],
+  [/^src\/tools\/fleet\/session\/(host-lock|lent-files)\.ts/, "only root can write /run and /var/lib"],
   [/^src\/tools\/(cert\/files|member\/configuration)\.ts/, "they work in a pinned directory"],
   [/^src\/tools\/etcdctl\/run\/snapshot\.ts/, "it creates one new file, at the operator's path"],
 ];
@@ -415,9 +416,9 @@ test("tools open, create, move and delete files only through src/node/guarded", 
 });
 
 test("no step, hint or log line has the operator run chown, mkdir or touch on a member's path", () => {
-  // These paths are root's own: the folder of rescue files, root's kubeconfig, the drop-ins of a unit, and the copy of --ssh.
+  // These paths are root's own: the folder of rescue files, root's kubeconfig, and the drop-ins of a unit.
   const allowed =
-    /^(mkdir -p (\$\{(RESCUE_DIRECTORY|folder)\}|\/var\/backups )|chown --reference="\$\(dirname|touch -d "@\$3")/;
+    /^(mkdir -p (\$\{(RESCUE_DIRECTORY|folder)\}|\/var\/backups )|chown --reference="\$\(dirname)/;
   const command = /\b(chown|chgrp|mkdir|touch|install -d) +(-|\$\{|['"]?\/).*/g;
   const printing = [
     ...product.filter(({ path }) => !path.startsWith("src/tools/lab/engine/")),
@@ -428,6 +429,17 @@ test("no step, hint or log line has the operator run chown, mkdir or touch on a 
       .filter((found) => !allowed.test(found))
       .map((found) => `${path}: "${found}" follows the user's links: advise cairn member repair-directory`),
   );
+  none(wrong);
+});
+
+test("every outside program is started through src/node/programs.ts", () => {
+  // etcdctl runs the user's own command as etcd's does.
+  const wrong = product
+    .filter(({ path }) => !/^src\/node\/(programs|process\/user-command)\.ts$/.test(path))
+    .filter(({ text }) =>
+      /^import (?!type )[^;]*"node:child_process"|import\("node:child_process/m.test(text),
+    )
+    .map(({ path }) => `${path}: import spawn or execFile from src/node/programs.ts`);
   none(wrong);
 });
 

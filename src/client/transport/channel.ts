@@ -169,6 +169,10 @@ export class Channel {
         : `latest balancer error: ${failure.goText}`;
     const error = code === Code.Unavailable ? new RpcError(code, text) : deadlineExceeded(text);
     error.systemCode = failure?.systemCode;
+    // A deadline's message hides the reason, such as a certificate that was refused.
+    error.attempts = connections.flatMap((one) =>
+      one.failure ? { endpoint: one.endpoint.text, error: one.failure.goText } : [],
+    );
     return error;
   }
 

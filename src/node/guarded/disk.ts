@@ -1,5 +1,6 @@
 // The Disk port and the locks for the tools, on the calls of files.ts. The server does not use it: like etcd, it works
 // with the rights that it was started with.
+
 import * as fs from "node:fs";
 import { promisify } from "node:util";
 import type { Disk } from "../../ports/disk.ts";
@@ -7,8 +8,9 @@ import { diskError, nodeDisk } from "../disk.ts";
 import { lockFile } from "../disk-lock.ts";
 import type { LockFiles } from "../locking-open.ts";
 import { isLockSocket } from "../socket-lock.ts";
+import { accountOf } from "./account.ts";
 import * as files from "./files.ts";
-import { accountOf, asUser, isRoot, NOBODY, type User } from "./user.ts";
+import { asUser, isRoot, NOBODY, type User } from "./user.ts";
 
 /** For the last parameter of the lock functions. A new lock file belongs to `owner`. */
 export function guardedLocks(owner?: User): LockFiles {

@@ -1,12 +1,14 @@
 // The file calls of the tools, named as in node:fs. Under root, no link of another user leads them anywhere that this user
 // could not go (walk.ts), and `asOwner` creates files with their owner's rights. They never wait for a FIFO or a device.
+
 import * as fs from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { syncName } from "../durable-files.ts";
 import { FILE_BYTES_MAX } from "../read-text.ts";
 import { fsyncDirectoryBlocking } from "../sync-directory.ts";
+import { fileError, O_PATH } from "./trace.ts";
 import { asUser, isRoot, type User } from "./user.ts";
-import { codeOf, descriptorPath, fileError, type Goal, O_PATH, reach } from "./walk.ts";
+import { codeOf, descriptorPath, type Goal, reach } from "./walk.ts";
 
 const {
   O_RDONLY,

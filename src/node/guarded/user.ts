@@ -1,31 +1,13 @@
 // Lets root make a system call with another user's rights. The ids belong to the whole process, so the call must be
 // synchronous, and must neither load a module nor start a program.
-import { spawnSync } from "node:child_process";
 
 export type User = { readonly uid: number; readonly gid: number; readonly groups?: readonly number[] };
 
 /** Also the id under which a user namespace shows the owners that it does not map. */
 export const NOBODY = 65534;
-const LOOKUP_MILLIS_MAX = 5000;
-/** A lookup starts a program, which is too slow to do for every file. */
-const groupsByUid = new Map<number, readonly number[]>();
 
 export function isRoot(): boolean {
   return process.geteuid?.() === 0;
-}
-
-/** The owner of a file, with the groups of that account. A file may be in root's group although its owner is not. */
-export function accountOf({ uid, gid }: User): User {
-  let groups = groupsByUid.get(uid);
-  if (groups === undefined) {
-    const { status, stdout } = spawnSync("id", ["-G", `${uid}`], {
-      encoding: "utf8",
-      timeout: LOOKUP_MILLIS_MAX,
-    });
-    groups = status === 0 ? (stdout.match(/\d+/g) ?? []).map(Number) : [];
-    groupsByUid.set(uid, groups);
-  }
-  return { uid, gid: groups[0] ?? (gid || NOBODY), groups };
 }
 
 /** Root cannot change its ids in a container without capabilities. Then this calls `otherwise`, or throws EPERM. */

@@ -2,8 +2,8 @@
 // opens the file that it judges.
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { type Entry, O_PATH, STICKY, THROUGH_PROCESS, trace } from "../guarded/trace.ts";
 import { NOBODY } from "../guarded/user.ts";
-import { type Entry, O_PATH, STICKY, THROUGH_PROCESS, trace } from "../guarded/walk.ts";
 import { readRegularFile, readText } from "../read-text.ts";
 import { isSamePath } from "./same-path.ts";
 import { unlessRefused } from "./unless-refused.ts";

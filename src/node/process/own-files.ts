@@ -2,12 +2,15 @@
 // Other code must never open or spawn them by path.
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "./executable-layout.ts";
 import { packageRoot } from "./package-root.ts";
 
 /** True in Cairn's single executable, false in another program's executable that embeds Cairn. */
 export const IS_EXECUTABLE: boolean = import.meta.url.startsWith(EXECUTABLE_ROOT);
+
+/** The folder of the program that runs this code: Node, or the executable. */
+export const NODE_FOLDER: string = dirname(process.execPath);
 
 /**
  * Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. Never write to the

@@ -1,8 +1,8 @@
 // Identifies processes by id and start time, so that another process which has reused the id is never killed.
 // Each process leads its own process group, so that its children can be killed with it.
 
-import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
+import { execFileSync } from "../programs.ts";
 import { readText } from "../read-text.ts";
 
 export type ProcessMark = {

@@ -1,8 +1,9 @@
 // Notifies systemd that the server is ready (Type=notify). The protocol is a datagram to the unix socket in
 // NOTIFY_SOCKET. Node cannot send such datagrams, so systemd-notify is run. The message then comes from a child
 // process, so a unit of an unprivileged user needs NotifyAccess=all (or exec).
-import { spawn } from "node:child_process";
+
 import type { Logger } from "../../ports/logger.ts";
+import { spawn } from "../programs.ts";
 
 /** Timeout of systemd-notify. */
 const TOOL_MILLIS_MAX = 5000;

@@ -84,6 +84,8 @@ Renews the given certificates, those in --dir, or else those of the member on th
 its key, names, usages, owner and mode. The previous file is kept as FILE.old-HASH. Cairn and etcd
 use the new certificate for their next connection.
 
+With --ssh, this machine signs the certificates if it has the key of --ca-key. The key stays here.
+
 If kubeadm, k3s or another distribution manages the member, the command prints that distribution's
 procedure instead.`,
   example:
@@ -101,11 +103,15 @@ procedure instead.`,
     days("days of validity (default: the same as before)"),
     APPLY,
     SSH,
+    string("user", "with --ssh: a user of the role root, for the last check of a cluster with logins"),
+    { ...string("password", "the password of --user"), hidden: true },
+    { ...strings("driver-keys", "the fingerprints of the keys that the driver of --ssh has"), hidden: true },
+    { ...strings("signed", "the certificates that the driver of --ssh has signed"), hidden: true },
     ...MEMBER,
   ],
   run: orOverSsh(
     withResult(async (invocation) => (await import("./renew.ts")).renew(invocation)),
-    async () => (await import("../fleet/rolling.ts")).rollingCommand,
+    async () => (await import("./over-ssh.ts")).renewCommand,
   ),
 };
 

@@ -1,13 +1,18 @@
 // `cairn cert renew`: signs certificates again for their existing keys. It prepares all of them before it replaces the
 // first, so a missing CA key changes nothing.
 
+import { hash } from "node:crypto";
 import { dirname } from "node:path";
 import { printableLine } from "../../base/printable.ts";
+import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
-import { Exit, fail } from "../../cli/exit.ts";
+import { Exit, ExitError, fail } from "../../cli/exit.ts";
+import type { FlagSet } from "../../cli/flag-set.ts";
+import { encodePem } from "../../node/x509/pem.ts";
+import { commandOn } from "../host/command.ts";
 import type { Next } from "../host/procedure/plan.ts";
 import type { Recording } from "../host/procedure/result.ts";
-import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
+import { type CertificateFile, certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
 import {
   caFilesOf,
   type LocalMember,
@@ -18,16 +23,21 @@ import {
   trustedPaths,
 } from "./local-member.ts";
 import { clusterMembers, servedCertificate } from "./members.ts";
-import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
+import type { SigningRequest } from "./over-ssh.ts";
+import { type Change, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import {
+  caWithKey,
   checkHosts,
   DAY_MILLIS,
   HOUR_MILLIS,
   isSignedBy,
   missingHosts,
-  renewed,
+  renewedValidity,
+  requireGenuine,
   type Signer,
+  signedAgain,
   signerOf,
+  withLeaf,
 } from "./signing.ts";
 
 export async function renew(invocation: Recording): Promise<void> {
@@ -40,6 +50,8 @@ export async function renew(invocation: Recording): Promise<void> {
   const changes = [...new Set(paths.map(realPath))].flatMap(
     (path) => changeOf(invocation, readCertificates(path), member) ?? [],
   );
+  if (flags.changed("driver-keys"))
+    invocation.record({ requests: changes.flatMap(({ request }) => request ?? []) });
   await runChanges(invocation, changes, nodeOf(member), () =>
     member === undefined ? [] : nextMember(invocation, member),
   );
@@ -53,22 +65,27 @@ function changeOf(
   { args, flags, output }: Invocation,
   file: CertificateFile,
   member?: LocalMember,
-): Change | undefined {
+): (Change & { readonly request?: SigningRequest }) | undefined {
   if (isCaFile(file)) fail(Exit.Error, `${file.path} is a CA: replace it with cairn cert rotate-ca`);
   const leaf = file.certificates[0]!;
   const hosts = missingHosts(leaf, checkHosts(flags.strings("add-hosts"), "--add-hosts"));
   const caFile = flags.string("ca") === "" ? issuerFile(file, member) : readCertificates(flags.string("ca"));
-  const signer = signerOf(caFile, flags.strings("ca-key"));
-  const ca = signer.certificate;
+  const atDriver = caWithKey(caFile, flags.strings("driver-keys"));
+  const signer = atDriver === undefined ? ownSigner(caFile, flags) : undefined;
+  const ca = atDriver ?? signer!.certificate;
   const isSameCa = isSignedBy(leaf, ca);
-  if (!isSameCa && member !== undefined) requireTrusted(member, file, signer);
+  if (!isSameCa && member !== undefined) requireTrusted(member, file, ca);
   const anchors = (): CertificateFile[] => {
     if (flags.string("old-ca") !== "") return [readCertificates(flags.string("old-ca"))];
     if (member !== undefined) return caFilesOf(member, file.path);
     const near = [file, caFile].flatMap(({ path }) => certificatesIn(dirname(path)));
     return args.map(realPath).includes(file.path) ? [file, ...near] : near;
   };
-  const { text, notAfter } = renewed(file, signer, anchors, { days: flags.number("days"), hosts });
+  requireGenuine(file, signer ?? { certificate: ca, keyOwner: 0 }, anchors);
+  const days = flags.number("days");
+  const pem = signer === undefined ? signedByDriver(leaf, flags) : signedAgain(leaf, signer, { days, hosts });
+  const { text, notAfter = renewedValidity(leaf, ca, days).notAfter.getTime() } =
+    pem === undefined ? {} : withLeaf(file, pem, ca);
   if (notAfter === ca.notAfter)
     output.out(
       printableLine(
@@ -86,7 +103,29 @@ function changeOf(
   }
   const added = hosts.length === 0 ? "" : `, and add ${hosts.join(", ")}`;
   const summary = `sign it with ${nameOf(ca)}, valid until ${dateOf(notAfter)} instead of ${dateOf(leaf.notAfter)}${added}.`;
-  return { file, text, summary };
+  if (text !== undefined) return { file, text, summary };
+  if (flags.bool("apply"))
+    fail(Exit.Error, `${file.path} has changed since it was signed: repeat this command`);
+  return { file, text: file.text, summary, request: { path: file.path, leaf: leaf.pem, ca: ca.pem } };
+}
+
+function ownSigner(caFile: CertificateFile, flags: FlagSet): Signer {
+  try {
+    return signerOf(caFile, flags.strings("ca-key"));
+  } catch (error) {
+    if (!(error instanceof ExitError) || !flags.changed("driver-keys")) throw error;
+    return fail(
+      Exit.Error,
+      `the operator's machine has no key of ${caFile.path}, and on this host, ${error.message}`,
+    );
+  }
+}
+
+/** Each value of --signed is the hash of a certificate, and its renewal. */
+function signedByDriver(leaf: Stored, flags: FlagSet): string | undefined {
+  const prefix = `${hash("sha256", leaf.raw)}:`;
+  const value = flags.strings("signed").find((one) => one.startsWith(prefix));
+  return value && encodePem("CERTIFICATE", Buffer.from(value.slice(prefix.length), "base64"));
 }
 
 /** Returns the CA that signed the certificate, from the member's trusted CAs or from the certificate's directory. */
@@ -100,7 +139,7 @@ function issuerFile(file: CertificateFile, member: LocalMember | undefined): Cer
 }
 
 /** A certificate of a CA that the member does not trust would cut it off from its peers or clients. */
-function requireTrusted(member: LocalMember, { path }: CertificateFile, { certificate: ca }: Signer): void {
+function requireTrusted(member: LocalMember, { path }: CertificateFile, ca: Stored): void {
   for (const trusted of trustedPaths(member, portsUsing(member, path)))
     if (!readCertificates(trusted).certificates.some(({ raw }) => raw.equals(ca.raw)))
       fail(
@@ -112,15 +151,18 @@ function requireTrusted(member: LocalMember, { path }: CertificateFile, { certif
 /** The next member is one whose certificate expires before this member's does. */
 async function nextMember(invocation: Invocation, local: LocalMember): Promise<Next[]> {
   const { flags, output } = invocation;
+  // The key is on the operator's machine, so the command must run there.
   const renewalOn = (node: string, ...selection: string[]): Next =>
-    commandOn(node, [
-      "cairn",
-      "cert",
-      "renew",
-      ...givenFlags(invocation, ["ca", "ca-key", "old-ca", "days"]),
-      ...selection,
-      "--apply",
-    ]);
+    flags.changed("driver-keys")
+      ? { on: "the operator's machine", command: sh`repeat this command with the host of ${node} in --ssh` }
+      : commandOn(node, [
+          "cairn",
+          "cert",
+          "renew",
+          ...givenFlags(invocation, ["ca", "ca-key", "old-ca", "days"]),
+          ...selection,
+          "--apply",
+        ]);
   const members = await clusterMembers(local);
   if (typeof members === "string") {
     output.out(printableLine(`The other members are unknown (${members}).`));

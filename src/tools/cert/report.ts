@@ -1,9 +1,10 @@
 // What the commands print: names and dates, the plan, and the next command.
+
 import { printable } from "../../base/printable.ts";
-import { shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
-import { type Next, type Plan, runPlan, type Step } from "../host/procedure/plan.ts";
+import { commandOn } from "../host/command.ts";
+import { type Plan, runPlan, type Step } from "../host/procedure/plan.ts";
 import type { Recording } from "../host/procedure/result.ts";
 import { type CertificateFile, keptPath, replaceFile } from "./files.ts";
 
@@ -29,10 +30,6 @@ export function givenFlags({ flags }: Invocation, names: readonly string[]): str
     });
 }
 
-export function commandOn(node: string, words: readonly string[]): Next {
-  return { on: node, command: shellWords(words) };
-}
-
 /** Prints the changes, and makes them with --apply. `next` is called once the files are as they should be. */
 export function runChanges(
   invocation: Recording,
@@ -52,7 +49,11 @@ export function runChanges(
     ...args,
     ...givenFlags(
       invocation,
-      flags.all().flatMap(({ spec }) => (spec.name === "output" ? [] : spec.name)),
+      flags
+        .all()
+        .flatMap(({ spec }) =>
+          ["output", "user", "password", "driver-keys", "signed"].includes(spec.name) ? [] : spec.name,
+        ),
     ),
   ];
   return runPlan(
@@ -63,7 +64,7 @@ export function runChanges(
       applies: flags.bool("apply"),
       acceptsLoss: false,
       onStep: () => {},
-      again: (...more) => commandOn(node, [...typed, ...more]),
+      again: (...more) => commandOn(node, [...typed, ...more.flat()]),
     },
   );
 }

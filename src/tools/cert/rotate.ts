@@ -4,13 +4,13 @@
 
 import { dirname } from "node:path";
 import { printableLine } from "../../base/printable.ts";
-import { sh } from "../../base/shell.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
 import { isWrittenOnlyBy, operators } from "../../node/host/file-trust.ts";
 import { healthWarnings } from "../host/cluster/health.ts";
 import { impairedVoters } from "../host/cluster/rules.ts";
+import { argv, commandOn, type Next } from "../host/command.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
-import { type Next, printNext, type Recording } from "../host/procedure/result.ts";
+import { printNext, type Recording } from "../host/procedure/result.ts";
 import { certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
 import {
   caFilesOf,
@@ -24,7 +24,7 @@ import {
   trustedPaths,
 } from "./local-member.ts";
 import { type ClusterMember, clusterMembers, healthOfOthers } from "./members.ts";
-import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
+import { type Change, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import { type Laggard, laggards, type Phase, type Rotation } from "./rotation-checks.ts";
 import { isSignedBy, renewed, signerOf } from "./signing.ts";
 
@@ -272,7 +272,7 @@ function catchUp(run: Run, phase: Phase, behind: readonly Laggard[]): Left {
   if (isDown)
     return {
       text: `${reasons}Start ${name}, or remove it from the cluster if it is gone. Then repeat this command. If ${name} accepts clients only on its own node, add --offline.\n`,
-      next: [{ on: name, command: sh`cairn member start --apply` }],
+      next: [commandOn(name, argv`cairn member start --apply`)],
     };
   if (name !== run.local.name) return { text: reasons, next: [phaseOn(run, phase, name)] };
   if (phase === "reissue") return { text: reasons, next: [doctorOn(nodeOf(run.local))] };

@@ -1,7 +1,7 @@
 // Finds a CA's key, and signs with it. A certificate is never valid for longer than its CA, and is verified by the
 // members' rules before it is returned.
 
-import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createPrivateKey, createPublicKey, hash, type KeyObject, X509Certificate } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { canonicalIp } from "../../base/ip-address.ts";
@@ -45,15 +45,9 @@ export function readKey(path: string): KeyFile | undefined {
   }
 }
 
-/**
- * Returns the one CA of `file` whose key is in `places`, or beside the file. Keys are matched by content, because
- * after a rotation ca.crt holds the new CA while ca.key is still the old key.
- */
-export function signerOf(file: CertificateFile, places: readonly string[]): Signer {
-  const cas = file.certificates.filter(({ isCa }) => isCa === true);
-  if (cas.length === 0) fail(Exit.Error, `${file.path} is not the certificate of a CA`);
-  const searched = places.length > 0 ? places : [dirname(file.path)];
-  const keys = searched
+/** The keys in these files and directories that can sign. */
+export function keysIn(places: readonly string[]): KeyFile[] {
+  return places
     .flatMap((place) =>
       fileCall("open", place, () => statSync(place)).isDirectory()
         ? filesIn(place).filter((path) => /\.(key|pem)$/.test(path))
@@ -61,30 +55,49 @@ export function signerOf(file: CertificateFile, places: readonly string[]): Sign
     )
     .flatMap((path) => readKey(path) ?? [])
     .filter(({ key }) => canSignWith(key));
-  const [signer, second] = cas.flatMap((certificate) => {
-    const { publicKey } = new X509Certificate(certificate.raw);
-    const found = keys.find(
-      ({ key: one }) =>
-        one.asymmetricKeyType === publicKey.asymmetricKeyType && createPublicKey(one).equals(publicKey),
-    );
-    return found === undefined
-      ? []
-      : { certificate, key: found.key, keyOwner: found.status.uid, pem: certificate.pem };
-  });
-  const names = cas.map(nameOf).join(" or ");
-  if (signer === undefined)
+}
+
+/** The same for a private key and for its certificates. */
+export function fingerprintOf(holder: KeyObject | Certificate): string {
+  const key = "raw" in holder ? new X509Certificate(holder.raw).publicKey : createPublicKey(holder);
+  return hash("sha256", key.export({ format: "der", type: "spki" }));
+}
+
+/**
+ * Returns the one CA of `file` whose key is in `places`, or beside the file. Keys are matched by content, because
+ * after a rotation ca.crt holds the new CA while ca.key is still the old key.
+ */
+export function signerOf(file: CertificateFile, places: readonly string[]): Signer {
+  const searched = places.length > 0 ? places : [dirname(file.path)];
+  const names = casIn(file).map(nameOf).join(" or ");
+  const keys = new Map(keysIn(searched).map((one) => [fingerprintOf(one.key), one]));
+  const certificate =
+    caWithKey(file, [...keys.keys()]) ??
     fail(
       Exit.Error,
       `no readable, unencrypted key of the CA ${names} is in ${searched.join(", ")}: name its file with --ca-key`,
     );
+  const { key, status } = keys.get(fingerprintOf(certificate))!;
+  return { certificate, key, keyOwner: status.uid, pem: certificate.pem };
+}
+
+function casIn(file: CertificateFile): Stored[] {
+  const cas = file.certificates.filter(({ isCa }) => isCa === true);
+  return cas.length > 0 ? cas : fail(Exit.Error, `${file.path} is not the certificate of a CA`);
+}
+
+/** The CA of `file` whose key has one of these fingerprints. Fails if there are several, or if it has expired. */
+export function caWithKey(file: CertificateFile, fingerprints: readonly string[]): Stored | undefined {
+  const [ca, second] = casIn(file).filter((one) => fingerprints.includes(fingerprintOf(one)));
+  const names = casIn(file).map(nameOf).join(" or ");
   if (second !== undefined)
     fail(Exit.Error, `${file.path} contains several CAs: choose ${names} by naming its key with --ca-key`);
-  if (signer.certificate.notAfter <= Date.now())
+  if (ca !== undefined && ca.notAfter <= Date.now())
     fail(
       Exit.Error,
-      `the CA ${nameOf(signer.certificate)} expired on ${dateOf(signer.certificate.notAfter)}: replace it with cairn cert rotate-ca --offline`,
+      `the CA ${nameOf(ca)} expired on ${dateOf(ca.notAfter)}: replace it with cairn cert rotate-ca --offline`,
     );
-  return signer;
+  return ca;
 }
 
 /** Begins an hour ago, for hosts whose clocks are behind. */
@@ -111,7 +124,7 @@ export function checkHosts(hosts: readonly string[], flag: string): string[] {
 }
 
 /** Fails if members would reject the certificate, for example because of the CA's name constraints. */
-export function checkSigned(pem: string, { certificate: ca }: Signer): Certificate {
+export function checkSigned(pem: string, { certificate: ca }: Pick<Signer, "certificate">): Certificate {
   const leaf = leafInPem(pem);
   const options = { usage: leaf.extendedUsages[0] ?? CLIENT_USAGE, now: Date.now() };
   const { refusal } = new Verifier([ca]).verify([leaf.raw], options);
@@ -128,9 +141,9 @@ export function missingHosts(certificate: Certificate, hosts: readonly string[])
  * A new signature confirms the certificate's names for its key. So the signer must have confirmed them before, or a CA
  * from a file that no less privileged user has written: the member's user could add a CA to a file that it owns.
  */
-function requireGenuine(
+export function requireGenuine(
   file: CertificateFile,
-  signer: Signer,
+  signer: Pick<Signer, "certificate" | "keyOwner">,
   anchors: () => readonly CertificateFile[],
 ): void {
   const [leaf, ...rest] = file.certificates as [Stored, ...Stored[]];
@@ -163,14 +176,33 @@ export function renewed(
   { days = 0, hosts = [] }: { readonly days?: number; readonly hosts?: readonly string[] } = {},
 ): { readonly text: string; readonly notAfter: number } {
   requireGenuine(file, signer, anchors);
+  return withLeaf(file, signedAgain(file.certificates[0]!, signer, { days, hosts }), signer.certificate);
+}
+
+export function renewedValidity(leaf: Certificate, ca: Certificate, days: number): Validity {
+  return validityOf(days || Math.max(1, Math.floor((leaf.notAfter - leaf.notBefore) / DAY_MILLIS)), ca);
+}
+
+export function signedAgain(
+  leaf: Certificate,
+  signer: Issuer & { readonly certificate: Certificate },
+  { days, hosts }: { readonly days: number; readonly hosts: readonly string[] },
+): string {
+  const validity = renewedValidity(leaf, signer.certificate, days);
+  return renewCertificate(leaf.raw, { ...validity, issuer: signer, hosts: missingHosts(leaf, hosts) });
+}
+
+/** The text of the file with `pem`, which `ca` has signed, in the place of its first certificate. */
+export function withLeaf(
+  file: CertificateFile,
+  pem: string,
+  ca: Stored,
+): { readonly text: string; readonly notAfter: number } {
   const [leaf, ...chain] = file.certificates as [Stored, ...Stored[]];
-  const lifetimeDays = Math.max(1, Math.floor((leaf.notAfter - leaf.notBefore) / DAY_MILLIS));
-  const validity = validityOf(days || lifetimeDays, signer.certificate);
-  const pem = renewCertificate(leaf.raw, { ...validity, issuer: signer, hosts: missingHosts(leaf, hosts) });
-  const stale = isSignedBy(leaf, signer.certificate) ? [] : chain;
+  const stale = isSignedBy(leaf, ca) ? [] : chain;
   const text = stale.reduce(
     (rest, old) => rest.replace(old.pem, ""),
     file.text.replace(leaf.pem, pem.trimEnd()),
   );
-  return { text, notAfter: checkSigned(pem, signer).notAfter };
+  return { text, notAfter: checkSigned(pem, { certificate: ca }).notAfter };
 }

@@ -4,8 +4,8 @@
 
 import { existsSync } from "node:fs";
 import { sh } from "../../base/shell.ts";
-import type { Environment } from "../../node/host/installed-program.ts";
 import { userEnvironment } from "../../node/process/node-variables.ts";
+import type { Environment } from "../../node/programs.ts";
 import { dial } from "../host/cluster/dial.ts";
 import { providerToken } from "./collect/kubernetes/auth-provider.ts";
 import {

@@ -5,6 +5,7 @@ import { errorText } from "../../base/error-text.ts";
 import { readTlsFiles } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
+import { distrustedPrograms } from "../../node/programs.ts";
 import { type Listed, sharesUrl } from "../host/cluster/peer.ts";
 import type { Attempt } from "./attempt.ts";
 import { certificateView } from "./collect/certificate.ts";
@@ -65,7 +66,17 @@ export async function withAttempt(
   looking: Promise<Observation>,
 ): Promise<Observation> {
   const [attempt, observation] = await Promise.all([trying, looking]);
-  return withoutSecrets({ ...observation, ...(attempt && { attempt }) });
+  const advice = "let only root change that path, or install the program elsewhere";
+  const unused = [...distrustedPrograms].map(([path, why]) => ({
+    what: `what ${path} would show`,
+    why,
+    advice,
+  }));
+  return withoutSecrets({
+    ...observation,
+    gaps: [...observation.gaps, ...unused],
+    ...(attempt && { attempt }),
+  });
 }
 
 async function observe(found: Found, scope: Scope, options: LookOptions, cutoff: Cutoff) {

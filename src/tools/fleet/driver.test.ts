@@ -2,22 +2,29 @@
 // their commands, and answer from a table.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { wordsOf } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, exitCodeOf } from "../../cli/execute.ts";
-import { type Line, MARK_VARIABLE } from "../host/procedure/lines.ts";
+import type { Line } from "../host/procedure/lines.ts";
 import { NO_RESULT, type Result } from "../host/procedure/result.ts";
 import { ROOT as MEMBER } from "../member/main.ts";
 import { ROOT as RESTORE } from "../restore/main.ts";
 import { withDriver } from "./driver.ts";
 import { restoreFleet } from "./restore.ts";
 import { roll } from "./rolling.ts";
-import type { Transport } from "./ssh.ts";
+import type { Session } from "./session/session.ts";
 
 /** The first row whose pattern matches "HOST COMMAND" changes the answer. "cut" fails the connection. */
 type Rows = readonly (readonly [RegExp, object | "cut"])[];
 
 const urlsOf = (name: string): string[] => [`http://${name}:2380`];
+
+const NO_TLS = { cert: "", ca: "" };
+const READY = {
+  volumes: { data: { path: "/own", free: 1e12 } },
+  command: NO_TLS,
+  client: NO_TLS,
+  peer: NO_TLS,
+};
 
 function answerOf(host: string, line: string): object {
   const member = {
@@ -30,7 +37,7 @@ function answerOf(host: string, line: string): object {
   return {
     ...{ ...NO_RESULT, cairn: CAIRN_RELEASE, changed: line.includes("--apply"), plan: ["A step."], member },
     ...{ clusterId: "1", members: [{ peerUrls: urlsOf(host), countsForQuorum: true }] },
-    ...{ copies: [], skipped: [], hasData: true, source: { revision: 5 } },
+    ...{ copies: [], skipped: [], hasData: true, source: { revision: 5 }, readiness: READY, revision: 7 },
     others: ["b", "c"].map((name) => ({ name, peerUrls: urlsOf(name) })),
   };
 }
@@ -38,16 +45,24 @@ function answerOf(host: string, line: string): object {
 /** `acts` has the commands with --apply. */
 async function drive(words: string, rows: Rows = [], lines: readonly Line[] = []) {
   const calls: { line: string; input: unknown }[] = [];
-  const transport: Transport = async (host, { text, args = [], input, onLine }) => {
-    if (text.includes("kubectl")) return { code: 0, stdout: "a Ready", problem: "" };
-    const line = [host, ...args.flatMap((part) => wordsOf(part)!)].join(" ").replace(" --output=json", "");
-    calls.push({ line, input });
-    if (text.includes(`${MARK_VARIABLE}=1 cairn`))
-      for (const { kind, text } of lines) onLine?.({ kind, text: `${text} of <${line}>` });
-    const change = rows.find(([pattern]) => pattern.test(line))?.[1];
-    if (change === "cut") return { code: 255, stdout: "", problem: "timed out" };
-    const stdout = `Welcome\n${JSON.stringify({ ...answerOf(host, line), ...change }, undefined, 2)}\n`;
-    return { code: 0, stdout, problem: "" };
+  const transport = (host: string): Session => {
+    const changeOf = (line: string) => rows.find(([pattern]) => pattern.test(line))?.[1];
+    const [cut, greeting] = [{ code: 255, stdout: "", problem: "timed out" }, changeOf(`${host} version`)];
+    return {
+      greeted: Promise.resolve(greeting === "cut" ? cut : { cairn: CAIRN_RELEASE, ...greeting }),
+      isOver: false,
+      async call(request, onLine) {
+        const { args, input } = request as { args: string[]; input?: string };
+        const line = [host, ...args].join(" ").replace(" --output=json", "").replace(" --together", "");
+        calls.push({ line, input });
+        for (const { kind, text } of lines) onLine?.({ kind, text: `${text} of <${line}>` });
+        const change = changeOf(line);
+        if (change === "cut") return cut;
+        return { code: 0, stdout: JSON.stringify({ ...answerOf(host, line), ...change }), problem: "" };
+      },
+      close: async () => {},
+      abandon() {},
+    };
   };
   const [restore, member] = [RESTORE.commands![0]!, MEMBER.commands![0]!];
   const commands = [
@@ -73,15 +88,16 @@ async function drive(words: string, rows: Rows = [], lines: readonly Line[] = []
 }
 
 const FILE = "restore /on/the/host.db";
-const STOPS = ["b", "c"].map((host) => `${host} member stop --accept-outage`);
+const RESTORED = `a ${FILE} --accept-loss-up-to=7`;
+const STOPS = ["a", "b", "c"].map((host) => `${host} member stop --accept-outage`);
 const JOINS = ["b", "c"].map((host) => `${host} member join --endpoints=http://a:2379`);
 
-test("a restore stops the others, restores the first host and joins them, but only with --apply", async () => {
+test("a restore stops all members, restores the first host and joins them, but only with --apply", async () => {
   const dry = await drive(FILE);
-  assert.deepEqual([dry.code, dry.acts, dry.changed, dry.plan.length], [0, [], false, 7]);
+  assert.deepEqual([dry.code, dry.acts, dry.changed, dry.plan.length], [0, [], false, 5]);
   assert.deepEqual(dry.next[0]!.args, ["cairn", ...FILE.split(" "), "--ssh=a,b,c", "--apply"]);
   const { code, acts, changed } = await drive(`${FILE} --apply`);
-  assert.deepEqual([code, acts, changed], [0, [...STOPS, `a ${FILE}`, ...JOINS], true]);
+  assert.deepEqual([code, acts, changed], [0, [...STOPS, RESTORED, ...JOINS], true]);
 });
 
 test("nothing is stopped unless every host is known, belongs to the cluster, and has no newer data", async () => {
@@ -108,11 +124,18 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
       /needs --accept-loss/,
     ],
     [FILE, [[/^a restore \//, { loss: "A key." }]], /needs --accept-loss/],
-    [FILE, [[/^a restore \//, { loginProblem: "the joins need --user" }]], /^the joins need --user/],
+    [FILE, [[/^a restore \//, { admins: { names: ["root"] } }]], /the joins need --user/],
     [
-      `${FILE} --accept-loss`,
-      [[/restore/, { sourceId: "x", restoredFrom: "x" }]],
-      /already restored from this source, on b/,
+      `${FILE} --user=root:x`,
+      [[/^a restore \//, { admins: { names: ["root"], isWrongPassword: true } }]],
+      /another password/,
+    ],
+    ["restore --from-member", [[/^a member stop/, { loginProblem: "no user" }]], /the joins need --user/],
+    [FILE, [[/^a restore \//, { bytes: 1e12 }]], /^on b, .own has 1.0 TB of free space/],
+    [
+      `${FILE} --accept-loss --accept-loss-up-to=5`,
+      [[/^c restore/, { copies: [{ path: "/own", modified: "2027-01-01", revision: 6 }] }]],
+      /only up to revision 5/,
     ],
     [FILE, [[/^c member stop/, { error: "only in its memory" }]], /^c: only in its memory/],
     ["member restart", [[/^c member list/, { clusterId: "2" }]], /^a and c belong to different clusters/],
@@ -137,7 +160,7 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
 });
 
 test("the others are started again if the restore has refused, and never if it may go on", async () => {
-  const starts = ["b member start", "c member start"];
+  const starts = ["a", "b", "c"].map((host) => `${host} member start`);
   const rows: [object | "cut", string[]][] = [
     [{ error: "no room" }, starts],
     [{ error: "it exits", restored: true }, []],
@@ -145,39 +168,75 @@ test("the others are started again if the restore has refused, and never if it m
   ];
   for (const [change, expected] of rows) {
     const { code, acts } = await drive(`${FILE} --apply`, [[/^a restore .*--apply/, change]]);
-    assert.deepEqual([code, acts], [1, [...STOPS, `a ${FILE}`, ...expected]]);
+    assert.deepEqual([code, acts], [1, [...STOPS, RESTORED, ...expected]]);
   }
   const early = await drive(`${FILE} --apply`, [[/^c member stop .*--apply/, "cut"]]);
-  assert.deepEqual(early.acts, [...STOPS, starts[0]]);
+  assert.deepEqual(early.acts, [...STOPS, ...starts.slice(0, 2)]);
 });
 
 test("a second run stops nobody, and does not restore over the writes made since", async () => {
-  const joins = JOINS.map((line) => line.replace("join", "join --accept-loss"));
+  const joins = JOINS.map((line) => line.replace("join", "join --accept-loss --accept-loss-up-to=7"));
+  const receipt = { restored: true, restoredClusterId: "1", oldRevision: 7, hadAcceptLoss: true };
   const after = async (state: object) =>
-    (await drive(`${FILE} --accept-loss --apply`, [[/^a restore \//, { restored: true, ...state }]])).acts;
+    (await drive(`${FILE} --apply`, [[/^a restore \//, { ...receipt, ...state }]])).acts;
   assert.deepEqual(await after({}), [`a ${FILE}`, ...joins]);
   assert.deepEqual(await after({ writtenSince: true, error: "already restored" }), joins);
-  const { next } = await drive(`${FILE} --again --apply`, [
+  const { next } = await drive(`${FILE} --again --accept-loss --apply`, [
     [/^a restore .*--apply/, { restored: true }],
     [/join/, "cut"],
   ]);
-  assert.ok(!next.at(-1)!.text.includes("--again"), next.at(-1)!.text);
+  assert.equal(next.at(-1)!.text, `cairn ${FILE} --apply --ssh=a,b,c`);
+  const reordered = await drive(`${FILE} --accept-loss --apply`, [
+    [
+      /^b restore \//,
+      { ...receipt, sourceId: "x", writtenSince: true, others: [{ name: "a" }, { name: "c" }] },
+    ],
+    [/^b restore/, { restoredFrom: "x" }],
+    [/^a restore/, { sourceId: "x" }],
+  ]);
+  assert.deepEqual(
+    reordered.acts.map((line) => line.split(" --")[0]),
+    ["a member join", "c member join"],
+  );
 });
 
-test("a second run gives up no writes of members that have run since the first", async () => {
-  const restored = { restored: true, restoredAt: Date.parse("2027-01-02"), restoredClusterId: "2" };
-  for (const [clusterId, modified, code] of [
-    ["1", "2027-01-03", 1],
-    ["1", "2027-01-01", 0],
-    ["2", "2027-01-03", 0],
-  ] as const) {
-    const run = await drive(`${FILE} --accept-loss --apply`, [
-      [/^a restore \//, restored],
-      [/^b restore/, { clusterId, copies: [{ path: "/own", modified }] }],
-    ]);
-    assert.deepEqual([run.code, run.acts.length], [code, code === 0 ? 3 : 0]);
-    if (code === 1) assert.equal(run.next[0]!.text, `cairn ${FILE} --ssh=a,b,c --again`);
-  }
+test("a second run gives up only the writes that the first has known, unless a later revision is accepted", async () => {
+  const rows = (revision: number): Rows => [
+    [/^a restore \//, { restored: true, restoredClusterId: "2", oldRevision: 7, hadAcceptLoss: true }],
+    [/^b restore/, { copies: [{ path: "/own", revision }] }],
+  ];
+  const repeated = `${FILE} --accept-loss --apply`;
+  assert.equal((await drive(repeated, rows(7))).code, 0);
+  const refused = await drive(repeated, rows(8));
+  assert.deepEqual([refused.code, refused.acts, refused.next[0]!.text], [1, [], `cairn ${FILE} --ssh=a,b,c`]);
+  const growing = await drive(FILE, rows(8));
+  assert.deepEqual(
+    growing.next.map(({ args }) => args![2]),
+    ["stop", "stop", "/on/the/host.db"],
+  );
+  const shown = await drive(FILE, [...rows(8), [/member stop/, { isRunning: false }]]);
+  assert.match(shown.loss!, /only on b \(revision 8\)/);
+  const accepted = shown.next[0]!.args!.slice(1).join(" ");
+  assert.equal((await drive(accepted, rows(9))).code, 1);
+  const { code, acts } = await drive(accepted, rows(8));
+  assert.deepEqual(
+    [code, acts[0], acts.at(-1)],
+    [
+      0,
+      "b member stop --accept-outage --accept-loss",
+      "c member join --accept-loss --accept-loss-up-to=8 --endpoints=http://a:2379",
+    ],
+  );
+});
+
+test("after a failure before the restore, the next line accepts no loss", async () => {
+  const { next } = await drive(`${FILE} --accept-loss --apply`, [
+    [/^a restore .*--apply/, { error: "no room" }],
+  ]);
+  assert.deepEqual(
+    next.map(({ text }) => text),
+    [`cairn ${FILE} --ssh=a,b,c`],
+  );
 });
 
 test("a rolling command begins with a member that is down, and names the hosts that are left", async () => {
@@ -208,7 +267,7 @@ test("a host's lines are shown by their kind, whatever they say", async () => {
   assert.equal(shown("b restore --evidence"), "waiting warning");
   assert.equal(shown("b member restart"), "waiting warning");
   assert.equal(shown(`a ${FILE} --evidence`), "note waiting warning");
-  assert.equal(shown(`a ${FILE} --apply`), "loss progress waiting warning");
+  assert.equal(shown(`${RESTORED} --apply`), "loss progress waiting warning");
 });
 
 test("a password reaches the hosts on stdin, and no command line or result", async () => {

@@ -1,82 +1,120 @@
 // The frame of a command with --ssh: it checks the hosts, and makes a plan whose steps are the commands of the nodes.
 // Whether a step is safe is decided by that command alone. The driver keeps no state, so it can always be run again.
 import { hostname } from "node:os";
-import { type Shell, sh, shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { variableName } from "../../cli/connection/environment.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
+import {
+  argv,
+  type Command,
+  commandOn,
+  flagOf,
+  type Words,
+  withArguments,
+  withFlags,
+} from "../host/command.ts";
 import { outliveTerminal } from "../host/procedure/hang-up.ts";
-import { KUBECONFIGS } from "../host/procedure/kubernetes.ts";
 import type { Line, LineKind } from "../host/procedure/lines.ts";
-import { type Next, type Print, Refusal, type Run, type Step, waitUntil } from "../host/procedure/plan.ts";
+import { asDryRun, type Print, Refusal, type Run, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type MemberJson, PROCEDURE_FLAGS, UNCHANGED } from "../host/procedure/procedure.ts";
 import { printError, printNextAfterRefusal, type Recording, withResult } from "../host/procedure/result.ts";
 import { typedFlags } from "../host/procedure/typed-flags.ts";
 import { destinationsOf } from "./flags.ts";
 import { type Answer, Host } from "./host.ts";
-import { ssh, type Transport } from "./ssh.ts";
+import { type Session, sessionOf } from "./session/session.ts";
+import { ssh } from "./session/ssh.ts";
 
 export type Driver = Run & {
-  readonly invocation: Invocation;
+  readonly invocation: Recording;
   readonly hosts: readonly Host[];
   /** The typed flags for a host's command: all but those of `without`, and those that only the driver uses. */
-  readonly flagsBut: (...without: readonly string[]) => Shell[];
+  readonly flagsBut: (...without: readonly string[]) => Words;
   /** The typed flags that find and reach a member, which every command has. */
-  readonly memberFlags: readonly Shell[];
+  readonly memberFlags: Words;
   /** Changes the command that continues an interrupted run: it has these flags in the place of the typed ones. */
-  readonly continueWith: (flags: Readonly<Record<string, readonly Shell[]>>) => void;
+  readonly continueWith: (flags: Readonly<Record<string, Words>>) => void;
 };
 
 export const DRIVER_FLAGS: readonly string[] = ["ssh", "apply", "user"];
 
-export async function hostsOf(flags: FlagSet, transport: Transport = ssh): Promise<Host[]> {
+export type Connect = (destination: string) => Session;
+
+/** Calls `use` with the hosts of --ssh, and then waits until each has cleaned up. */
+export async function withHosts<T>(
+  flags: FlagSet,
+  use: (hosts: readonly Host[]) => Promise<T>,
+  connect: Connect = (destination) => sessionOf(ssh(destination)),
+): Promise<T> {
   const names = destinationsOf(flags);
   const text = (name: string): string => flags.string(name) || (process.env[variableName(name)] ?? "");
-  const hasLogin = flags.lookup("user") !== undefined;
-  const login = hasLogin
-    ? await credentialsOf(text("user"), text("password"), "Password: ", process.stderr)
-    : {};
-  return names.map((name) => new Host(name, transport, login));
+  const login = await credentialsOf(text("user"), text("password"), "Password: ", process.stderr);
+  const hosts = names.map((name) => new Host(name, () => connect(name), login));
+  try {
+    return await use(hosts);
+  } finally {
+    await Promise.all(hosts.map((host) => host.close()));
+  }
 }
 
 export function withDriver(
   body: (driver: Driver) => Promise<void>,
-  transport?: Transport,
+  connect?: Connect,
 ): (invocation: Invocation) => Promise<void> {
-  return withResult(async (invocation) => {
-    const driver = driverOf(invocation, await hostsOf(invocation.flags, transport));
-    const typed = driver.again();
-    // Node forgets that nohup has set SIGHUP to be ignored, and the checks before the plan can take minutes.
-    if (driver.applies && !process.stdout.isTTY) outliveTerminal();
-    try {
-      const problems = (await Promise.all(driver.hosts.map((host) => host.problem()))).filter(Boolean);
-      if (problems.length > 0) throw new Refusal(`${problems.join("\n")}\n${UNCHANGED}`);
-      await body(driver);
-    } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
-      printError(error.message, invocation);
-      const isRepeated = error.next.some(({ command }) => command.includes(" --ssh="));
-      const next = isRepeated ? error.next : [...error.next, driver.again()];
-      printNextAfterRefusal(next, error.message.includes(UNCHANGED) ? typed : undefined, driver);
-      throw new SilentExit(Exit.Error);
-    }
-  });
+  return withResult((invocation) =>
+    withHosts(invocation.flags, (hosts) => drive(driverOf(invocation, hosts), body), connect),
+  );
 }
 
-function driverOf(invocation: Recording, hosts: readonly Host[]): Driver {
+async function drive(
+  driver: Driver & { readonly hasBegun: () => boolean },
+  body: (driver: Driver) => Promise<void>,
+): Promise<void> {
+  // Node forgets that nohup has set SIGHUP to be ignored, and the checks before the plan can take minutes.
+  if (!process.stdout.isTTY) outliveTerminal();
+  // The operator is told how to continue, and the shell still sees the signal.
+  const interrupt = (): void => {
+    for (const host of driver.hosts) host.abandon();
+    process.once("exit", () => process.kill(process.pid, "SIGINT"));
+  };
+  process.once("SIGINT", interrupt);
+  const typed = driver.again();
+  try {
+    const problems = (await Promise.all(driver.hosts.map((host) => host.problem()))).filter(Boolean);
+    if (problems.length > 0) throw new Refusal(`${problems.join("\n")}\n${UNCHANGED}`);
+    await body(driver);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    printError(error.message, driver.invocation);
+    const isRepeated = error.next.some(({ words = [] }) => words.map(flagOf).includes("ssh"));
+    const again = driver.again();
+    // Clients may write again before it is repeated, and nobody has accepted the loss of that.
+    const repetition = driver.hasBegun() && again.words.includes("--accept-loss") ? asDryRun(again) : again;
+    printNextAfterRefusal(
+      isRepeated ? error.next : [...error.next, repetition],
+      driver.hasBegun() ? undefined : typed,
+      driver,
+    );
+    throw new SilentExit(Exit.Error);
+  } finally {
+    process.off("SIGINT", interrupt);
+  }
+}
+
+function driverOf(invocation: Recording, hosts: readonly Host[]): Parameters<typeof drive>[0] {
   const { command, args, flags, print, record } = invocation;
   const typed = typedFlags(flags);
-  const flagsBut = (...without: readonly string[]): Shell[] =>
+  const flagsBut = (...without: readonly string[]): Words =>
     typed((name) => ![...DRIVER_FLAGS, ...without].includes(name));
-  let replaced: Readonly<Record<string, readonly Shell[]>> = {};
-  const again = (...more: readonly Shell[]): Next => {
-    const words = [...typed((name) => !(name in replaced)), ...Object.values(replaced).flat(), ...more];
-    return {
-      on: hostname(),
-      command: sh`${[shellWords(command.path().split(" ")), ...args.map((word) => sh`${word}`), ...new Set(words)]}`,
-    };
+  let replaced: Readonly<Record<string, Words>> = {};
+  let hasBegun = false;
+  const again = (...more: readonly Words[]): Command => {
+    const own = [...typed((name) => !(name in replaced)), ...Object.values(replaced).flat()];
+    return commandOn(hostname(), [
+      ...command.path().split(" "),
+      ...withArguments(args, withFlags(own, more.flat())),
+    ]);
   };
   return {
     invocation,
@@ -90,7 +128,10 @@ function driverOf(invocation: Recording, hosts: readonly Host[]): Driver {
     record,
     applies: flags.bool("apply"),
     acceptsLoss: flags.lookup("accept-loss") !== undefined && flags.bool("accept-loss"),
-    onStep: () => {},
+    onStep: () => {
+      hasBegun = true;
+    },
+    hasBegun: () => hasBegun,
     again,
   };
 }
@@ -110,11 +151,11 @@ export function relay({ name }: Host, print: Print, ...kinds: readonly LineKind[
 export async function apply<Own>(
   { record }: Driver,
   host: Host,
-  words: Shell,
+  words: Words,
   report: Print,
 ): Promise<Answer<Own>> {
   const answer = await host
-    .ask<Own>(sh`${[words]} --apply`, relay(host, report, "loss", "progress"))
+    .ask<Own>([...words, "--apply"], relay(host, report, "loss", "progress"))
     .catch((error: unknown) => {
       record({ changed: true });
       throw error;
@@ -143,38 +184,40 @@ export function requireSupervised(hosts: readonly Host[], members: readonly Memb
     );
 }
 
-const NO_KUBERNETES = 99;
-const GET_NODES = `for file; do [ -e "$file" ] && command -v kubectl >/dev/null && exec kubectl --kubeconfig="$file" --request-timeout=10s get nodes; done; exit ${NO_KUBERNETES}`;
 /** An API server that has lost etcd reconnects with a backoff of up to two minutes. */
 const API_SERVER_SECONDS = 180;
 
-/** The end of every plan, as in the runbook. */
-export function healthSteps({ hosts, memberFlags }: Driver): Step[] {
+/** The end of every plan, as in the runbook. A command that needs no login itself does not fail for the lack of one. */
+export function healthSteps({ hosts, memberFlags }: Driver, needsLogin = true): Step[] {
   const first = hosts[0]!;
-  const members: Step["run"] = async (report) =>
-    void first.require(await first.ask(sh`member list ${memberFlags}`, relay(first, report, "note")));
-  const nodes: Step["run"] = (report) =>
-    waitUntil(
-      async () => {
-        const problems: string[] = [];
-        for (const host of hosts) {
-          const { code, stdout, problem } = await host.run({
-            text: GET_NODES,
-            args: [shellWords(KUBECONFIGS)],
-          });
-          if (code === 0) {
-            for (const line of stdout.split("\n").filter(Boolean)) report(`${host.name}: ${line}`);
-            return undefined;
-          }
-          if (code !== NO_KUBERNETES) problems.push(`kubectl get nodes fails on ${host.name}: ${problem}`);
-        }
-        return problems[0] ?? void report("No host has kubectl and a kubeconfig of kubeadm.");
-      },
-      API_SERVER_SECONDS,
-      report,
+  const members: Step["run"] = async (report) => {
+    const list = await first.ask<{ isDenied: boolean }>(
+      argv`member list ${memberFlags}`,
+      relay(first, report, "note"),
     );
+    if (list.isDenied && !needsLogin && first.login.username === undefined)
+      report("Skipped, because that needs --user.");
+    else first.require(list);
+  };
+  const controlPlane = hosts.filter(({ hasKubectl }) => hasKubectl);
+  const failure = async (report: Print): Promise<string | undefined> => {
+    const problems: string[] = [];
+    for (const host of controlPlane) {
+      const { code, stdout, problem } = await host.kubectl("get", "nodes");
+      if (code === 0)
+        return void stdout
+          .split("\n")
+          .filter(Boolean)
+          .map((line) => report(`${host.name}: ${line}`));
+      problems.push(`on ${host.name}, ${problem}`);
+    }
+    return problems[0];
+  };
+  const nodes: Step["run"] = (report) => waitUntil(() => failure(report), API_SERVER_SECONDS, report);
   return [
     { text: "Check that all members serve.", run: members, changesNothing: true },
-    { text: "Run kubectl get nodes, if a host is a control-plane node.", run: nodes, changesNothing: true },
+    ...(controlPlane.length === 0
+      ? []
+      : [{ text: "Run kubectl get nodes.", run: nodes, changesNothing: true }]),
   ];
 }

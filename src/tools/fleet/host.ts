@@ -1,73 +1,87 @@
 // One host of --ssh, on which the driver runs `cairn` and reads its JSON. A host that does not respond is an error, and
 // must never be taken for one that is gone.
-import { type Shell, sh, shellWords } from "../../base/shell.ts";
+
+import { statSync } from "node:fs";
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import { Readable } from "node:stream";
+import { humanBytes } from "../../base/go/human-bytes.ts";
+import { sh } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
-import { MARK_VARIABLE, markOf } from "../host/procedure/lines.ts";
-import { type Next, Refusal } from "../host/procedure/plan.ts";
+import { fileCall } from "../../cli/exit.ts";
+import { systemClock } from "../../client/clock.ts";
+import * as guarded from "../../node/guarded/files.ts";
+import { commandOn, type Next, textOf, type Words } from "../host/command.ts";
+import type { Line } from "../host/procedure/lines.ts";
+import { type Print, Refusal } from "../host/procedure/plan.ts";
 import type { MemberJson } from "../host/procedure/procedure.ts";
 import type { NextJson, Result } from "../host/procedure/result.ts";
-import { type Ending, type Script, SSH_FAILED, type Transport } from "./ssh.ts";
+import type { Ending, Greeting, LentFile, Request } from "./session/protocol.ts";
+import { CONNECTION_FAILED, objectIn, type Session } from "./session/session.ts";
 
 /** The result of a command. `member` is missing if it has found none. */
 export type Answer<Own = unknown> = Result & { readonly member?: MemberJson } & Partial<Own>;
 
 export type Login = { readonly username?: string | undefined; readonly password?: string | undefined };
 
-export const LOCK = "/run/cairn-ssh.lock";
-
-const CAIRN = 'exec cairn "$@"';
-/**
- * A plan outlives its connection, so a driver that is run again waits here for the command of the earlier one. A member
- * that the command starts must not inherit the lock.
- */
-const CAIRN_IN_TURN = [
-  `mask=$(umask); umask 077; exec 9>>${LOCK}; umask $mask`,
-  `flock -n 9 || { echo ${markOf("waiting")}Waiting for an earlier command on this host. >&2; flock 9; } || exit`,
-  `${MARK_VARIABLE}=1 cairn "$@" 9>&-; exit`,
-].join("; ");
 const NOT_FOUND = 127;
+const REPORT_MILLIS = 5000;
 
 export class Host {
   readonly name: string;
-  readonly #transport: Transport;
-  readonly #login: Login;
+  readonly login: Login;
+  /** Whether it is a control-plane node with kubectl. It is known after `problem`. */
+  hasKubectl = false;
+  readonly #connect: () => Session;
+  #session: Session | undefined;
+  #isAbandoned = false;
 
-  constructor(name: string, transport: Transport, login: Login) {
+  constructor(name: string, connect: () => Session, login: Login) {
     this.name = name;
-    this.#transport = transport;
-    this.#login = login;
+    this.#connect = connect;
+    this.login = login;
   }
 
-  run(script: Script): Promise<Ending> {
-    return this.#transport(this.name, script);
+  /** For a line that the operator types on this host. It asks for the password. */
+  get userFlag(): Words {
+    return this.login.username === undefined ? [] : [`--user=${this.login.username}`];
   }
 
   /** Returns a sentence if the host cannot take part. Only the same release is sure to have the same flags and JSON. */
   async problem(): Promise<string | undefined> {
-    const { code, stdout, problem } = await this.run({ text: CAIRN, args: [sh`version --output=json`] });
-    if (code === SSH_FAILED) return `${this.name} cannot be reached: ${problem}`;
-    if (code === NOT_FOUND) return `${this.name} cannot run cairn as root: ${problem}`;
-    const release = objectIn<{ cairn: string }>(stdout)?.cairn;
-    if (release === undefined) return `${this.name} does not show its release: ${problem}`;
-    return release === CAIRN_RELEASE
-      ? undefined
-      : `${this.name} has Cairn ${release}, and this machine has ${CAIRN_RELEASE}: install the same release on both`;
+    const first = await this.#open().greeted;
+    const { cairn: release, hasKubectl = false } =
+      "cairn" in first ? first : (objectIn<Greeting>(first.stdout) ?? {});
+    this.hasKubectl = hasKubectl;
+    if (release !== undefined && release !== CAIRN_RELEASE)
+      return `${this.name} has Cairn ${release}, and this machine has ${CAIRN_RELEASE}: install the same release on both`;
+    if ("cairn" in first) return undefined;
+    const what = { [CONNECTION_FAILED]: "cannot be reached", [NOT_FOUND]: "has no cairn in root's PATH" }[
+      first.code
+    ];
+    return `${this.name} ${what ?? "cannot run cairn as root"}: ${first.problem}`;
   }
 
-  /** Runs `cairn WORDS` at once, even beside an earlier command. */
-  look(words: Shell): Promise<Ending> {
-    return this.run(this.#script(CAIRN, words));
+  /** Runs `cairn WORDS` at once, even beside another driver's command. */
+  look(words: Words): Promise<Ending> {
+    return this.#open().call(this.#request(words));
+  }
+
+  kubectl(...args: readonly string[]): Promise<Ending> {
+    return this.#open().call({ kubectl: args });
   }
 
   /** Runs `cairn WORDS`, and returns its result even if it has failed. Throws a Refusal if there is no result. */
-  async ask<Own>(words: Shell, onLine?: Script["onLine"]): Promise<Answer<Own>> {
-    const script = this.#script(CAIRN_IN_TURN, sh`${[words]} --output=json`);
-    const { code, stdout, problem } = await this.run({ ...script, onLine });
+  async ask<Own>(words: Words, onLine?: (line: Line) => void): Promise<Answer<Own>> {
+    const verb = textOf(words.slice(0, words[0] === "restore" ? 1 : 2));
+    const holder = `"cairn ${verb}" of process ${process.pid} on ${hostname()}`;
+    const request = { ...this.#request([...words, "--output=json"]), holder };
+    const { code, stdout, problem } = await this.#open().call(request, onLine);
     const answer = objectIn<Answer<Own>>(stdout);
     if (answer !== undefined) return answer;
     throw new Refusal(
-      code === SSH_FAILED
-        ? `the connection to ${this.name} has failed (${problem}). A command that had begun there goes on`
+      code === CONNECTION_FAILED
+        ? `the connection to ${this.name} has ended (${problem}). A command that had begun there goes on to a safe point`
         : `${this.name}: ${problem}`,
     );
   }
@@ -78,22 +92,66 @@ export class Host {
     return answer;
   }
 
-  #script(text: string, words: Shell): Script {
-    const { username, password } = this.#login;
-    if (username === undefined) return { text, args: [words] };
-    return { text, args: [words, sh`--user=${username}`], input: `${password}\n` };
+  /** Copies a file for the time of the connection, and returns its path on the host. One that this machine lacks is there. */
+  async lend(file: string, print: Print): Promise<string> {
+    const stats = fileCall("stat", file, () => statSync(file, { throwIfNoEntry: false }));
+    if (stats === undefined) return file;
+    if (!stats.isFile()) throw new Refusal(`${file} is not a file`);
+    const { size, mtimeMs } = stats;
+    print(`Copying ${resolve(file)} (${humanBytes(size)}) to ${this.name}, until this command ends.`);
+    return await this.#send({ name: file, size, mtimeMs }, chunksOf(file, size, print));
+  }
+
+  lendText(name: string, text: string): Promise<string> {
+    const bytes = Buffer.from(text);
+    return this.#send({ name, size: bytes.length, mtimeMs: Date.now() }, Readable.from([bytes]));
+  }
+
+  async #send(file: LentFile, data: AsyncIterable<Uint8Array>): Promise<string> {
+    const { code, stdout, problem } = await this.#open().call({ file }, undefined, data);
+    if (code !== 0) throw new Refusal(`${file.name} could not be copied to ${this.name}: ${problem}`);
+    return stdout;
+  }
+
+  async close(): Promise<void> {
+    await this.#session?.close();
+  }
+
+  abandon(): void {
+    this.#isAbandoned = true;
+    this.#session?.abandon();
+  }
+
+  /** A connection may have been dropped while another host was at work. */
+  #open(): Session {
+    if (this.#isAbandoned) throw new Refusal("this command was interrupted");
+    if (this.#session === undefined || this.#session.isOver) this.#session = this.#connect();
+    return this.#session;
+  }
+
+  /** The password is never on a command line. */
+  #request(words: Words): Extract<Request, { args: unknown }> {
+    const { username, password } = this.login;
+    const args = words.map((word) => (typeof word === "string" ? word : word.prefix + word.name));
+    return username === undefined
+      ? { args }
+      : { args: [...args, `--user=${username}`], input: `${password}\n` };
   }
 }
 
-export function nextOf({ node, args, text }: NextJson): Next {
-  return args === null ? { on: node, command: sh``, details: text } : { on: node, command: shellWords(args) };
+export function nextOf({ node, args, text, inputs }: NextJson): Next {
+  return args === null ? { on: node, command: sh``, details: text, inputs } : commandOn(node, args);
 }
 
-/** The JSON object that ends the output. A login shell may have printed a greeting before it. */
-export function objectIn<T>(stdout: string): T | undefined {
-  try {
-    return JSON.parse(stdout.slice(stdout.lastIndexOf("\n{") + 1)) as T;
-  } catch {
-    return undefined;
+async function* chunksOf(file: string, size: number, print: Print): AsyncGenerator<Buffer> {
+  let [bytes, reported] = [0, systemClock.now()];
+  for await (const chunk of fileCall("open", file, () => guarded.readStream(resolve(file), false))) {
+    bytes += (chunk as Buffer).length;
+    if (bytes > size) break;
+    yield chunk as Buffer;
+    if (systemClock.now() - reported < REPORT_MILLIS) continue;
+    print(`Copying ${file}: ${humanBytes(bytes)} of ${humanBytes(size)}.`);
+    reported = systemClock.now();
   }
+  if (bytes !== size) throw new Refusal(`${file} has changed while it was copied`);
 }

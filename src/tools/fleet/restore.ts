@@ -1,264 +1,182 @@
-// `cairn restore --ssh`: stops the other members, restores the first host, and joins the others to it. When it is run
-// again it must never restore a second time, which would give up the writes made since.
-import { type Shell, sh } from "../../base/shell.ts";
-import { sharesUrl } from "../host/cluster/peer.ts";
-import { type Candidate, type Data, mayBeAhead, mayHaveData, relationOf } from "../host/copies/choice.ts";
-import { copyTable } from "../host/copies/copy-table.ts";
-import { fullLines, summaryLines } from "../host/copies/lost-keys.ts";
-import type { Skipped } from "../host/copies/search.ts";
-import { asDryRun, type Plan, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type MemberJson, UNCHANGED } from "../host/procedure/procedure.ts";
-import {
-  apply,
-  type Driver,
-  healthSteps,
-  membersOf,
-  relay,
-  requireSupervised,
-  withDriver,
-} from "./driver.ts";
+// `cairn restore --ssh`: stops the members, restores the first host, and joins the others to it. When it is run again it
+// must never restore a second time, which would give up the writes made since.
+import { parseTime } from "../../cli/time.ts";
+import { argv, commandOn, flagOf, type Next, type Words, withFlags } from "../host/command.ts";
+import { type Plan, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { UNCHANGED } from "../host/procedure/procedure.ts";
+import { apply, type Driver, healthSteps, relay, withDriver } from "./driver.ts";
 import type { Answer, Host } from "./host.ts";
-import { withFileOn } from "./upload.ts";
-
-/** What restore/evidence.ts adds to the result of a command without a source. */
-export type Copies = {
-  /** The member's own data is among them, unless it has none. */
-  readonly copies: readonly Candidate[];
-  readonly skipped: readonly Skipped[];
-  readonly hasData: boolean;
-  readonly clusterId?: string | undefined;
-  /** The id of the source, if the member's data is the result of a restore on this node. */
-  readonly restoredFrom?: string | undefined;
-};
-
-/** What `cairn restore` adds to its result. */
-type Restoring = {
-  /** True once the source is the member's data, although the restore may not have finished. */
-  readonly restored: boolean;
-  /** The time of that restore on its host's clock, and the cluster that it has made. */
-  readonly restoredAt: number;
-  readonly restoredClusterId: string;
-  /** The restored cluster has been in use, which the command reports as an error. */
-  readonly writtenSince: boolean;
-  /** The other members of the old cluster. After the restore, only their names are known. */
-  readonly others: readonly { readonly name: string; readonly peerUrls?: readonly string[] }[];
-  /** With --evidence. */
-  readonly source: Data;
-  readonly sourceId: string;
-  readonly loginProblem: string;
-  readonly alternative: readonly string[];
-};
-
-type Node = Copies & { readonly host: Host; readonly member: MemberJson };
+import { readinessProblem } from "./readiness.ts";
+import { type Node, nodesOf, printCopies, type Restoring, requireWholeCluster } from "./restore-hosts.ts";
+import { consentFlags, firstLoss, laterLoss, ownRevision } from "./restore-loss.ts";
+import { Stops } from "./stops.ts";
 
 export const restoreCommand = withDriver(restoreFleet);
 
 export async function restoreFleet(driver: Driver): Promise<void> {
-  const { hosts, memberFlags, invocation, print } = driver;
-  const found = await Promise.all(
-    hosts.map(async (host) =>
-      host.require(await host.ask<Copies>(sh`restore --evidence ${memberFlags}`, relay(host, print))),
-    ),
-  );
-  const members = membersOf(hosts, found);
-  requireSupervised(hosts, members);
-  const nodes = hosts.map((host, at): Node => ({ ...(found[at] as Copies), host, member: members[at]! }));
-  const [file] = invocation.args;
-  if (file === undefined) return await restore(driver, nodes, sh`restore`);
-  await withFileOn(hosts[0]!, file, print, (path) => restore(driver, nodes, sh`restore ${path}`));
+  const [nodes, source] = await Promise.all([nodesOf(driver), sourceOn(driver, driver.hosts[0]!)]);
+  await restore(driver, nodes as [Node, ...Node[]], source);
 }
 
-async function restore(driver: Driver, nodes: readonly Node[], source: Shell): Promise<void> {
-  const { print, flagsBut, memberFlags, acceptsLoss } = driver;
-  const [first, ...rest] = nodes as [Node, ...Node[]];
-  const { host } = first;
-  // With --accept-loss, a repeated restore could count as a new decision. So it is asked without the flag first.
-  const repeated = sh`${[source, ...flagsBut("accept-loss")]}`;
-  const typed = sh`${[source, ...flagsBut()]}`;
-  let planned = await dryRun(host, repeated, print);
-  if (acceptsLoss && !planned.restored && planned.error !== null) planned = await dryRun(host, typed, print);
-  const isRestored = planned.restored === true;
-  const copies = nodes.flatMap((node) => node.copies.map((copy) => ({ ...copy, on: node.host.name })));
-  if (!isRestored) {
-    const skipped = nodes.flatMap((node) =>
-      node.skipped.map((one) => ({ ...one, path: `${one.path} on ${node.host.name}` })),
-    );
-    const chosen = planned.source && { ...planned.source, on: host.name };
-    // The search does not find a file in every place.
-    const isNew =
-      chosen?.modified !== undefined &&
-      !copies.some(({ path, on }) => path === chosen.path && on === chosen.on);
-    for (const line of copyTable(isNew ? [chosen as Candidate, ...copies] : copies, chosen, skipped))
-      print(`Found     ${line}`);
-  } else
-    print(
-      `${host.name} is restored from this source already, so only the rest is done. --again restores once more.`,
-    );
-  if (!planned.writtenSince) host.require(planned);
-  requireWholeCluster(driver, rest, planned);
-  if (isRestored) requireUntouched(driver, first, rest, planned);
-  else requireFirstTime(driver, nodes, planned);
-  if (planned.loginProblem !== undefined && rest.length > 0)
-    throw new Refusal(`${planned.loginProblem}. ${UNCHANGED}`);
+/** The host's command, without any consent. With --accept-loss, a repeated restore could count as a new decision. */
+async function sourceOn(
+  { invocation: { args, flags }, flagsBut, print }: Driver,
+  host: Host,
+): Promise<Words> {
+  const file = args[0] === undefined ? [] : argv`${await host.lend(args[0], print)}`;
+  // The host may read the abbreviation of a zone differently.
+  const time = flags.changed("time")
+    ? argv`--time=${new Date(parseTime(flags.string("time"))!).toISOString()}`
+    : [];
+  return argv`restore ${file} ${flagsBut("accept-loss", "accept-loss-up-to", "time")} ${time}`;
+}
 
-  const confirmed = [...memberFlags, ...(acceptsLoss ? [sh`--accept-loss`] : [])];
-  const stop = sh`member stop --accept-outage ${confirmed}`;
-  const stopping = isRestored ? [] : rest;
-  const stops = await Promise.all(stopping.map(async (node) => node.host.require(await node.host.ask(stop))));
-  const stopped: Host[] = [];
-  // The start has its own checks, and refuses where it could form a second cluster.
-  const undo = async (report: Print): Promise<void> => {
-    for (const one of stopped.splice(0)) {
-      const { error } = await apply(driver, one, sh`member start ${memberFlags}`, report);
-      report(error === null ? `${one.name} is started again.` : `${one.name} stays stopped: ${error}`);
-    }
-  };
-  const stopSteps = stopping.map(
-    (node, at): Step => ({
-      text: `On ${node.host.name}: stop ${node.member.name}.`,
-      details: stops[at]!.plan,
-      changesNothing: true,
-      async run(report) {
-        if (node.host.require(await apply(driver, node.host, stop, report)).changed) stopped.push(node.host);
-      },
-      undo,
-    }),
+async function restore(driver: Driver, nodes: readonly [Node, ...Node[]], source: Words): Promise<void> {
+  const { print, acceptsLoss, invocation } = driver;
+  const [first, ...rest] = nodes;
+  // Its copies and its plan become part of the driver's.
+  const dryRun = (...more: Words) =>
+    first.host.ask<Restoring>([...source, ...more, "--evidence"], relay(first.host, print, "note"));
+  const stops = new Stops(driver, first);
+  let [planned] = await Promise.all([dryRun(), stops.plan(nodes)]);
+  if (acceptsLoss && !planned.restored && planned.error !== null) planned = await dryRun("--accept-loss");
+  // The order of the hosts must not turn a repeated command into a second restore.
+  const done = rest.find(
+    ({ restoredFrom }) => restoredFrom !== undefined && restoredFrom === planned.sourceId,
   );
-  const restoreStep: Step = {
-    text: `On ${host.name}: restore ${first.member.name} as a cluster of one.`,
+  if (done !== undefined && first.restoredFrom !== planned.sourceId && !invocation.flags.bool("again"))
+    return await restore(
+      driver,
+      [done, ...nodes.filter((node) => node !== done)],
+      await sourceOn(driver, done.host),
+    );
+  if (planned.restored)
+    print(
+      `${first.name} is restored from this source already, so only the rest is done. --again restores once more.`,
+    );
+  else printCopies(nodes, planned.source, print);
+  const run = { driver, first, rest, source, planned, stops };
+  if (!planned.writtenSince) requireRestored(run, planned);
+  requireWholeCluster(driver, rest, planned);
+  const plan = planned.restored ? await continuedPlan(run) : firstPlan(run);
+  const gone = invocation.flags
+    .strings("gone")
+    .filter((name) => !rest.some(({ member }) => member.name === name));
+  const join = argv`cairn member join --endpoints=${first.member.endpoint ?? ""} ${first.host.userFlag}`;
+  const next = (): Next[] => gone.map((name) => commandOn(`${name} or its replacement`, join));
+  await runPlan({ ...plan, steps: [...plan.steps, ...healthSteps(driver)], next }, driver);
+}
+
+type Run = {
+  readonly driver: Driver;
+  readonly first: Node;
+  readonly rest: readonly Node[];
+  readonly source: Words;
+  readonly planned: Answer<Restoring>;
+  readonly stops: Stops;
+};
+
+function firstPlan(run: Run): Omit<Plan, "next"> {
+  const { driver, first, rest, planned, stops } = run;
+  const { acceptsLoss, invocation } = driver;
+  const denied = invocation.flags.bool("from-member") && rest.length > 0 ? stops.loginProblem() : undefined;
+  const problem =
+    denied ??
+    readinessProblem([first, ...rest], { ...planned, username: first.host.login.username }, Date.now());
+  if (problem !== undefined) throw new Refusal(`${problem}. ${UNCHANGED}`);
+  const limit = invocation.flags.number("accept-loss-up-to");
+  const oldRevision = (): number => {
+    const revision = Math.max(stops.revision, ...[first, ...rest].map(ownRevision));
+    if (limit === 0 || revision <= limit) return revision;
+    throw new Refusal(
+      `the cluster has revision ${revision}, but a loss was accepted only up to revision ${limit}`,
+    );
+  };
+  oldRevision();
+  // The receipt keeps the revision even without a consent, because a later run may give that.
+  const flags = (): Words =>
+    argv`${acceptsLoss ? ["--accept-loss"] : []} --accept-loss-up-to=${oldRevision()}`;
+  // The restore itself may stop a member that `member stop` must not, because it has been given that member's data.
+  const stopping = [...(stops.canStop(first) ? [first] : []), ...rest];
+  return {
+    steps: [
+      ...stops.steps(stopping),
+      restoreStep(run, flags),
+      ...joinSteps(run, () => consentFlags(acceptsLoss, oldRevision())),
+    ],
+    ...firstLoss(driver, planned, rest),
+  };
+}
+
+/** Plans the rest of an earlier restore, from what the hosts have now. */
+async function continuedPlan(run: Run): Promise<Omit<Plan, "next">> {
+  const { driver, rest, planned, stops } = run;
+  const { restoredClusterId, oldRevision = 0, hadAcceptLoss = false, writtenSince, plan } = planned;
+  const old = rest.filter(({ clusterId }) => clusterId !== undefined && clusterId !== restoredClusterId);
+  const isServing = writtenSince || plan.length === 0;
+  const revived = isServing ? old.filter((node) => ownRevision(node) > oldRevision) : [];
+  const joins = await Promise.all(revived.map(({ host }) => host.ask(joinWords(run, []))));
+  const running = old.filter((node) => stops.isRunning(node));
+  const loss = laterLoss(driver, planned, { old, running }, [
+    ...new Set(joins.flatMap(({ lostKeys }) => lostKeys)),
+  ]);
+  const limit = Math.max(oldRevision, driver.invocation.flags.number("accept-loss-up-to"));
+  const consent = consentFlags(driver.acceptsLoss || hadAcceptLoss, limit);
+  // The old members must not come back beside the restored one.
+  const stopSteps = stops.steps(running).map((step) => ({ ...step, undo: undefined }));
+  return {
+    steps: [
+      ...stopSteps,
+      ...(writtenSince ? [] : [restoreStep(run, () => [])]),
+      ...joinSteps(run, () => consent),
+    ],
+    ...loss,
+  };
+}
+
+function restoreStep(run: Run, consent: () => Words): Step {
+  const { driver, first, source, planned, stops } = run;
+  return {
+    text: `On ${first.name}: restore ${first.member.name} as a cluster of one.`,
     details: planned.plan,
     changesNothing: true,
     // If the connection fails, the restore may go on, and the old cluster must not come back beside it.
     pointOfNoReturn: "before",
-    async run(report) {
-      const done = await apply<Restoring>(driver, host, isRestored ? repeated : typed, report);
-      if (done.restored) driver.continueWith({ again: [] });
-      else if (done.error !== null) await undo(report);
-      host.require(done);
+    async run(report: Print) {
+      const done = await apply<Restoring>(driver, first.host, [...source, ...consent()], report);
+      // The receipt has the consent from now on.
+      if (done.restored) driver.continueWith({ again: [], ...(!planned.restored && { "accept-loss": [] }) });
+      else if (done.error !== null && !planned.restored) await stops.undo(report);
+      requireRestored(run, done);
     },
   };
-  // The endpoint comes last, so that it counts if another one was typed.
-  const join = sh`member join ${confirmed} --endpoints=${first.member.endpoint ?? ""}`;
-  const joinSteps = rest.map(
-    (node): Step => ({
-      text: `On ${node.host.name}: join ${node.member.name} to that cluster. Its old data is compared, and renamed.`,
-      changesNothing: true,
-      run: async (report) => void node.host.require(await apply(driver, node.host, join, report)),
-    }),
-  );
-  const gone = driver.invocation.flags
-    .strings("gone")
-    .filter((name) => !rest.some(({ member }) => member.name === name));
-  await runPlan(
-    {
-      steps: [
-        ...stopSteps,
-        ...(planned.writtenSince ? [] : [restoreStep]),
-        ...joinSteps,
-        ...healthSteps(driver),
-      ],
-      ...lossOf(
-        driver,
-        planned,
-        rest.flatMap(({ host, member, copies }) =>
-          copies.map((copy) => ({ ...copy, on: host.name, isOwn: copy.path === member.dataDirectory })),
-        ),
-      ),
-      next: () =>
-        gone.map((name) => ({
-          on: `${name} or its replacement`,
-          command: sh`cairn member join --endpoints=${first.member.endpoint ?? ""}`,
-        })),
-    },
-    driver,
-  );
 }
 
-/** Shows what the command says about the source. Its copies and its plan become part of the driver's. */
-function dryRun(host: Host, words: Shell, print: Print): Promise<Answer<Restoring>> {
-  return host.ask<Restoring>(sh`${[words]} --evidence`, relay(host, print, "note"));
+/** A line that repeats the host's own restore would name a file that is gone by then. The driver repeats it instead. */
+function requireRestored({ driver, first, source }: Run, answer: Answer<Restoring>): void {
+  try {
+    first.host.require(answer);
+  } catch (error) {
+    const { message, next } = error as Refusal;
+    const own = [...source.map(flagOf), "user", "apply", "accept-loss", "accept-loss-up-to"];
+    const lines = next.flatMap((line) => {
+      if (line.words?.[1] !== "restore" || !line.words.includes(source[1]!)) return line;
+      const added = line.words.filter((word) => !own.includes(flagOf(word)) && flagOf(word) !== undefined);
+      return added.length === 0 ? [] : driver.again(added);
+    });
+    throw new Refusal(message, ...lines);
+  }
 }
 
-/** A mistyped host must not lose its data to another cluster's restore, and a forgotten one must not keep serving. */
-function requireWholeCluster(
-  { invocation }: Driver,
-  rest: readonly Node[],
-  { others = [], restored }: Answer<Restoring>,
-): void {
-  const isSame = ({ member }: Node, { name, peerUrls }: Restoring["others"][number]): boolean =>
-    peerUrls === undefined ? name === member.name : sharesUrl(peerUrls, member.peerUrls);
-  const stranger = rest.find((node) => node.hasData && !others.some((other) => isSame(node, other)));
-  if (stranger !== undefined)
-    throw new Refusal(
-      `${stranger.host.name} has the data of member ${stranger.member.name} at ${stranger.member.peerUrls}, which the cluster does not list. Leave it out of --ssh, and run cairn member join there afterwards if it belongs to this cluster`,
-    );
-  const gone = invocation.flags.strings("gone");
-  const missing = others.filter(
-    (other) => !gone.includes(other.name) && !rest.some((node) => isSame(node, other)),
-  );
-  if (missing.length > 0 && !restored)
-    throw new Refusal(
-      `no host of --ssh has the member ${missing.map(({ name }) => name).join(", ")}. Add its host, or use --gone if its machine is switched off or destroyed`,
-    );
+function joinWords({ driver, first }: Run, consent: Words): Words {
+  return argv`member join ${withFlags(driver.memberFlags, argv`${consent} --endpoints=${first.member.endpoint ?? ""}`)}`;
 }
 
-/** The order of the hosts must not turn a repeated command into a second restore. */
-function requireFirstTime(driver: Driver, nodes: readonly Node[], { sourceId }: Answer<Restoring>): void {
-  const done = nodes
-    .slice(1)
-    .find(({ restoredFrom }) => restoredFrom !== undefined && restoredFrom === sourceId);
-  if (done === undefined || driver.invocation.flags.bool("again")) return;
-  const order = [done, ...nodes.filter((node) => node !== done)].map(({ host }) => host.name);
-  driver.continueWith({ ssh: [sh`--ssh=${order.join(",")}`] });
-  throw new Refusal(
-    `the cluster was already restored from this source, on ${done.host.name}. With that host first, the command does only what is left. To restore once more, add --again. ${UNCHANGED}`,
-  );
-}
-
-/** The loss that was accepted is that of the first run. A member that has run since may have writes that no plan has shown. */
-function requireUntouched(
-  { again, memberFlags }: Driver,
-  first: Node,
-  rest: readonly Node[],
-  { restoredAt = Number.POSITIVE_INFINITY, restoredClusterId, writtenSince }: Answer<Restoring>,
-): void {
-  const revived = rest.filter(
-    ({ clusterId, copies, member }) =>
-      clusterId !== undefined &&
-      clusterId !== restoredClusterId &&
-      copies.some(({ path, modified }) => path === member.dataDirectory && Date.parse(modified) > restoredAt),
-  );
-  if (revived.length === 0) return;
-  const join = sh`cairn member join ${memberFlags} --endpoints=${first.member.endpoint ?? ""}`;
-  throw new Refusal(
-    `${revived.map(({ host }) => host.name).join(", ")} ran on the old data after ${first.host.name} was restored, and may have writes that no plan has shown. The next command shows them. ${UNCHANGED}`,
-    ...(writtenSince
-      ? revived.map(({ host }) => ({ on: host.name, command: join }))
-      : [asDryRun(again(sh`--again`))]),
-  );
-}
-
-/** The first host's plan knows neither the stopped members' data nor the files of other hosts. */
-function lossOf(
-  { invocation, again }: Driver,
-  { loss, lostKeys, possibleLoss, source, alternative }: Answer<Restoring>,
-  elsewhere: readonly (Candidate & { readonly on: string; readonly isOwn: boolean })[],
-): Partial<Plan> {
-  const newer = elsewhere
-    .filter((one) => mayHaveData(one) && !one.distrust && !one.isSetAside)
-    // A file of another history stays where it is, but a join gives up its member's data.
-    .filter(
-      (one) => source && (mayBeAhead(one, source) || (one.isOwn && relationOf(one, source) === "other")),
-    )
-    .map(({ path, on, revision }) => `${path} on ${on} (revision ${revision})`);
-  const more = newer.length === 0 ? null : `Any writes that are only in ${newer.join(", ")}.`;
-  return {
-    loss: [loss, more].filter(Boolean).join(" ") || undefined,
-    lostKeys,
-    lossLines: invocation.flags.bool("list-keys")
-      ? fullLines(lostKeys)
-      : summaryLines(lostKeys, asDryRun(again(sh`--list-keys`)).command),
-    unknownLoss: possibleLoss ?? undefined,
-    alternative,
-  };
+function joinSteps(run: Run, consent: () => Words): Step[] {
+  return run.rest.map(({ host, member }) => ({
+    text: `On ${host.name}: join ${member.name} to that cluster. Its old data is compared, and renamed.`,
+    changesNothing: true,
+    run: async (report) =>
+      void host.require(await apply(run.driver, host, joinWords(run, consent()), report)),
+  }));
 }

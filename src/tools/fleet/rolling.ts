@@ -1,5 +1,5 @@
 // `--ssh` for a command that each node runs in turn: `member restart`, `member switch` and `cert renew`.
-import { type Shell, sh, shellWords } from "../../base/shell.ts";
+import { argv, textOf, type Words, withFlags } from "../host/command.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import {
   apply,
@@ -19,39 +19,51 @@ type List = {
 
 type Node = { readonly host: Host; readonly name: string; readonly isHealthy: boolean };
 
+/** What a command adds to the typed flags, for the dry run on a host and for the real one. */
+export type Additions = {
+  readonly planning: (host: Host) => Promise<Words>;
+  /** It is called for every host before the first change, and may refuse. */
+  readonly applying: (host: Host, plan: Answer) => Words;
+};
+
 export const rollingCommand = withDriver(roll);
 
-export async function roll(driver: Driver): Promise<void> {
+export async function roll(driver: Driver, additions?: Additions): Promise<void> {
   const { invocation, print, flagsBut, continueWith } = driver;
   const path = invocation.command.path().split(" ").slice(1);
   const nodes = await nodesOf(driver, path[0] === "member");
   // kubeadm's configuration may name the new image only when all members have it.
-  const wordsOn = (node: Node): Shell =>
-    sh`${[shellWords(path), ...invocation.args.map((word) => sh`${word}`), ...flagsBut(...(node === nodes.at(-1) ? [] : ["record-image"]))]}`;
-  const plans = await Promise.all(nodes.map((node) => node.host.ask(wordsOn(node), relay(node.host, print))));
+  const wordsOn = (node: Node, more: Words = []): Words => [
+    ...path,
+    ...invocation.args,
+    ...withFlags(flagsBut(...(node === nodes.at(-1) ? [] : ["record-image"])), more),
+  ];
+  const added = await Promise.all(nodes.map(({ host }) => additions?.planning(host) ?? []));
+  const plans = await Promise.all(
+    nodes.map((node, at) => node.host.ask(wordsOn(node, added[at]), relay(node.host, print))),
+  );
   // The others refuse while a member is down, and are asked again when their turn has come.
-  const isRepair = !nodes[0]!.isHealthy;
+  const isRepair = path[0] === "member" && !nodes[0]!.isHealthy;
   for (const [at, { host }] of nodes.entries()) if (at === 0 || !isRepair) host.require(plans[at]!);
   let left: Next[] = [];
   const steps = nodes.map((node, at): Step => {
     const { host, name } = node;
     const { plan, error } = plans[at]!;
+    const words = wordsOn(node, [...added[at]!, ...(additions?.applying(host, plans[at]!) ?? [])]);
     return {
-      text: `On ${host.name}: cairn ${wordsOn(node)}`,
+      text: `On ${host.name}: cairn ${textOf(wordsOn(node))}`,
       details:
         error !== null ? [`Not possible yet: ${error}`] : plan.length > 0 ? plan : ["Nothing is left to do."],
       // The command's own result says whether it has changed something.
       changesNothing: true,
       async run(report) {
         continueWith({
-          ssh: [
-            sh`--ssh=${nodes
-              .slice(at)
-              .map((one) => one.host.name)
-              .join(",")}`,
-          ],
+          ssh: argv`--ssh=${nodes
+            .slice(at)
+            .map((one) => one.host.name)
+            .join(",")}`,
         });
-        const { next } = host.require(await apply(driver, host, wordsOn(node), report));
+        const { next } = host.require(await apply(driver, host, words, report));
         left = next.map(nextOf);
         if (at < nodes.length - 1 && next.some((one) => one.node === name))
           throw new Refusal(`${host.name} needs another command first`, ...left);
@@ -71,7 +83,7 @@ export async function roll(driver: Driver): Promise<void> {
   });
   await runPlan(
     {
-      steps: [...steps, ...healthSteps(driver).map(withLeft)],
+      steps: [...steps, ...healthSteps(driver, path[0] === "member").map(withLeft)],
       loss: lossOf("loss"),
       lostKeys: [...new Set(plans.flatMap(({ lostKeys }) => lostKeys))],
       unknownLoss: lossOf("possibleLoss"),
@@ -82,9 +94,14 @@ export async function roll(driver: Driver): Promise<void> {
 }
 
 /** A member that does not count for the quorum comes first, because an interrupted run may have left it stopped. */
-async function nodesOf({ hosts, memberFlags }: Driver, stopsMembers: boolean): Promise<Node[]> {
+async function nodesOf({ hosts, memberFlags, print }: Driver, stopsMembers: boolean): Promise<Node[]> {
   const lists: Answer<List>[] = await Promise.all(
-    hosts.map((host) => host.ask<List>(sh`member list ${memberFlags}`)),
+    hosts.map((host) =>
+      host.ask<List>(
+        argv`member list ${memberFlags}`,
+        ({ kind, text }) => kind === "waiting" && print(`${host.name}: ${text}`),
+      ),
+    ),
   );
   const members = membersOf(hosts, lists);
   if (stopsMembers) requireSupervised(hosts, members);

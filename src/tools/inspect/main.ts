@@ -12,6 +12,7 @@ import { advisedLimitMib } from "../../core/apply/memory-quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Loss, writesKept } from "../../member/damage/salvage/loss.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
+import { commandOn } from "../host/command.ts";
 import { SEARCH_FLAG } from "../host/copies/inventory.ts";
 import { printSearch } from "../host/copies/search.ts";
 import { type DirectoryFacts, startOnDamage, type Use } from "../host/data-directory/facts.ts";
@@ -189,7 +190,7 @@ function textOf(facts: Inspected): string {
       : undefined,
     salvage:
       facts.salvage &&
-      `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${salvageWords(facts)}${identityFlags(facts)}`,
+      `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${commandOn("", salvageWords(facts)).command}${identityFlags(facts)}`,
     lost: facts.salvage && lossText(facts.salvage),
     "old files": facts.condition === "whole" ? oldCopiesNotice(facts) : undefined,
     "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,

@@ -1,6 +1,5 @@
 // The commands of `cairn lab`, and their output.
 
-import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { sh, shellWords } from "../../base/shell.ts";
@@ -8,6 +7,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { wantsJson } from "../../cli/output-flag.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
+import { spawnSync } from "../../node/programs.ts";
 import { lastLines } from "../lab-state/files.ts";
 import {
   defaultDirectory,

@@ -2,7 +2,7 @@
 // every local connection, so they must never hold real data. PostgreSQL refuses to run as root; root's servers
 // run as the user `nobody`.
 
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import {
   chownSync,
@@ -18,6 +18,7 @@ import {
 import { delimiter, dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
+import { execFile, spawn } from "../../node/programs.ts";
 import { readText } from "../../node/read-text.ts";
 
 export const POSTGRES_MISSING =

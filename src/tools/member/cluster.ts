@@ -2,7 +2,6 @@
 // it. A command never chooses between two clusters that both serve.
 
 import { errors } from "../../base/errors.ts";
-import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -16,6 +15,7 @@ import { describePeers, type Listed, nameOf, numericId, type Peer, sharesUrl } f
 import { type Cluster, clusterOf, ELECTION_MILLIS, isLeader, servingVoters } from "../host/cluster/rules.ts";
 import { membersBehind, probe } from "../host/cluster/survey.ts";
 import { knownFault } from "../host/cluster/versions.ts";
+import { argv, commandOn } from "../host/command.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { refuseReplica } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
@@ -59,11 +59,13 @@ export async function lookAround(
     print(`Warning: ${fault}.`, "warning");
   // Such a member would otherwise count as one without a quorum.
   const denied = peers.find(({ failure }) => failure?.kind === "login");
-  if (denied !== undefined && !peers.some(({ state }) => state === "serving"))
+  if (denied !== undefined && !peers.some(({ state }) => state === "serving")) {
+    procedure.record({ isDenied: true });
     throw new Refusal(
       `${nameOf(denied)} has authentication enabled (${denied.failure!.text}): give a user with the root role in --user`,
-      procedure.again(...(procedure.invocation.flags.changed("user") ? [] : [sh`--user=root`])),
+      procedure.again(procedure.invocation.flags.changed("user") ? [] : argv`--user=root`),
     );
+  }
   return {
     releases: new Map(releases.map((release, at) => [peers[at]!, release])),
     own: peers.find((peer) => isLocal(peer, local)),
@@ -200,10 +202,10 @@ const FOR_REPLICAS =
 export async function refuseJournal({ local, access }: Reach, peers: readonly Peer[] = []): Promise<void> {
   refuseReplica(local, FOR_REPLICAS);
   if (await areReplicas(access, peers))
-    throw new Refusal(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}`, {
-      on: local.name,
-      command: sh`cairn journal status`,
-    });
+    throw new Refusal(
+      `the cluster's data is in PostgreSQL. ${FOR_REPLICAS}`,
+      commandOn(local.name, argv`cairn journal status`),
+    );
 }
 
 export async function areReplicas(access: Access, peers: readonly Peer[]): Promise<boolean> {

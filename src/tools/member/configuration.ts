@@ -4,7 +4,7 @@ import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileCall } from "../../cli/exit.ts";
 import { decodeText } from "../../node/decode-text.ts";
-import { createDirectories } from "../../node/guarded/files.ts";
+import { createDirectories, renameSync, rmSync, writeNewFile } from "../../node/guarded/files.ts";
 import { inPinnedDirectory, resolveLinks } from "../../node/host/file-trust.ts";
 import { readRegularFile } from "../../node/read-text.ts";
 import { syncDirectory } from "../datafile/database.ts";
@@ -12,8 +12,8 @@ import type { Print, Step } from "../host/procedure/plan.ts";
 import { unusedName } from "../host/procedure/static-pod.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 
-/** Replaces the file atomically, and keeps its owner and mode. Creates it if it is missing. */
-export function editFile(given: string, edit: (text: string) => string, report: Print): void {
+/** Replaces the file atomically, and keeps its owner and mode. Creates it with `mode` if it is missing. */
+export function editFile(given: string, edit: (text: string) => string, report: Print, mode = 0o644): void {
   // The directory may belong to the member's user, who could put a link in the place of any name.
   const replace = (path: string, shown: string): void => {
     const old = fs.existsSync(path) ? readRegularFile(path, fs.constants.O_NOFOLLOW) : undefined;
@@ -28,7 +28,7 @@ export function editFile(given: string, edit: (text: string) => string, report: 
       // systemd ignores the first line of an environment file with a byte order mark, and must go on doing so.
       fs.writeFileSync(fd, old?.bytes.toString().startsWith("\ufeff") ? `\ufeff${text}` : text);
       if (old !== undefined) fs.fchownSync(fd, old.status.uid, old.status.gid);
-      fs.fchmodSync(fd, (old?.status.mode ?? 0o644) & 0o777);
+      fs.fchmodSync(fd, (old?.status.mode ?? mode) & 0o777);
       fs.fsyncSync(fd);
     } finally {
       fs.closeSync(fd);
@@ -48,7 +48,12 @@ export function editFile(given: string, edit: (text: string) => string, report: 
 }
 
 /** A step that changes a file, and puts its text back if the plan gives up. */
-export function editStep(text: string, path: () => string, edit: (text: string) => string): Step {
+export function editStep(
+  text: string,
+  path: () => string,
+  edit: (text: string) => string,
+  mode?: number,
+): Step {
   let before: string | undefined;
   const remembering = (old: string): string => {
     before = old;
@@ -56,8 +61,23 @@ export function editStep(text: string, path: () => string, edit: (text: string) 
   };
   return {
     text,
-    run: async (report) => editFile(path(), remembering, report),
+    run: async (report) => editFile(path(), remembering, report, mode),
     undo: async (report) => editFile(path(), (now) => before ?? now, report),
+  };
+}
+
+/** A step that puts a script in the place of a symbolic link. The script starts what the link leads to. */
+export function replaceLinkStep(link: string, script: string): Step {
+  const part = join(dirname(link), `.${basename(link)}.part`);
+  return {
+    text: `Replace the link ${link} with a script that starts the same program.`,
+    run: async () =>
+      fileCall("write", link, () => {
+        rmSync(part, { force: true });
+        writeNewFile(part, script, 0o755);
+        renameSync(part, link);
+        syncDirectory(dirname(link));
+      }),
   };
 }
 

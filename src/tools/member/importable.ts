@@ -13,6 +13,7 @@ import { Cgroup } from "../../node/host/cgroup.ts";
 import { readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { BackupError } from "../backup/errors.ts";
+import { argv } from "../host/command.ts";
 import { storeOf } from "../host/data-directory/etcd-contents.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { tableOptions } from "../host/data-directory/replay.ts";
@@ -119,7 +120,7 @@ async function readSnapshot(asker: Asker, found: Surroundings): Promise<number |
 function damaged({ local, here }: Asker, { others }: Surroundings, problem: string): Refusal {
   return new Refusal(
     `Cairn would not import the data of ${local.name}: ${problem}. Repair the member first`,
-    here(others.some(({ state }) => state === "serving") ? sh`member join` : sh`restore --from-member`),
+    here(others.some(({ state }) => state === "serving") ? argv`member join` : argv`restore --from-member`),
   );
 }
 

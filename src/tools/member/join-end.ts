@@ -1,7 +1,8 @@
 // The end of a join: the steps that confirm it, and the commands that the other nodes still need.
-import { sh } from "../../base/shell.ts";
+
 import { type Listed, nameOf, nodeOf, publicUrl } from "../host/cluster/peer.ts";
 import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { argv, input, textOf } from "../host/command.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
 import { countStep } from "../host/procedure/contents.ts";
@@ -49,17 +50,18 @@ export function afterJoin(joining: Joining, own: readonly Next[]): readonly Next
   if (known.length > 0 || voters.length !== 1) return known;
   procedure.print("\nWith two voters the cluster tolerates no failure.");
   // Without these flags, the command could select a member that was started by hand on the same machine.
-  const selecting = procedure.local.service === undefined ? sh` --name=NAME --data-dir=DIR` : sh``;
-  const command = sh`member join --endpoints=${publicUrl(cluster.via)}${[selecting]} --apply`;
+  const selecting =
+    procedure.local.service === undefined ? argv`--name=${input("NAME")} --data-dir=${input("DIR")}` : [];
+  const command = argv`member join --endpoints=${publicUrl(cluster.via)} ${selecting} --apply`;
   return [procedure.there("a third node", command)];
 }
 
 /** The nodes that this member's old data lists and the cluster does not, as after a restore. */
 function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
   if (stored.clusterId === cluster.id) return [];
-  const command = sh`member join --endpoints=${publicUrl(cluster.via)}`;
+  const command = argv`member join --endpoints=${publicUrl(cluster.via)}`;
   // If this node has lost writes, the others probably will too. Their dry run shows which, and names the flag.
-  const confirmation = procedure.acceptsLoss ? sh`` : sh` --apply`;
+  const confirmation = procedure.acceptsLoss ? [] : argv`--apply`;
   const missing = others.filter(
     ({ id, name }) =>
       id !== stored.memberId &&
@@ -68,9 +70,9 @@ function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
   );
   for (const peer of missing.filter(({ state }) => state === "unreachable"))
     procedure.print(
-      `\n${nameOf(peer)} has not joined, and does not respond. There, or on its replacement, run: cairn ${command}`,
+      `\n${nameOf(peer)} has not joined, and does not respond. There, or on its replacement, run: cairn ${textOf(command)}`,
     );
   return missing
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => procedure.there(nodeOf(peer), sh`${[command]}${[confirmation]}`));
+    .map((peer) => procedure.there(nodeOf(peer), [...command, ...confirmation]));
 }

@@ -1,7 +1,7 @@
 // The second half of a join: starts the new member, and promotes it once it has caught up and can write.
+
 import { existsSync } from "node:fs";
 import { errors } from "../../base/errors.ts";
-import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
 import { removeJoinMarker } from "../../member/membership/join-marker.ts";
 import { guardedDisk } from "../../node/guarded/disk.ts";
@@ -10,9 +10,10 @@ import { orProblem } from "../host/cluster/ask.ts";
 import { testLearner } from "../host/cluster/ask-health.ts";
 import { listed, nameOf, numericId, type Peer } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
+import { argv } from "../host/command.ts";
 import { type Caller, doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { type Plan, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
+import { type Plan, Refusal, type Step, waitAtSafePoint } from "../host/procedure/plan.ts";
 import type { Procedure, Reach } from "../host/procedure/procedure.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { START_SECONDS, startByHand, startSteps } from "../host/procedure/stop-and-start.ts";
@@ -26,8 +27,8 @@ export async function startAndPromote(
 ): Promise<Plan> {
   const { local, access, here } = procedure;
   if (!isStarted && local.service === undefined) {
-    const endpoints = procedure.endpoints.length > 0 ? sh`` : sh` --endpoints=${cluster.via.endpoint}`;
-    return { steps: [], next: () => [...startByHand(local), here(sh`member join${[endpoints]} --apply`)] };
+    const endpoints = procedure.endpoints.length > 0 ? [] : argv`--endpoints=${cluster.via.endpoint}`;
+    return { steps: [], next: () => [...startByHand(local), here(argv`member join ${endpoints} --apply`)] };
   }
   const hasData = async ({ name, status, failure }: Peer): Promise<string | undefined> => {
     if (rejectsLogin(failure)) return undefined;
@@ -40,7 +41,7 @@ export async function startAndPromote(
   };
   const promotion: Step = {
     text: "Promote it to a voter once it has caught up.",
-    run: (report) => waitUntil(() => promote(procedure, cluster, idOf()), START_SECONDS, report),
+    run: (report) => waitAtSafePoint(() => promote(procedure, cluster, idOf()), START_SECONDS, report),
   };
   // A run that was interrupted after the promotion has left the marker file, or an alarm.
   const isTidy =

@@ -1,9 +1,9 @@
 // The plan that replaces the local member with a new one. It must compare the member's data with the cluster's before it
 // gives that data up, and only renames it.
+
 import { clusterId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
-import { sh } from "../../base/shell.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { RpcError } from "../../client/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -13,6 +13,7 @@ import { asOwner, createDirectories, giveDirectory } from "../../node/guarded/fi
 import { orProblem } from "../host/cluster/ask.ts";
 import { type Listed, nameOf, numericId, removalName } from "../host/cluster/peer.ts";
 import { countingVoters, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { argv } from "../host/command.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
@@ -22,7 +23,7 @@ import { memberOwner } from "../host/data-directory/owner.ts";
 import { isLocal } from "../host/procedure/caller.ts";
 import { checkReplacement } from "../host/procedure/checks.ts";
 import { requireEtcdQuota } from "../host/procedure/etcd-quota.ts";
-import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
+import { lossOfPlan, printWayBack, requireAccepted } from "../host/procedure/given-up.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import {
@@ -102,6 +103,7 @@ export async function replacement(
   );
   const stop = await stopSteps(procedure);
   const comparison = (await isHalfMoved(joining)) ? MOVED : await compare(procedure, cluster, facts);
+  if (!comparison.isContained) requireAccepted(procedure, facts.revision);
   if (comparison.isContained) print(comparison.text);
   else if (isUsable(facts) && comparison.relation !== "unknown" && !procedure.acceptsLoss)
     print(await alternative(joining));
@@ -190,7 +192,7 @@ async function alternative({ procedure, cluster, facts }: Joining): Promise<stri
   const all = await orProblem(cluster.call(({ kv }) => kv.get(ZERO_BYTE, options)));
   const sizes =
     all instanceof RpcError ? "" : `Keys on this node: ${facts.keys}. In the cluster: ${all.count}. `;
-  return `${sizes}Only if this node has the right data, and the cluster's must be given up, run "${procedure.here(sh`restore --from-member`).command}" here instead.`;
+  return `${sizes}Only if this node has the right data, and the cluster's must be given up, run "${procedure.here(argv`restore --from-member`).command}" here instead.`;
 }
 
 export function compare(reach: Reach, cluster: Serving, facts: DirectoryFacts): Promise<Comparison> {
@@ -204,7 +206,7 @@ function removalOfAbsent({ procedure, cluster, others }: Joining, entries: reado
   const serving = servingVoters(others, cluster);
   return votersOf(cluster.members)
     .filter((member) => !entries.includes(member) && !serving.some(({ id }) => id === member.id))
-    .map((member) => procedure.there(nameOf(cluster.via), sh`member remove ${removalName(member)}`));
+    .map((member) => procedure.there(nameOf(cluster.via), argv`member remove ${removalName(member)}`));
 }
 
 /** Creates the missing directories of a new member, and returns their owner. */

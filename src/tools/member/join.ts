@@ -10,6 +10,7 @@ import { guardedDisk } from "../../node/guarded/disk.ts";
 import { sharesUrl } from "../host/cluster/peer.ts";
 import { belongsTo } from "../host/cluster/rules.ts";
 import { membersBehind, survey } from "../host/cluster/survey.ts";
+import { argv, input } from "../host/command.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { requireKnownFormat, requireOwner, requireRightDirectory } from "../host/data-directory/guards.ts";
 import { type Caller, isLocal } from "../host/procedure/caller.ts";
@@ -102,7 +103,7 @@ function noCluster(caller: Caller, { others }: Surroundings): Refusal {
     );
   return new Refusal(
     "no other member is known here: name one that serves in --endpoints",
-    caller.again(sh`--endpoints=URL`),
+    caller.again(argv`--endpoints=${input("URL")}`),
   );
 }
 
@@ -115,8 +116,8 @@ function withIdentity(procedure: Procedure, { members }: Serving): Procedure {
     throw new Refusal(
       `${local.dataDirectory} does not say which member this is: specify its --name and --initial-advertise-peer-urls`,
       procedure.again(
-        ...(local.settings.flags["name"] ? [] : [sh`--name=NAME`]),
-        sh`--initial-advertise-peer-urls=URL`,
+        local.settings.flags["name"] ? [] : argv`--name=${input("NAME")}`,
+        argv`--initial-advertise-peer-urls=${input("URL")}`,
       ),
     );
   return { ...procedure, local: { ...local, peerUrls: entry.peerUrls, clientUrls: entry.clientUrls } };

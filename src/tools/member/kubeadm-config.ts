@@ -1,7 +1,9 @@
 // The last step of a switch under kubeadm: the ConfigMap kubeadm-config must name the new image. Otherwise the next
 // `kubeadm join` or `kubeadm upgrade` brings the former server back.
+
 import { stringify } from "yaml";
 import { sh } from "../../base/shell.ts";
+import { argv, commandOn } from "../host/command.ts";
 import type { Caller } from "../host/procedure/caller.ts";
 import { kubectl, readKubeadmConfig } from "../host/procedure/kubernetes.ts";
 import { type Next, type Print, Refusal, type Step } from "../host/procedure/plan.ts";
@@ -16,8 +18,10 @@ const unusable = (image: string): string =>
 function editByHand(image: string): Next {
   const { imageRepository = "REPOSITORY", imageTag = "TAG" } = settingsFor(image) ?? {};
   return {
-    on: "a machine with kubectl",
-    command: sh`kubectl --namespace=kube-system edit configmap kubeadm-config`,
+    ...commandOn(
+      "a machine with kubectl",
+      argv`kubectl --namespace=kube-system edit configmap kubeadm-config`,
+    ),
     details: sh`  # below etcd.local, set imageRepository: ${imageRepository} and imageTag: ${imageTag}`,
   };
 }
@@ -40,7 +44,7 @@ export async function openKubeadmStep(
   if (configured === undefined || keepsServer(configured, image, server)) return [];
   print(`\nThe switch will not last yet: kubeadm-config gives the next ${effect} the image ${configured}.`);
   if (settingsFor(image) !== undefined)
-    return [here(sh`member switch ${server} --image=${image} --record-image --apply`)];
+    return [here(argv`member switch ${server} --image=${image} --record-image --apply`)];
   print(`${unusable(image)}.`);
   return [editByHand(image)];
 }

@@ -1,10 +1,15 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
 
 import { sh } from "../../base/shell.ts";
+import type { FlagSpec } from "../../cli/flag.ts";
+import { bool } from "../../cli/specs.ts";
 import { sleep } from "../../client/clock.ts";
+import { withConditions } from "../host/cluster/ask-health.ts";
 import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
-import { probe } from "../host/cluster/survey.ts";
-import { isReplica } from "../host/data-directory/inspect.ts";
+import { isLeader } from "../host/cluster/rules.ts";
+import { probe, probePeerPort } from "../host/cluster/survey.ts";
+import { argv, input } from "../host/command.ts";
+import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
 import { doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { checkRestart, checkStop } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -14,12 +19,18 @@ import { acceptsOutage, type Procedure } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
 import { cannotStart, startSteps, stopForAWhile } from "../host/procedure/stop-and-start.ts";
-import { allPeers, hasQuorumWithoutLocal } from "../host/procedure/surroundings.ts";
+import { allPeers, hasQuorumWithoutLocal, type Surroundings } from "../host/procedure/surroundings.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
 
+/** The driver of --ssh stops all members at once, so a survey would only wait for those that have gone already. */
+export const TOGETHER: FlagSpec = {
+  ...bool("together", "with --accept-outage: all members are being stopped"),
+  hidden: true,
+};
+
 export async function stop(procedure: Procedure): Promise<void> {
-  const { local, access, print, here, invocation } = procedure;
+  const { local, access, here, invocation } = procedure;
   const twice = local.settings.defects?.find(({ reason }) => reason === "manifest-twice");
   if (twice !== undefined && invocation.flags.string("stop-command") === "")
     throw new Refusal(
@@ -27,23 +38,20 @@ export async function stop(procedure: Procedure): Promise<void> {
       { on: local.name, command: twice.command! },
       procedure.again(),
     );
-  // The command that holds the lock may be waiting for this very member, which hangs.
-  const isServing = (await probe(listedOf(local), access)).state === "serving";
-  const found = await lookAround(isServing ? procedure : { ...procedure, turn: undefined });
-  if (!isReplica(local) && !acceptsOutage(invocation)) enforce(checkStop(procedure, found));
-  if (mayBeAheadOfDisk(found.own?.conditions ?? [])) await keepNewestData(procedure, []);
-  const cluster = found.own?.state === "serving" ? servingCluster(procedure, [found.own]) : undefined;
-  if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
-    print(`Without ${local.name}, cluster ${cluster.id} has no quorum, and stops serving.`);
+  const isTogether = invocation.flags.lookup(TOGETHER.name)?.value === true && acceptsOutage(invocation);
+  const found = isTogether ? await lookAtOwn(procedure) : await checkedSurroundings(procedure);
   const staysStopped: Step = {
     text: "Check that nothing starts it again.",
     changesNothing: true,
     async run() {
-      await sleep(restartMillisOf(local));
+      if (!(await local.service?.state?.())?.isAtRest) await sleep(restartMillisOf(local));
       if (await isRunning(local))
         throw new Refusal(
           `${local.name} was started again by a supervisor that this command does not know`,
-          procedure.again(sh`--stop-command=COMMAND`, sh`--start-command=COMMAND`),
+          procedure.again(
+            argv`--stop-command=${input("COMMAND")}`,
+            argv`--start-command=${input("COMMAND")}`,
+          ),
         );
       // Processes and locks show only who uses the directory in the settings, and only if this user may see them.
       const { status, peerPort } = await probe(listedOf(local), access);
@@ -63,9 +71,37 @@ export async function stop(procedure: Procedure): Promise<void> {
   const undo =
     local.service === undefined
       ? sh`start it with its usual flags`
-      : sh`run "${[here(sh`member start --apply`).command]}"`;
+      : sh`run "${[here(argv`member start --apply`).command]}"`;
   const command = sh`continue with the command for which you stopped it, or ${[undo]}`;
   await runPlan({ steps, next: () => [{ on: local.name, command }] }, procedure);
+  if (isTogether && procedure.applies)
+    procedure.record({ revision: (await inspectDirectory(local)).revision });
+}
+
+async function checkedSurroundings(procedure: Procedure): Promise<Surroundings> {
+  const { local, access, print, invocation } = procedure;
+  // The command that holds the lock may be waiting for this very member, which hangs.
+  const isServing = (await probe(listedOf(local), access)).state === "serving";
+  const found = await lookAround(isServing ? procedure : { ...procedure, turn: undefined });
+  if (!isReplica(local) && !acceptsOutage(invocation)) enforce(checkStop(procedure, found));
+  if (mayBeAheadOfDisk(found.own?.conditions ?? [])) await keepNewestData(procedure, []);
+  const cluster = found.own?.state === "serving" ? servingCluster(procedure, [found.own]) : undefined;
+  if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
+    print(`Without ${local.name}, cluster ${cluster.id} has no quorum, and stops serving.`);
+  return found;
+}
+
+/** The peer port needs neither a login nor a quorum. */
+async function lookAtOwn(procedure: Procedure): Promise<Surroundings> {
+  const { local, access, applies, record } = procedure;
+  const own = await withConditions(await (applies ? probePeerPort : probe)(listedOf(local), access), access);
+  record({
+    isRunning: await isRunning(local),
+    isLeader: isLeader(own),
+    loginProblem: own.failure?.kind === "login" ? own.failure.text : undefined,
+  });
+  if (mayBeAheadOfDisk(own.conditions ?? [])) await keepNewestData(procedure, []);
+  return { own, others: [] };
 }
 
 function stopStep(procedure: Procedure): Step {
@@ -106,7 +142,7 @@ export async function restart(procedure: Procedure): Promise<void> {
       );
     const next = [
       { on: local.name, command: sh`restart the member with its usual flags` },
-      here(sh`member list`),
+      here(argv`member list`),
     ];
     return await runPlan(
       { steps: handOver, next: () => next, shortfall: cannotStart(local, "restarted") },

@@ -1,12 +1,12 @@
 // Goal: the `cairn member` commands change nothing without --apply, and refuse what would lose the quorum or split the
 // cluster. Method: the command lines against members that listen on loopback. The interop cases "membership" stop,
 // start and replace real processes.
+
 import assert from "node:assert/strict";
 import { closeSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import type { TestContext } from "node:test";
 import { Code, errors } from "../../base/errors.ts";
-import { sh } from "../../base/shell.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
@@ -16,6 +16,7 @@ import { Maintenance } from "../../client/services/maintenance.ts";
 import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { type Cairn, startCairn } from "../../testkit/index.ts";
+import { argv } from "../host/command.ts";
 import { withLocalMember } from "../host/procedure/procedure.ts";
 import { ROOT } from "./main.ts";
 
@@ -94,7 +95,7 @@ test("a command that leaves its whole job to the operator fails, but its dry run
 test("a member without a supervisor is not advised a start that would refuse", async () => {
   const advised: string[] = [];
   const run = withLocalMember("other", async ({ here }) => {
-    advised.push(here(sh`member start --apply`).command.split(" --data-dir")[0]!);
+    advised.push(here(argv`member start --apply`).command.split(" --data-dir")[0]!);
   });
   const group = { ...ROOT.commands![0]!, commands: [{ use: "advise", short: "", run }] };
   const tree = () => commandTree({ ...ROOT, commands: [group] });

@@ -1,10 +1,12 @@
 // `cairn member`: the commands that stop, start, replace and move the member of this node, for Cairn and for etcd.
+
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
 import { orOverSsh, SSH } from "../fleet/flags.ts";
+import { AGENT } from "../fleet/session/protocol.ts";
 import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
-import { LIST_KEYS } from "../host/procedure/given-up.ts";
+import { LIST_KEYS, LOSS_UP_TO } from "../host/procedure/given-up.ts";
 import {
   ACCEPT_LOSS,
   ACCEPT_OUTAGE,
@@ -16,7 +18,7 @@ import {
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { clean } from "./clean.ts";
 import { join } from "./join.ts";
-import { restart, stop } from "./lifecycle.ts";
+import { restart, stop, TOGETHER } from "./lifecycle.ts";
 import { list } from "./list.ts";
 import { remove } from "./remove.ts";
 import { repairDirectory } from "./repair-directory.ts";
@@ -62,7 +64,7 @@ that cluster was created again on purpose, add --accept-empty.`,
   cairn member join --endpoints https://10.0.0.1:2379 --apply`,
     args: noName,
     commonFlags: ["apply", "endpoints", "user", "gone", "accept-loss"],
-    flags: [APPLY, ACCEPT_LOSS, ACCEPT_EMPTY, LIST_KEYS, GONE],
+    flags: [APPLY, ACCEPT_LOSS, { ...LOSS_UP_TO, hidden: true }, ACCEPT_EMPTY, LIST_KEYS, GONE],
     run: withLocalMember("join", join),
   },
   {
@@ -122,6 +124,7 @@ and refuses if the newest data may exist only in this member's memory.`,
     flags: [
       APPLY,
       ACCEPT_OUTAGE,
+      TOGETHER,
       { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" },
     ],
     run: withLocalMember("other", stop),
@@ -212,6 +215,13 @@ A copy that was set aside may have writes that the cluster lacks, so deleting it
     commonFlags: ["apply", "accept-loss"],
     flags: [APPLY, ACCEPT_LOSS],
     run: withLocalMember("list", clean),
+  },
+  {
+    use: AGENT,
+    short: "Runs the commands of --ssh on this host",
+    hidden: true,
+    args: args.none,
+    run: async () => await (await import("../fleet/session/agent.ts")).agentCommand(),
   },
 ];
 

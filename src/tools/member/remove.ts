@@ -1,10 +1,11 @@
 // `cairn member remove`: removes a member that is not running, such as one whose machine is gone. The cluster has a
 // quorum, so it has every committed write, and nothing is lost.
-import { sh } from "../../base/shell.ts";
+
 import type { Access } from "../host/cluster/ask.ts";
 import { type Listed, nameOf, sharesUrl } from "../host/cluster/peer.ts";
 import { type Cluster, differenceFrom, votersOf } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
+import { argv, commandOn, input } from "../host/command.ts";
 import { type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { allPeers, needsOf, waysToQuorum } from "../host/procedure/surroundings.ts";
@@ -41,7 +42,7 @@ export async function remove(procedure: Procedure): Promise<void> {
   if (matching.length > 1)
     throw new Refusal(
       `several members are named ${wanted}: ${matching.map(({ id, peerUrls }) => `${id} at ${peerUrls[0]}`).join(", ")}. Give the id`,
-      procedure.here(sh`member remove ID`),
+      procedure.here(argv`member remove ${input("ID")}`),
     );
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
   await requireRemovable(procedure, member, peers, cluster);
@@ -53,10 +54,10 @@ export async function remove(procedure: Procedure): Promise<void> {
   const next: Next[] =
     local.settings.distribution === "kubeadm" && member.name !== "" && peer?.state === "unreachable"
       ? [
-          {
-            on: local.name,
-            command: sh`kubectl --kubeconfig=/etc/kubernetes/admin.conf delete node ${member.name} --ignore-not-found`,
-          },
+          commandOn(
+            local.name,
+            argv`kubectl --kubeconfig=/etc/kubernetes/admin.conf delete node ${member.name} --ignore-not-found`,
+          ),
         ]
       : [];
   const steps = [removeStep(access, cluster, member), confirmation(access, cluster, member)];

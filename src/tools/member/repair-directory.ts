@@ -1,17 +1,19 @@
 // `cairn member repair-directory`: gives the member's files to its user, and asks a member whose files were deleted to write
 // them again. Whatever that user has done to its settings, links and directories, it must gain nothing of root's but
 // member data (docs/security.md). No flag overrides that: the operator may have pasted it from that user's log.
+
 import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { sh } from "../../base/shell.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { NOTICE_HEAD, REWRITE_REQUEST } from "../../member/directory/layout.ts";
+import { accountOf } from "../../node/guarded/account.ts";
 import * as guarded from "../../node/guarded/files.ts";
-import { accountOf, isRoot, NOBODY, type User } from "../../node/guarded/user.ts";
-import { trace } from "../../node/guarded/walk.ts";
+import { trace } from "../../node/guarded/trace.ts";
+import { isRoot, NOBODY, type User } from "../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../node/host/processes.ts";
 import { decodeMeta } from "../../storage/bbolt/meta.ts";
 import { LOCK_NAME } from "../../storage/log/files/paths.ts";
+import { argv } from "../host/command.ts";
 import { ownerNamed } from "../host/data-directory/owner.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { requireSafeSettings, runsOnDeletedFiles } from "../host/procedure/local-checks.ts";
@@ -46,7 +48,7 @@ export async function repairDirectory(procedure: Procedure): Promise<void> {
   const isDeleted = await runsOnDeletedFiles(local);
   const steps = isDeleted ? rewriteSteps(local, owner) : ownerSteps(local, owner);
   if (steps.length === 0) procedure.print(`${name} runs as root, so no owner needs to be changed.`);
-  const next = isDeleted || settings.pid !== undefined ? sh`member list` : sh`member start --apply`;
+  const next = isDeleted || settings.pid !== undefined ? argv`member list` : argv`member start --apply`;
   await runPlan({ steps, next: () => [here(next)] }, procedure);
 }
 

@@ -13,6 +13,7 @@ import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts"
 import { networkOf } from "../host/cluster/ask.ts";
 import { nameOf, nodeOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
+import { argv, input } from "../host/command.ts";
 import { firstNode, listedOf } from "../host/procedure/caller.ts";
 import { checkAddressIsFree, checkScheme } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -52,7 +53,7 @@ export async function setAddress(given: Procedure): Promise<void> {
   if (facts.memberId === undefined || old === "")
     throw new Refusal(
       `${given.local.dataDirectory} does not say which member this is: correct the address in its settings, and let it join`,
-      given.here(sh`member join`),
+      given.here(argv`member join`),
     );
   refuseUnusable(given, old, address);
   const moved = (urls: readonly string[]): string[] =>
@@ -100,9 +101,11 @@ export async function setAddress(given: Procedure): Promise<void> {
       .filter((node) => node !== first)
       .map(nameOf)
       .sort();
-    const restore = sh`restore --from-member --gone=${rest.join(",")}`;
+    const restore = argv`restore --from-member --gone=${rest.join(",")}`;
     const next = [
-      ...others.map((peer) => procedure.there(nodeOf(peer), sh`member set-address ITS-NEW-ADDRESS --apply`)),
+      ...others.map((peer) =>
+        procedure.there(nodeOf(peer), argv`member set-address ${input("ITS-NEW-ADDRESS")} --apply`),
+      ),
       first === nodes[0] ? procedure.here(restore) : procedure.there(first.name, restore),
     ];
     return await runPlan(
@@ -158,7 +161,7 @@ function listeningStep({ local, access, here }: Pick<Procedure, "local" | "acces
     if (isOpen) return;
     throw new Refusal(
       `${local.name} runs, but cannot be reached at ${url} (${failure?.text}). If that address is right, add it to the member's --listen-peer-urls and --listen-client-urls, and restart the member`,
-      here(sh`member set-address THE-RIGHT-ADDRESS`),
+      here(argv`member set-address ${input("THE-RIGHT-ADDRESS")}`),
     );
   };
   return { text: `Check that ${url} accepts connections.`, run };
@@ -170,7 +173,7 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
     const flags = sh`start the member with --initial-advertise-peer-urls=${local.peerUrls.join(",")}, and its other URLs likewise`;
     const start =
       settingsFiles(local.settings).length > 0 ? startByHand(local) : [{ on: local.name, command: flags }];
-    return [...start, isListed ? procedure.here(sh`member list`) : again()];
+    return [...start, isListed ? procedure.here(argv`member list`) : again()];
   }
   if (isListed && (await probe(listedOf(local), access)).state === "serving") return [];
   const lost = others.filter(({ state }) => state === "unreachable");
@@ -178,7 +181,7 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
   const canHelp = others.some(({ state }) => state === "stopped");
   if (lost.length === 0) return [...waysToQuorum(procedure, others), ...(canHelp ? [again()] : [])];
   return [
-    ...lost.map((peer) => there(nodeOf(peer), sh`member set-address ITS-NEW-ADDRESS --apply`)),
+    ...lost.map((peer) => there(nodeOf(peer), argv`member set-address ${input("ITS-NEW-ADDRESS")} --apply`)),
     again(),
   ];
 }
@@ -196,7 +199,7 @@ function refuseUnusable(
   if (!listens || own.includes(address) || (isIP(address) === 4 && address.startsWith("127."))) return;
   throw new Refusal(
     `the member listens at its address, and ${isIP(address) === 0 ? "etcd cannot listen at a host name" : `this node does not have ${address}`}. Its addresses are ${own.join(", ")}`,
-    here(sh`member set-address ONE-OF-THESE`),
+    here(argv`member set-address ${input("ONE-OF-THESE")}`),
   );
 }
 

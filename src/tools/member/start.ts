@@ -1,6 +1,6 @@
 // `cairn member start`, and the steps before and after a start that other commands share. A start can overwrite the
 // local data or form a second cluster, so it is never harmless.
-import { sh } from "../../base/shell.ts";
+
 import { systemClock } from "../../client/clock.ts";
 import { findJoinMarker } from "../../member/membership/join-marker.ts";
 import { guardedDisk } from "../../node/guarded/disk.ts";
@@ -8,6 +8,7 @@ import { type Access, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { ELECTION_MILLIS } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
+import { argv } from "../host/command.ts";
 import { clusterCopy, memberCopy } from "../host/copies/cluster.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
 import { directoryCopy } from "../host/copies/directory.ts";
@@ -80,7 +81,7 @@ export async function start(procedure: Procedure): Promise<void> {
   );
   const next = async (): Promise<Next[]> => {
     if (local.service === undefined && !isStarted) return startByHand(local);
-    if (isJoining) return [here(sh`member join --apply`)];
+    if (isJoining) return [here(argv`member join --apply`)];
     if (!(await serves())) return waysToQuorum(procedure, found.others);
     return needsOf(procedure, await probeWaiting(access, found.others));
   };
@@ -128,7 +129,9 @@ export async function beforeStartSteps(
   if (isAlone || (await isRunning(local))) return [];
   const isElsewhere = await refuseFork(procedure, others);
   enforce(checkOthersAreKnown(procedure, others));
-  return isElsewhere || invocation.flags.bool("no-copy") ? [] : safetyCopySteps(local, again(sh`--no-copy`));
+  return isElsewhere || invocation.flags.bool("no-copy")
+    ? []
+    : safetyCopySteps(local, again(argv`--no-copy`));
 }
 
 /** Looks again at the members that lacked a quorum, because they may have been waiting for the local one. */
@@ -202,8 +205,8 @@ async function refuseFork(
     );
     if (relation === "forked" || (relation === "ahead" && cluster !== undefined))
       throw new Refusal(
-        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here(sh`member join`).command}"`,
-        cluster === undefined ? doctorOn(local.name) : here(sh`restore --from-member`),
+        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here(argv`member join`).command}"`,
+        cluster === undefined ? doctorOn(local.name) : here(argv`restore --from-member`),
       );
     isElsewhere ||= isContained;
   }

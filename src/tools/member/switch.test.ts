@@ -1,6 +1,7 @@
 // Goal: a switch of the program and a change of the address keep the quorum and the data, and run their steps in a safe
 // order. Method: the commands against a cluster in memory, with scripted programs.
 // FUZZ_SEED selects other situations.
+
 import assert from "node:assert/strict";
 import childProcess from "node:child_process";
 import fs, { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -8,8 +9,8 @@ import { syncBuiltinESMExports } from "node:module";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { parse } from "yaml";
-import { sh } from "../../base/shell.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
+import { commandOn } from "../host/command.ts";
 import { useVirtualTime } from "../host/testing/virtual-time.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
@@ -277,11 +278,11 @@ test("kubeadm-config gets the new image, and keeps its other settings and any co
     (
       await openKubeadmStep(
         target,
-        (command) => ({ on: "a", command }),
+        (words) => commandOn("a", words),
         () => {},
       )
     ).map(({ command }) => command);
-  assert.deepEqual(await left(), [sh`member switch cairn --image=${target.image} --record-image --apply`]);
+  assert.deepEqual(await left(), [`member switch cairn --image=${target.image} --record-image --apply`]);
   await recordImageStep(target).run(() => {});
   assert.deepEqual(parse(text, { version: "1.1" }), {
     clusterName: "on",
@@ -307,7 +308,7 @@ test("a unit gets only a program of the right server, after the member has stopp
     ["etcd", "/other/etcd", /Stop .*Let a\.service run \/other\/etcd\..*Start /s],
   ] as const) {
     const local = new LocalNode(HEALTHY);
-    local.settings = { unit: "a.service", launcher: { program: "/cairn/etcd", around: ["", ""] } };
+    local.settings = { unit: "a.service", launcher: { program: "/cairn/etcd" } };
     const { refusal, text } = await local.run(switchServer, {
       args: [server],
       flags: { program },

@@ -2,12 +2,13 @@
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
 import { existsSync } from "node:fs";
-import { type Shell, sh } from "../../base/shell.ts";
+import { sh } from "../../base/shell.ts";
 import { progressLines } from "../backup/progress.ts";
 import { isCairnDirectory } from "../datafile/export.ts";
 import { nodeOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { minorOf } from "../host/cluster/versions.ts";
+import { argv, input, type Words } from "../host/command.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { listedOf } from "../host/procedure/caller.ts";
@@ -24,9 +25,8 @@ import {
   type Surroundings,
   waysToQuorum,
 } from "../host/procedure/surroundings.ts";
-import { serverArgs } from "../host/settings/flags.ts";
-import { CAIRN_PROGRAM, isEtcdPath, managedUnitOf } from "../host/settings/installation.ts";
-import { MachineFiles } from "../host/settings/machine-files.ts";
+import { CAIRN_PROGRAM, isEtcdPath } from "../host/settings/installation.ts";
+import { isServerProgram } from "../host/settings/server-program.ts";
 import { requireQuotaForOwnData } from "../restore/quota.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
@@ -35,7 +35,7 @@ import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory } from "./join.ts";
 import { replacement } from "./join-replacement.ts";
 import { openKubeadmStep, recordImageStep } from "./kubeadm-config.ts";
-import { programDropIn } from "./program-drop-in.ts";
+import { programSteps } from "./program-drop-in.ts";
 import { requireRunsUnderUnit } from "./sandbox/check.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import {
@@ -112,7 +112,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       {
         steps: downgrade,
         next: () => [
-          procedure.here(found.others.length < 2 ? STOP_FOR_OUTAGE : sh`member stop --apply`),
+          procedure.here(found.others.length < 2 ? STOP_FOR_OUTAGE : argv`member stop --apply`),
           procedure.again(),
         ],
       },
@@ -123,7 +123,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
   // Whatever has put etcd back here has probably stopped the other members too. The switch starts them in either case.
   const isRepair = server === "cairn" && facts.format === "cairn" && program.installation.length > 0;
-  const start = isRepair ? sameSwitch(procedure, sh`--apply`) : undefined;
+  const start = isRepair ? sameSwitch(procedure, argv`--apply`) : undefined;
   const plan = isThere
     ? { steps: changesUnit ? [...program.installation, RELOAD] : [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"
@@ -145,7 +145,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     if (left.length > 0) return left;
     for (const peer of found.others)
       if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
-        return [there(nodeOf(peer), sameSwitch(procedure, sh`--apply`))];
+        return [there(nodeOf(peer), sameSwitch(procedure, argv`--apply`))];
     const open = isKubeadm ? await openKubeadmStep(target, procedure.here, print) : [];
     return [...needsOf(procedure, found.others, start), ...open];
   };
@@ -161,11 +161,11 @@ export async function switchServer(procedure: Procedure): Promise<void> {
 }
 
 /** This command for another node, which would refuse it without the program or image. */
-function sameSwitch({ invocation: { args, flags } }: Procedure, ...more: readonly Shell[]): Shell {
+function sameSwitch({ invocation: { args, flags } }: Procedure, more: Words = []): Words {
   const given = ["image", "program"]
     .filter((name) => flags.string(name) !== "")
-    .map((name) => sh`--${name}=${flags.string(name)}`);
-  return sh`member switch ${[sh`${args[0]}`, ...given, ...more]}`;
+    .map((name) => `--${name}=${flags.string(name)}`);
+  return argv`member switch ${args[0]} ${given} ${more}`;
 }
 
 async function runningServer({ local, access }: Procedure): Promise<Server | undefined> {
@@ -178,7 +178,7 @@ async function inPlace(
   { installation }: Program,
   found: Surroundings,
   facts: DirectoryFacts,
-  start: Shell | undefined,
+  start: Words | undefined,
 ): Promise<Plan> {
   const { local, access } = procedure;
   enforce(checkNoOutage(procedure, found));
@@ -215,14 +215,14 @@ async function inPlace(
 function withWayBack({ run, ...step }: Step, { local, here }: Procedure): Step {
   const { image, launcher } = local.settings;
   const before =
-    image !== undefined ? sh` --image=${image}` : launcher ? sh` --program=${launcher.program}` : sh``;
+    image !== undefined ? argv`--image=${image}` : launcher ? argv`--program=${launcher.program}` : [];
   const explain = (error: unknown): never => {
     if (!(error instanceof Refusal)) throw error;
     const isUnchanged = !isCairnDirectory(local.dataDirectory);
     const back =
-      isUnchanged && before === ""
+      isUnchanged && before.length === 0
         ? "start etcd as before"
-        : `run "${here(sh`member switch etcd${[before]}`).command}"`;
+        : `run "${here(argv`member switch etcd ${before}`).command}"`;
     throw new Refusal(
       `${error.message}. ${isUnchanged ? "etcd's files are unchanged. " : ""}To go back, ${back}`,
       ...error.next,
@@ -260,7 +260,7 @@ async function toEtcd(
     .map((peer) => there(nodeOf(peer), sameSwitch(procedure)));
   return {
     steps: [...(await stopSteps(procedure, { isOutage: true })), ...installation],
-    next: () => [...others, here(sh`restore --from-member --apply`)],
+    next: () => [...others, here(argv`restore --from-member --apply`)],
   };
 }
 
@@ -293,7 +293,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
   if (given === "" && current.includes("cairn") !== (server === "cairn"))
     throw new Refusal(
       `the manifest has the image ${current}: name the new one with --image. For etcd, "kubeadm config images list" shows the default`,
-      again(sh`--image=IMAGE`),
+      again(argv`--image=${input("IMAGE")}`),
     );
   if (server === "etcd" && /:[\w.-]*cairn/.test(image)) throw new Refusal(`${image} is an image of Cairn`);
   const version = versionOfImage(image);
@@ -321,17 +321,15 @@ async function executableOf(
   server: Server,
   given: string,
 ): Promise<Program> {
-  const { unit, launcher } = local.settings;
-  const current = launcher!.program;
-  const program = given || current;
-  if (given !== "" && (!/^\/[\w./+-]+$/.test(given) || serverArgs([given]) === undefined))
-    throw new Refusal("--program must be the absolute path of a file named etcd or etcd-VERSION");
+  const program = given || local.settings.launcher!.program;
+  if (given !== "" && !(/^\/[\w./+-]+$/.test(given) && isServerProgram(given)))
+    throw new Refusal("--program must be the absolute path of etcd, or of Cairn's program named etcd");
   const about = await runProgram([program, "--version"]);
-  const usual = server === "cairn" && existsSync(CAIRN_PROGRAM) ? CAIRN_PROGRAM : "PATH";
+  const usual = server === "cairn" && existsSync(CAIRN_PROGRAM) ? CAIRN_PROGRAM : input("PATH");
   if (about.includes("Cairn") !== (server === "cairn"))
     throw new Refusal(
       `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
-      ...(given === "" ? [again(sh`--program=${usual}`)] : []),
+      ...(given === "" ? [again(argv`--program=${usual}`)] : []),
     );
   const version = versionIn(about);
   if (server === "cairn" && isEtcdPath(program))
@@ -339,21 +337,9 @@ async function executableOf(
       `Warning: a package or playbook that installs etcd will overwrite ${program}, and ${local.name} will then not start. Install Cairn as docs/install.md describes, and use --program=${CAIRN_PROGRAM}.`,
       "warning",
     );
-  const isManaged =
-    server === "cairn" &&
-    launcher!.around !== undefined &&
-    managedUnitOf(local.settings, new MachineFiles("")) !== undefined;
-  if (program === current && !isManaged) return { version, preparation: [], installation: [] };
-  const { path, text } = programDropIn(local.settings, program, server === "cairn");
   return {
     version,
     preparation: [],
-    installation: [
-      editStep(
-        `Let ${unit} run ${program}.`,
-        () => path,
-        () => text,
-      ),
-    ],
+    installation: programSteps(local.settings, program, server === "cairn"),
   };
 }

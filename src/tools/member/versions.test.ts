@@ -28,7 +28,7 @@ test("the flags that kubeadm writes for one version of etcd are refused for a ve
 
   const unit = (line: string) => ({
     flags: of36,
-    launcher: { program: "etcd", around: ["", line] as const },
+    launch: () => ({ args: line.split(" ").slice(1), variables: {} }),
   });
   refuseUnknownFlags(unit("etcd"), 5);
   assert.throws(
@@ -39,7 +39,10 @@ test("the flags that kubeadm writes for one version of etcd are refused for a ve
 
 test("a stopped cluster goes back only to an etcd that is not older than its version", async () => {
   const local = { name: "a", peerUrls: ["http://a:2380"] };
-  const procedure = { local, here: (command: string) => ({ on: "a", command }) } as unknown as Procedure;
+  const procedure = {
+    local,
+    here: (words: string[]) => ({ on: "a", command: words.join(" ") }),
+  } as unknown as Procedure;
   const found = { own: { ...local, state: "stopped" } as unknown as Peer, others: [] };
   const steps = (minor: number, clusterVersion: string) =>
     downgradeSteps(procedure, minor, found, { clusterVersion } as DirectoryFacts);
@@ -61,9 +64,8 @@ test("an image of etcd is refused unless its name shows its version", () => {
 
 test("a switch to etcd is refused while the member has a feature gate that only Cairn knows", () => {
   const flags = { "feature-gates": "InitialCorruptCheck=true, EarlyCommit=false" };
-  const launcher = { program: "etcd" };
   for (const minor of [6, 7, undefined])
-    assert.throws(() => refuseUnknownFlags({ flags, launcher }, minor), /no feature gate EarlyCommit/);
-  refuseUnknownFlags({ flags, launcher }, 5);
-  refuseUnknownFlags({ flags, nextFlags: { "feature-gates": "AllBeta=false" }, launcher }, 7);
+    assert.throws(() => refuseUnknownFlags({ flags }, minor), /no feature gate EarlyCommit/);
+  refuseUnknownFlags({ flags }, 5);
+  refuseUnknownFlags({ flags, nextFlags: { "feature-gates": "AllBeta=false" } }, 7);
 });

@@ -15,6 +15,7 @@ import { Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
 import { tryProgram } from "../host/procedure/programs.ts";
 import { allPeers, type Surroundings, waysToQuorum } from "../host/procedure/surroundings.ts";
+import { flagsIn } from "../host/settings/flags.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 import type { Serving } from "./cluster.ts";
 
@@ -163,12 +164,7 @@ async function lower(access: Access, peers: readonly Peer[], minor: number): Pro
 
 /** etcd 3.6 renamed the --experimental-* flags. Cairn and 3.6 accept both names, 3.5 only the old, and 3.7 only the new. */
 export function refuseUnknownFlags(
-  {
-    flags,
-    nextFlags = flags,
-    pod,
-    launcher,
-  }: Pick<MemberSettings, "flags" | "nextFlags" | "pod" | "launcher">,
+  { flags, nextFlags = flags, pod, launch }: Pick<MemberSettings, "flags" | "nextFlags" | "pod" | "launch">,
   minor: number | undefined,
 ): void {
   const isUnknown = (name: string): boolean =>
@@ -177,7 +173,7 @@ export function refuseUnknownFlags(
       : minor !== undefined && minor >= 7 && experimentalFlag(name) !== undefined;
   // etcd ignores an unknown variable, and an unknown key of its configuration file.
   const unknown = Object.keys(nextFlags).filter(
-    (name) => isUnknown(name) && (pod !== undefined || launcher?.around?.[1].includes(`--${name}`)),
+    (name) => isUnknown(name) && (pod !== undefined || name in flagsIn(launch?.().args ?? [])),
   );
   if (unknown.length > 0)
     throw new Refusal(

@@ -6,7 +6,7 @@ import { latin1FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
 import { escapeKey, quotedKey } from "../../base/key-escape.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
-import { type Shell, sh, shellWords } from "../../base/shell.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { RpcError } from "../../client/errors.ts";
 import { compare, op } from "../../client/services/kv.ts";
@@ -19,6 +19,7 @@ import { BackupError } from "../backup/errors.ts";
 import type { PlainTask, Task } from "../backup/flags.ts";
 import { findPoint, type Wish } from "../backup/point.ts";
 import { rebuild } from "../backup/rebuild.ts";
+import { argv, commandOn, type Next, type Words } from "../host/command.ts";
 import { nextJson } from "../host/procedure/result.ts";
 import { describePoint } from "../restore/describe-point.ts";
 import { withSnapshotOf } from "./from-file.ts";
@@ -152,16 +153,16 @@ async function printCompaction({ flags, print, record }: PlainTask, { kv }: Serv
   print(
     "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history; take a new backup after it.",
   );
-  const command = [...etcdctlWords(flags), "compact", "--physical", header!.revision].join(" ") as Shell;
-  record({ next: [nextJson({ on: "default", command })] });
-  print(`Next: ${command}`);
+  const next = etcdctlCommand(flags, argv`compact --physical ${header!.revision}`);
+  record({ next: [nextJson(next)] });
+  print(`Next: ${next.command}`);
 }
 
 /**
  * Runs etcdctl on the same cluster, without the password. A variable is repeated, because it may have been set for one
  * command only, and it stays a variable, because etcdctl refuses a flag whose variable is set.
  */
-function etcdctlWords(flags: Invocation["flags"]): string[] {
+function etcdctlCommand(flags: Invocation["flags"], rest: Words): Next {
   const values = {
     endpoints: flags.strings("endpoints").join(","),
     cacert: flags.string("cacert"),
@@ -169,12 +170,13 @@ function etcdctlWords(flags: Invocation["flags"]): string[] {
     key: flags.string("key"),
     user: flags.string("user").split(":")[0]!,
   };
-  const words = ["etcdctl"];
+  const [words, variables]: [string[], Shell[]] = [["etcdctl"], []];
   for (const [name, value] of Object.entries(values)) {
     const variable = `ETCDCTL_${name.toUpperCase()}`;
     if (value === "") continue;
-    if (!process.env[variable]) words.push(shellWords([`--${name}=${value}`]));
-    else if (name !== "user") words.unshift(sh`${variable}=${value}`);
+    if (!process.env[variable]) words.push(`--${name}=${value}`);
+    else if (name !== "user") variables.unshift(sh`${variable}=${value}`);
   }
-  return words;
+  const plain = commandOn("default", [...words, ...rest]);
+  return variables.length === 0 ? plain : { on: plain.on, command: sh`${[...variables, plain.command]}` };
 }

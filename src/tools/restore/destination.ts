@@ -1,9 +1,9 @@
 // Checks that the local member's directory may be replaced by a restore. Never changes it.
 
 import { join } from "node:path";
-import { sh } from "../../base/shell.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isWithin } from "../../node/host/same-path.ts";
+import { argv, commandOn, input } from "../host/command.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import {
   refuseReplica,
@@ -14,6 +14,7 @@ import {
 } from "../host/data-directory/guards.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
 import { salvageWords } from "../host/data-directory/salvage.ts";
+import { doctorOn } from "../host/procedure/caller.ts";
 import { inspectLocal } from "../host/procedure/local-data.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
@@ -58,9 +59,7 @@ function noOwnData(facts: DirectoryFacts, name: string): Refusal {
       "member's --wal-dir. If the log is lost, --from-member cannot work here: restore on another member, or " +
       `${isSalvageable ? "export what the database has, " : ""}move ${dataDirectory}/member away and replace ` +
       "--from-member with a snapshot FILE or --store STORE",
-    isSalvageable
-      ? { on: name, command: sh`cairn ${[salvageWords(facts)]}`, verb: "restore" }
-      : { on: name, command: sh`cairn doctor` },
+    isSalvageable ? commandOn(name, argv`cairn ${salvageWords(facts)}`) : doctorOn(name),
   );
 }
 
@@ -73,6 +72,9 @@ export function withPeerUrls(procedure: Procedure, members: readonly ClusterMemb
   const listed = members.map(({ name, peerUrls }) => `${name}=${peerUrls[0]}`).join(", ");
   throw new Refusal(
     `${local.dataDirectory} does not say which member this is: specify its name and peer URL${listed && `. The data is from ${listed}`}`,
-    again(...(local.name === "default" ? [sh`--name=NAME`] : []), sh`--initial-advertise-peer-urls=URL`),
+    again(
+      local.name === "default" ? argv`--name=${input("NAME")}` : [],
+      argv`--initial-advertise-peer-urls=${input("URL")}`,
+    ),
   );
 }

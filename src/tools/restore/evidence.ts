@@ -1,13 +1,16 @@
 // The copies of this node, from which `cairn restore --ssh` makes one table for all nodes. It changes nothing.
+
 import { statSync } from "node:fs";
 import { bool } from "../../cli/specs.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { unlessRefused } from "../../node/host/unless-refused.ts";
-import type { Copies } from "../fleet/restore.ts";
+import type { Copies } from "../fleet/restore-hosts.ts";
 import type { Data } from "../host/copies/choice.ts";
 import { inventoryOf } from "../host/copies/inventory.ts";
+import { requireKnownFormat, requireOwner, requireRightDirectory } from "../host/data-directory/guards.ts";
 import { inspectLocalHistory, isUsable } from "../host/procedure/local-data.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
+import { readinessOf } from "./readiness.ts";
 import { readReceipt } from "./receipt.ts";
 
 /** With a source, the result describes that instead. Its checksums of rows would bloat every other result. */
@@ -30,6 +33,10 @@ export async function recordCopies(procedure: Procedure): Promise<void> {
     inventoryOf(local),
     inspectLocalHistory(procedure),
   ]);
+  // A join would refuse such a directory, after the old cluster has stopped.
+  requireKnownFormat(facts);
+  requireRightDirectory(facts);
+  if (!facts.isSalvageable) requireOwner(facts);
   const hasData = facts.condition !== "absent" && facts.condition !== "empty";
   const written =
     facts.use.state === "in-use"
@@ -51,5 +58,6 @@ export async function recordCopies(procedure: Procedure): Promise<void> {
     hasData,
     clusterId,
     restoredFrom,
+    readiness: readinessOf(procedure, facts),
   } satisfies Copies);
 }

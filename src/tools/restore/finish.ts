@@ -3,25 +3,32 @@
 
 import { join } from "node:path";
 import { must } from "../../base/assert.ts";
-import { sh } from "../../base/shell.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { timeText } from "../backup/format/records.ts";
-import { listed, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { listed, nameOf, nodeOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
+import { argv } from "../host/command.ts";
 import type { DirectoryFacts, MemberDirectories } from "../host/data-directory/facts.ts";
 import { ownerOf } from "../host/data-directory/inspect.ts";
+import { isLocal } from "../host/procedure/caller.ts";
 import { countStep } from "../host/procedure/contents.ts";
 import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import type { Procedure } from "../host/procedure/procedure.ts";
+import { type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
 import { printError, printNext } from "../host/procedure/result.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { startByHand, startSteps, stopSteps } from "../host/procedure/stop-and-start.ts";
+import {
+  ExitRefusal,
+  STOP_FOR_OUTAGE,
+  startByHand,
+  startSteps,
+  stopSteps,
+} from "../host/procedure/stop-and-start.ts";
 import { replaceData } from "./data-directory.ts";
 import { type Fence, readFence } from "./fence.ts";
 import { type Receipt, readReceipt, writeReceipt } from "./receipt.ts";
@@ -58,17 +65,37 @@ export async function finishEarlierRestore(
   }
   print(`${done}. Its data stays as it is; --again restores once more.`);
   const isServing = receipt.isFinished && (await isRunning(local));
-  await runPlan({ steps: isServing ? [] : await lastSteps(procedure), next }, procedure);
+  const beforeApply = isServing ? [] : await stopsOfRevived(procedure, receipt);
+  await runPlan({ steps: isServing ? [] : await lastSteps(procedure), beforeApply, next }, procedure);
   return true;
+}
+
+/** The start of the restored member would split the cluster, or make the old members exit. Refuses with --apply. */
+async function stopsOfRevived(procedure: Procedure, { clusterId, stopped }: Receipt): Promise<Next[]> {
+  const { local, there, again, applies } = procedure;
+  const revived = (await surveyCluster(procedure)).filter(
+    (peer) =>
+      !isLocal(peer, local) &&
+      stopped.includes(nodeOf(peer)) &&
+      peer.status &&
+      peer.status.clusterId !== clusterId,
+  );
+  const stops = revived.map((peer) => there(nodeOf(peer), STOP_FOR_OUTAGE));
+  if (!applies || revived.length === 0) return stops;
+  throw new Refusal(
+    `${revived.map(nameOf).join(", ")} run on the old data again, and may have new writes. To keep that cluster, run cairn member join here instead`,
+    ...stops,
+    again(),
+  );
 }
 
 function recordRestored(
   { record }: Procedure,
-  { stopped, gone, time, clusterId }: Receipt,
+  { stopped, gone, clusterId, oldRevision, hadAcceptLoss }: Receipt,
   restored = true,
 ): void {
   const others = [...stopped, ...gone].map((name) => ({ name }));
-  record({ restored, others, restoredAt: time, restoredClusterId: clusterId });
+  record({ restored, others, restoredClusterId: clusterId, oldRevision, hadAcceptLoss });
 }
 
 async function finishReplacement(procedure: Procedure, source: Source, fence: Fence): Promise<void> {
@@ -85,7 +112,11 @@ async function finishReplacement(procedure: Procedure, source: Source, fence: Fe
     ...(isSame ? await lastSteps(procedure) : []),
   ];
   await runPlan(
-    { steps, next: async () => (isSame ? nextAfterRestore(procedure, []) : [again()]) },
+    {
+      steps,
+      beforeApply: isSame ? await stopsOfRevived(procedure, receipt) : [],
+      next: async () => (isSame ? nextAfterRestore(procedure, []) : [again()]),
+    },
     procedure,
   );
 }
@@ -142,8 +173,19 @@ export async function lastSteps(procedure: Procedure): Promise<Step[]> {
     }
     return `${local.name} does not serve: ${failure?.text}`;
   };
+  const { service } = local;
+  // The operator may now start the old members, which would exit as soon as this one came up by itself.
+  const leavingStopped = ({ run, ...step }: Step): Step => ({
+    ...step,
+    run: (report) =>
+      run(report).catch(async (error: unknown) => {
+        if (error instanceof ExitRefusal && readReceipt(local.dataDirectory)?.stopped.length)
+          await service.stop(report);
+        throw error;
+      }),
+  });
   return [
-    ...startSteps(procedure, "it serves", obstacle),
+    ...startSteps(procedure, "it serves", obstacle).map(leavingStopped),
     ...(await apiServerSteps(local, access, { restarts: true })),
     ...(await endSteps(procedure, () => {
       const receipt = readReceipt(local.dataDirectory);
@@ -162,7 +204,7 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
   const receipt = must(readReceipt(local.dataDirectory), "the restored data has its receipt");
   if (applies && !receipt.isFinished)
     writeReceipt(join(local.dataDirectory, "member"), { ...receipt, isFinished: true }, ownerOf(local));
-  const command = sh`member join${[local.clientUrls.length === 0 ? sh`` : sh` --endpoints=${publicUrl(local)}`]}`;
+  const command = argv`member join ${local.clientUrls.length === 0 ? [] : argv`--endpoints=${publicUrl(local)}`}`;
   const gone = receipt.gone.filter((name) => !joined.includes(name));
   if (gone.length > 0)
     print(
@@ -179,10 +221,10 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
     print(
       "\nEach join below is a dry run. It compares that member's data with the restored data, and prints the next command.",
     );
-  const flags = isDryRun ? [] : [sh`--apply`];
+  const flags = isDryRun ? [] : ["--apply"];
   return [
     ...((await isRunning(local)) ? [] : startByHand(local)),
-    ...stopped.map((name) => there(name, sh`${[command, ...flags]}`)),
+    ...stopped.map((name) => there(name, [...command, ...flags])),
     // After all addresses have changed, these machines exist, and only wait for this command.
     ...gone.map((name) => there(`${name} or its replacement`, command)),
   ];

@@ -8,7 +8,7 @@ import { bool, uint } from "../../cli/specs.ts";
 import { BackupError } from "../backup/errors.ts";
 import { orOverSsh, SSH } from "../fleet/flags.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
-import { LIST_KEYS } from "../host/procedure/given-up.ts";
+import { LIST_KEYS, LOSS_UP_TO } from "../host/procedure/given-up.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
@@ -38,6 +38,7 @@ const CLUSTER_FLAGS: readonly FlagSpec[] = [
   GONE,
   bool("only-here", "confirm that only this node is being restored, if you start the member by hand"),
   ACCEPT_LOSS,
+  LOSS_UP_TO,
   LIST_KEYS,
   bool("again", "restore once more from the same source as the last restore"),
   ...LOCAL_MEMBER_FLAGS,

@@ -1,6 +1,5 @@
 // Decides whether the other members allow a restore. None of them may run, because two clusters would then serve the
 // same clients. This file only reads: it never changes another member.
-import { type Shell, sh } from "../../base/shell.ts";
 
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { withClient } from "../host/cluster/ask.ts";
@@ -15,6 +14,7 @@ import {
 } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { survey } from "../host/cluster/survey.ts";
+import { argv, textOf, type Words } from "../host/command.ts";
 import { memberCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
@@ -71,7 +71,7 @@ export async function requireOthersStopped(
     throw new Refusal(
       `${names(unknown)} cannot be reached, and may still be serving clients. Repair the network and stop the member there. ` +
         "Use --gone only for a machine that is switched off or destroyed",
-      again(sh`--gone=${unknown.map(nameOf).join(",")}`),
+      again(argv`--gone=${unknown.map(nameOf).join(",")}`),
     );
   const stopped = others.filter((peer) => !gone.includes(peer));
   const confirmations = requireOnlyRestore(procedure, stopped);
@@ -83,16 +83,16 @@ export async function requireOthersStopped(
  * were restored too, as etcd's own guide teaches. So every node names the same one, and any other needs a confirmation.
  * Returns the flags that a dry run must add to its next command.
  */
-function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): Shell[] {
+function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): Words {
   const { local, invocation, there, again, print, applies } = procedure;
   // A member without a name has never run.
   const chosen = firstNode([local, ...stopped.filter(({ name }) => name !== "")]);
   if (local.service !== undefined || chosen === local || invocation.flags.bool("only-here")) return [];
   const first = chosen.name === local.name ? chosen.peerUrls[0] : chosen.name;
   const reason = `a restore runs on one node only, and this command cannot see whether ${first} was restored. If it was, start it, and let ${local.name} join it. If no other node is restored, add --only-here`;
-  if (applies) throw new Refusal(reason, there(first!, sh`member list`), again(sh`--only-here`));
+  if (applies) throw new Refusal(reason, there(first!, argv`member list`), again(argv`--only-here`));
   print(`Warning: ${reason}, as the command below does.`, "warning");
-  return [sh`--only-here`];
+  return ["--only-here"];
 }
 
 /**
@@ -111,8 +111,8 @@ export function rivalSteps(procedure: Procedure, stopped: readonly Listed[]): St
     throw new Refusal(
       `${local.name} is restored, but ${nameOf(rival)} now serves another cluster. A restore must run on one node only: keep the cluster of ${keepsOwn ? local.name : nameOf(rival)}, and ignore other advice`,
       keepsOwn
-        ? there(nameOf(rival), sh`member join --endpoints=${publicUrl(local)}`)
-        : here(sh`member join --endpoints=${rival.endpoint}`),
+        ? there(nameOf(rival), argv`member join --endpoints=${publicUrl(local)}`)
+        : here(argv`member join --endpoints=${rival.endpoint}`),
     );
   };
   return [{ text: "Check that no other node was restored or started meanwhile.", run, changesNothing: true }];
@@ -152,7 +152,7 @@ async function judgeRunning(
   const { clusterId } = storedIn(facts);
   const { local, access, print, here, there, again, applies } = procedure;
   const serving = running.filter(({ state }) => state === "serving");
-  const join = sh`member join --endpoints=${serving[0]?.endpoint}`;
+  const join = argv`member join --endpoints=${serving[0]?.endpoint}`;
   // A node without data knows no cluster id, but a cluster that was restored elsewhere does not list it.
   const foreign =
     clusterId === undefined
@@ -163,8 +163,8 @@ async function judgeRunning(
   if (foreign !== undefined)
     throw new Refusal(
       `${nameOf(foreign)} serves another cluster${foreign.status ? `, ${foreign.status.clusterId}` : ""}. If it was restored, this member only has to join it: ` +
-        `a restore runs on one node. To restore here instead, first run cairn ${STOP_FOR_OUTAGE} on ${names(running)}`,
-      here(sh`member join --endpoints=${foreign.endpoint ?? publicUrl(foreign)}`),
+        `a restore runs on one node. To restore here instead, first run cairn ${textOf(STOP_FOR_OUTAGE)} on ${names(running)}`,
+      here(argv`member join --endpoints=${foreign.endpoint ?? publicUrl(foreign)}`),
     );
 
   const comparisons: Comparison[] = [];
@@ -192,7 +192,7 @@ async function judgeRunning(
   const quorum =
     serving.length === 0
       ? ""
-      : ` The cluster still has a quorum: if only this member is broken, it needs no restore, but cairn ${join}.`;
+      : ` The cluster still has a quorum: if only this member is broken, it needs no restore, but cairn ${textOf(join)}.`;
   if (best === undefined || snapshot !== undefined) {
     const keep =
       best === undefined || quorum !== ""
@@ -204,9 +204,9 @@ async function judgeRunning(
     return { stops: stop(running), comparisons: snapshot === undefined ? [] : comparisons };
   }
   throw new Refusal(
-    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn ${STOP_FOR_OUTAGE} on ${names(running)}`,
+    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn ${textOf(STOP_FOR_OUTAGE)} on ${names(running)}`,
     here(STOP_FOR_OUTAGE),
     ...stop(running.filter((peer) => peer !== best)),
-    there(nameOf(best), sh`restore --from-member`),
+    there(nameOf(best), argv`restore --from-member`),
   );
 }

@@ -38,6 +38,8 @@ export type Receipt = {
   readonly isBehindBackup: boolean;
   /** True if the command had --accept-loss, so that the flag in a repeated command is no new decision. */
   readonly hadAcceptLoss: boolean;
+  /** The newest revision of the old cluster, as far as it was known. Nobody has accepted the loss of a later one. */
+  readonly oldRevision?: number;
   /** False until the member has started and passed all checks. */
   readonly isFinished: boolean;
 };
@@ -53,6 +55,7 @@ export const isReceipt: Check = shape({
   isSalvaged: optional(isBoolean),
   isBehindBackup: optional(isBoolean),
   hadAcceptLoss: optional(isBoolean),
+  oldRevision: optional(isNumber),
   isFinished: isBoolean,
 });
 

@@ -1,15 +1,16 @@
 // Adds the later writes in the WAL of a damaged directory of etcd to the snapshot of a restore, and reports what it has
 // applied and what it could not. It never prints a value.
+
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { latin1ToBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
-import { sh } from "../../base/shell.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { bool, string } from "../../cli/specs.ts";
 import * as guarded from "../../node/guarded/files.ts";
 import { progressLines } from "../backup/progress.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
+import { argv } from "../host/command.ts";
 import type { LastWrite } from "../host/data-directory/etcd-salvage/differing-keys.ts";
 import { type Continuation, continueSnapshot } from "../host/data-directory/etcd-salvage/onto-snapshot.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -73,12 +74,12 @@ function report(
   if (replayed !== undefined)
     alternative.push(
       "\nTo restore the snapshot's own state instead, for example to undo a deletion, begin with this dry run:",
-      `  ${asDryRun(again(sh`--no-replay`)).command}`,
+      `  ${asDryRun(again(argv`--no-replay`)).command}`,
     );
   if (laterWrites.length > 0 && target === "")
     alternative.push(
       "\nTo save the lost keys with their last logged values, run:",
-      `  ${asDryRun(again(sh`--save-later-keys=later-keys.jsonl`)).command}`,
+      `  ${asDryRun(again(argv`--save-later-keys=later-keys.jsonl`)).command}`,
     );
   const isRelied = replayed !== undefined || obstacle === undefined;
   return {

@@ -376,7 +376,13 @@ test("a restore records its result, reports it to its source, and is completed a
   assert.notEqual(clusterId, "c");
   assert.deepEqual(receipt, {
     ...{ source: "file", time: 1.8e12, revision: 14, stopped: ["b"], gone: ["c"], isFinished: true },
-    ...{ hadAcceptLoss: true, givesUpNewerWrites: true, isSalvaged: false, isBehindBackup: true },
+    ...{
+      hadAcceptLoss: true,
+      givesUpNewerWrites: true,
+      isSalvaged: false,
+      isBehindBackup: true,
+      oldRevision: 5,
+    },
   });
   assert.match(
     nextIn(text).join("\n"),
@@ -407,9 +413,10 @@ test("the members that have not joined yet are told to, as a dry run if they may
   ] as const) {
     plantReceipt(local, { stopped: ["b", "c"], gone: ["d"], isFinished: false, ...changes });
     const check = async (procedure: Procedure) =>
-      assert.deepEqual(await nextAfterRestore(procedure, ["b", "d"]), [
-        { on: "c", command: `member join --endpoints=http://10.0.0.1:2379${flag}` },
-      ]);
+      assert.deepEqual(
+        (await nextAfterRestore(procedure, ["b", "d"])).map(({ on, command }) => ({ on, command })),
+        [{ on: "c", command: `member join --endpoints=http://10.0.0.1:2379${flag}` }],
+      );
     await local.run(check, { isDryRun: true });
     assert.equal(readReceipt(local.dataDirectory)!.isFinished, false);
   }

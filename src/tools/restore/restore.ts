@@ -15,6 +15,7 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
+import { argv, commandOn } from "../host/command.ts";
 import {
   type Candidate,
   precedes,
@@ -39,7 +40,8 @@ import {
   salvageLines,
   withSalvaged,
 } from "../host/data-directory/salvage.ts";
-import { lossOfPlan, printWayBack } from "../host/procedure/given-up.ts";
+import { doctorOn } from "../host/procedure/caller.ts";
+import { LOSS_UP_TO, lossOfPlan, printWayBack, requireAccepted } from "../host/procedure/given-up.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { hasNewerWrites, isAnnounced, isLoss } from "../host/procedure/loss.ts";
@@ -53,10 +55,10 @@ import { inspectDestination, requireAccess, withPeerUrls } from "./destination.t
 import { EVIDENCE, recordSource } from "./evidence.ts";
 import { fenceEmptyDirectory } from "./fence.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
-import { loginProblem } from "./login.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { requireQuotaForFile, requireQuotaForOwnData } from "./quota.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
+import { adminsOf } from "./readiness.ts";
 import { readReceipt } from "./receipt.ts";
 import { withReplay } from "./replay.ts";
 import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from "./source.ts";
@@ -64,8 +66,8 @@ import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from
 export async function restoreCluster(procedure: Procedure, source: Source): Promise<void> {
   // This comes before the directory is read, because its disk may hang.
   if (source === OWN_DATA) {
-    const gone = procedure.gone.length === 0 ? sh`` : sh` --gone=${procedure.gone.join(",")}`;
-    await keepNewestData(procedure, [procedure.here(sh`restore ${RESCUE_FILE}${[gone]}`)]);
+    const gone = procedure.gone.length === 0 ? [] : argv`--gone=${procedure.gone.join(",")}`;
+    await keepNewestData(procedure, [procedure.here(argv`restore ${RESCUE_FILE} ${gone}`)]);
   }
   const facts = await inspectDestination(procedure);
   if (await finishEarlierRestore(procedure, source, facts)) return;
@@ -130,6 +132,7 @@ class Restore {
       ...others
     } = await requireOthersStopped(procedure, this.#facts, snapshot);
     await this.#compare();
+    if (this.#comparison?.isContained === false) requireAccepted(procedure, this.#facts.revision);
     if (this.#comparison?.isContained && this.#facts.format !== undefined) print(this.#comparison.text);
     const stored = [...(this.#facts.members ?? []), ...(snapshot?.members ?? [])].filter(({ name }) =>
       others.stopped.includes(name),
@@ -188,7 +191,7 @@ class Restore {
         running: comparisons,
       },
     });
-    const dryRun = asDryRun(procedure.again(sh`--keep-later-writes`)).command;
+    const dryRun = asDryRun(procedure.again(argv`--keep-later-writes`)).command;
     const alternative = this.#loss ? laterWritesAdvice(this.#loss, dryRun) : snapshot?.wal?.alternative;
     await runPlan(
       {
@@ -246,6 +249,9 @@ class Restore {
     // The exact size of the new database is known only once it is built, and is checked again then.
     requireRoom(this.#procedure.local, roomForMember(this.#facts.liveBytes ?? 0, this.#facts.format));
     await requireQuotaForOwnData(this.#procedure, this.#facts, this.#work);
+    const { liveBytes: bytes, hasAuthentication, users: names } = this.#facts;
+    if (this.#procedure.invocation.flags.bool(EVIDENCE.name))
+      this.#procedure.record({ bytes, admins: hasAuthentication ? { names } : undefined });
     if (salvaged !== undefined) {
       for (const line of salvageLines(salvaged)) this.#procedure.print(line);
       return;
@@ -266,7 +272,7 @@ class Restore {
     const { local, invocation, again } = this.#procedure;
     const { condition, problem, dataDirectory, isSalvageable } = this.#facts;
     const instead = "restore on another member, or from a snapshot file or a backup";
-    const doctor = { on: local.name, command: sh`cairn doctor` };
+    const doctor = doctorOn(local.name);
     if (!isSalvageable)
       throw new Refusal(
         `${dataDirectory} is ${condition}${problem === undefined ? "" : ` (${problem})`}: ${instead}`,
@@ -290,7 +296,7 @@ class Restore {
       if (error.cause instanceof NoStateError && error.cause.hasLaterWrites)
         throw new Refusal(
           `${error.message}. If you can, ${instead}. Otherwise recover the writes that are still in the log`,
-          again(sh`--keep-later-writes`),
+          again(argv`--keep-later-writes`),
         );
       throw new Refusal(`${error.message}. Instead, ${instead}`, doctor);
     }
@@ -311,7 +317,8 @@ class Restore {
     print(`Data      ${countOf(keys, "key")} at revision ${revision}, ${humanBytes(bytes)}`);
     const tables = readTables(file);
     printUserChanges(tables, this.#facts.users ?? [], print);
-    if (invocation.flags.bool(EVIDENCE.name)) record({ loginProblem: loginProblem(this.#procedure, tables) });
+    if (invocation.flags.bool(EVIDENCE.name))
+      record({ bytes, admins: await adminsOf(this.#procedure, tables) });
     requireRoom(local, roomForMember(bytes, this.#facts.format));
     await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);
     return revision;
@@ -342,10 +349,10 @@ class Restore {
           on: local.name,
           command: sh`repeat this command with another --bump-revision, or without it`,
         });
-      throw new Refusal(`${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`, {
-        on: "any node",
-        command: sh`etcdctl make-mirror --help`,
-      });
+      throw new Refusal(
+        `${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`,
+        commandOn("any node", argv`etcdctl make-mirror --help`),
+      );
     }
   }
 
@@ -376,7 +383,7 @@ class Restore {
   }
 
   async #stage(file: BoltFile, others: Others, report: Print): Promise<void> {
-    const { local, acceptsLoss } = this.#procedure;
+    const { local, acceptsLoss, invocation } = this.#procedure;
     const [facts, from] = [this.#facts, this.#snapshot];
     // The plan could not measure data that was damaged or in use.
     if (file !== from?.file) await requireQuotaForFile(this.#procedure, facts, file, this.#work);
@@ -391,6 +398,7 @@ class Restore {
       source: this.#source.id,
       time,
       hadAcceptLoss: acceptsLoss,
+      oldRevision: Math.max(invocation.flags.number(LOSS_UP_TO.name), facts.revision ?? 0),
       givesUpNewerWrites: hasNewerWrites(this.#comparison, from?.wal),
       isSalvaged: this.#loss !== undefined,
       isBehindBackup: from?.loss !== undefined,

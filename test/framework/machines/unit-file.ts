@@ -50,6 +50,9 @@ export function serviceOf(text: string, root: string, hostname: string): Service
   const files = all("EnvironmentFile").map((path) => readFileSync(root + path.replace(/^-/, ""), "utf8"));
   const variables = Object.fromEntries([...all("Environment"), ...files].flatMap(assignments));
   const words = all("ExecStart").at(-1)!.split(/\s+/);
+  const mount = all("BindReadOnlyPaths").find((pair) => pair.endsWith(`:${words[0]}`));
+  if (mount !== undefined)
+    words[0] = /^exec (\S+)/m.exec(readFileSync(root + mount.split(":")[0], "utf8"))![1]!;
   const [policy, seconds = "0.1"] = [all("Restart").at(-1), all("RestartSec").at(-1)];
   return {
     argv: words.flatMap((word) =>

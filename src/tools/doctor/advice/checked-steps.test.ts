@@ -1,10 +1,12 @@
 // Goal: neither the doctor nor a `Next` line names a command that would refuse. Method: the files of a machine in a
 // temporary root, and a finding that advises any command.
+
 import assert from "node:assert/strict";
 import { sh } from "../../../base/shell.ts";
 import { linuxOnly, testWith } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import type { Peer } from "../../host/cluster/peer.ts";
+import { commandOn } from "../../host/command.ts";
 import { checkedLines } from "../../host/procedure/local-checks.ts";
 import type { NodeState } from "../../host/procedure/preconditions.ts";
 import { findMembers } from "../../host/settings/discovery.ts";
@@ -64,8 +66,8 @@ test("the doctor and the Next lines follow the preconditions of the node", async
   for (const [files, verbs, expected] of rows) {
     const [state, observation] = await machine(files);
     assert.match(advice(observation, ...verbs), expected);
-    const next = verbs.map((verb) => ({ on: "a", verb, command: sh`cairn member ${verb}` }));
-    const lines = checkedLines(next, state, (words) => ({ on: "a", command: sh`cairn ${[words]}` }));
+    const next = verbs.map((verb) => commandOn("a", ["cairn", "member", verb]));
+    const lines = checkedLines(next, state, (words) => commandOn("a", ["cairn", ...words]));
     assert.match(lines.map(({ command, details = "" }) => command + details).join(" | "), expected);
   }
 });

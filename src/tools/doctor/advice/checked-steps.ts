@@ -1,8 +1,8 @@
 // Tests the commands of every finding against the same precondition checks that those commands run. It never
 // tests a command after an earlier step may have changed the state.
 
-import { type Shell, sh } from "../../../base/shell.ts";
 import { clusterOf } from "../../host/cluster/rules.ts";
+import { type Command, commandOn, textOf } from "../../host/command.ts";
 import { type Caller, isLocal } from "../../host/procedure/caller.ts";
 import {
   checkNoSplit,
@@ -80,7 +80,7 @@ export function switchSteps(observation: Observation, on: string, { preparation,
     ...(preparation === undefined ? [] : [{ text: `${preparation}.`, on }]),
     {
       text: `let ${on} start with Cairn. Its data stays as it is.`,
-      command: cairnCommand(observation, on, words),
+      command: cairnCommand(observation, on, textOf(words)),
       verb: "switch",
       on,
     },
@@ -117,7 +117,7 @@ function unmetInCluster(
   if (peer === undefined || isJournal(observation)) return undefined;
   const node = nodeOf(observation, on);
   // Only the message of a refusal is used, and not its commands.
-  const line = (): { on: string; command: Shell } => ({ on, command: sh`` });
+  const line = (): Command => commandOn(on, []);
   const local = { ...peer, dataDirectory: node?.dataDirectory ?? "" };
   const caller: Caller = { local, endpoints: [], gone, again: line, here: line, there: line };
   const others = survey.filter((one) => one !== peer);

@@ -4,6 +4,7 @@ import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { EFFECTS } from "../../../member/health/conditions.ts";
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
+import { textOf } from "../../host/command.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
 import type { MemberFlagName } from "../../host/settings/member-settings.ts";
 import { clientCommand, cluster, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
@@ -74,7 +75,7 @@ export function cairnCommand(observation: Observation, name: string, words: Shel
   );
   return clientCommand(
     { ...observation, target: { ...observation.target, etcdctlFlags, variables } },
-    sh`${[sh`cairn`, words, ...(isBare ? describingFlags(node) : selecting)]}`,
+    sh`${[sh`cairn`, words, ...(isBare ? describingFlags(node) : selecting.map((word) => textOf([word])))]}`,
     endpoint === undefined ? [] : [endpoint],
     sh``,
   );

@@ -1,14 +1,16 @@
 // Runs the user's command, or kubectl get nodes. A failure that is caused only by the way in which the doctor runs the
 // command must never be reported as a failure of the request.
+
 import { existsSync, statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
-import { type Environment, trustedProgram } from "../../../node/host/installed-program.ts";
+import { type Environment, programsNamed, trustedProgram } from "../../../node/programs.ts";
 import type { Attempt } from "../attempt.ts";
 import { type ChildOptions, runChild } from "../collect/child.ts";
 import { known } from "../collect/known.ts";
 import { providerToken } from "../collect/kubernetes/auth-provider.ts";
 import { foreignWriter, leadsElsewhere, readKubeconfig } from "../collect/kubernetes/kubeconfig.ts";
+import type { ExecPlugin } from "../collect/kubernetes/kubeconfig-access.ts";
 import { WITHOUT_KUBERC } from "../collect/kubernetes/kubectl.ts";
 import { ownKubeconfig, sudoCaller } from "../collect/kubernetes/own-kubeconfig.ts";
 import type { Scope } from "../kubernetes-target.ts";
@@ -109,6 +111,12 @@ export function kubectlUser(
   return { uid, gid, env: { ...env, HOME: home, USER: name, LOGNAME: name } };
 }
 
+/** kubectl searches a PATH without other users' folders, but would run another user's file in a folder of root's. */
+function isTrustedPlugin({ command, env }: ExecPlugin, environment: Environment): boolean {
+  const searched = { ...environment, ...env };
+  return programsNamed(command, searched)[0] === trustedProgram(command, searched);
+}
+
 /** Tries kubectl get nodes on the cluster that is examined. Returns undefined if that has no kubeconfig. */
 export async function tryDefault(
   { kubernetes, isAdmin }: Scope,
@@ -131,7 +139,11 @@ export async function tryDefault(
   const line = parseCommand(["kubectl", ...flags, "get", "nodes"]);
   const examined = { ...environment, KUBECONFIG: source.paths.join(delimiter) };
   // kubectl runs whatever plugin its kubeconfig names.
-  const isSafe = foreignWriter(source, [kubectlUser(source.kubectlFlag, examined).uid ?? 0]) === undefined;
+  const { uid = 0 } = kubectlUser(source.kubectlFlag, examined);
+  const plugin = "access" in read ? read.access.exec : undefined;
+  const isSafe =
+    foreignWriter(source, [uid]) === undefined &&
+    (plugin === undefined || uid !== 0 || isTrustedPlugin(plugin, environment));
   if (trustedProgram("kubectl", environment) !== undefined && isSafe)
     return { ...(await tryCommand(line, waitMillis, examined)), source: "default" };
   if ("problem" in read || (read.access.exec && (!isSafe || (source === own.source && own.isAnotherUsers))))

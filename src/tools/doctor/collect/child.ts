@@ -1,8 +1,9 @@
 // Runs a program without a shell or a terminal. A time limit also ends its child processes. The time that they spend
 // running or in the run queue must never count as waiting for a server.
-import { type SpawnOptions, spawn } from "node:child_process";
+import type { SpawnOptions } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { spawn } from "../../../node/programs.ts";
 import { readText } from "../../../node/read-text.ts";
 
 export type ChildOptions = Pick<SpawnOptions, "env" | "uid" | "gid"> & {

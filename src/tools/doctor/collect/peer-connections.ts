@@ -1,8 +1,8 @@
 // Reads the kernel's round trips and retransmissions of the local member's peer connections from `ss`, twice. Without
 // `ss`, the doctor's own probes are the only measurement.
 
-import { execFile } from "node:child_process";
 import { hostOfAddress } from "../../../base/host-port.ts";
+import { execFile } from "../../../node/programs.ts";
 import { hostOf, isLoopback, portOf } from "../addresses.ts";
 import type { MemberView, PeerConnections } from "../observation.ts";
 

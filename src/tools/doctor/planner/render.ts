@@ -1,8 +1,10 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
+
 import { countOf } from "../../../base/count-of.ts";
 import { rescueFile } from "../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, removalName, sharesUrl } from "../../host/cluster/peer.ts";
+import { textOf } from "../../host/command.ts";
 import {
   type Candidate,
   chooseCopy,
@@ -166,7 +168,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         const flags = directory.salvage.needsLaterWrites ? [sh`--keep-later-writes`] : [];
         if (directory.isLogMissing) {
           const text = `salvage ${source} as a new cluster, unless its WAL is only on a volume that is not mounted.${rival} ${DRY_RUN}, which saves the rest. Move ${directory.dataDirectory}/member away while ${on} is stopped, and continue with \`${dryRunOf(SALVAGED_FILE)}\`.`;
-          return { ...dryRun(text, []), command: sh`cairn ${[salvageWords(directory), ...flags]}` };
+          return { ...dryRun(text, []), command: sh`cairn ${[textOf(salvageWords(directory)), ...flags]}` };
         }
         const base = hasWal ? replayBase(situation, known) : undefined;
         const replay = base

@@ -33,6 +33,15 @@ export async function probe(member: Listed, access: Access): Promise<Peer> {
   return peers.find((peer) => sharesUrl(peer.peerUrls, member.peerUrls)) ?? peers[0]!;
 }
 
+/** Like `probe`, but it takes the client port for closed. */
+export async function probePeerPort(member: Listed, access: Access): Promise<Peer> {
+  const client = async (): Promise<ClientAnswer> => ({
+    isOpen: false,
+    failure: { kind: "refused", text: "it was not asked" },
+  });
+  return (await askAround([member], { ...proberOf(access), client }, false))[0]!;
+}
+
 /** A caller may pass the result of an earlier survey, whose responses must not count again. */
 function entryOf({ id, name, peerUrls, clientUrls, isLearner }: Listed): Listed {
   return { id, name, peerUrls, clientUrls, isLearner };

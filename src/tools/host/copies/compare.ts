@@ -4,7 +4,7 @@
 
 import { countOf } from "../../../base/count-of.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
-import { TURN_LEASE } from "../cluster/turn-lease.ts";
+import { isTurnLease } from "../cluster/turn-lease.ts";
 import type { Copy, KeyState } from "./copy.ts";
 import { keyDifferences } from "./key-differences.ts";
 import { examples } from "./lost-keys.ts";
@@ -79,7 +79,7 @@ export function compareKnownParts(givenUp: Copy, staying: Copy): Comparison {
     );
   if (!result.isContained) return result;
   const kept = new Set(stays.leases ?? givenUp.leases);
-  const otherLeases = givenUp.leases?.filter((id) => !kept.has(id) && id !== TURN_LEASE).length ?? 0;
+  const otherLeases = givenUp.leases?.filter((id) => !kept.has(id) && !isTurnLease(id)).length ?? 0;
   if (givenUp.condition !== "partial") return otherLeases === 0 ? result : { ...result, otherLeases };
   const text = `${givenUp.name} is damaged${problemOf(givenUp)}. Its readable part, up to revision ${givenUp.revision}, is contained in ${stays.name}, but the rest may hold later writes.`;
   return missingEntries(givenUp, stays) ?? unknown(text, true);

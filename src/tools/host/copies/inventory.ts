@@ -1,9 +1,10 @@
 // Finds where a member's data could come from on this machine. The search runs in a process of its own, because a mount that
 // does not respond holds a thread for good, and with it the exit. This process must never touch the places itself.
-import { spawn } from "node:child_process";
+
 import { createInterface } from "node:readline";
 import { processState } from "../../../node/host/processes.ts";
 import { ownCommand } from "../../../node/process/own-files.ts";
+import { spawn } from "../../../node/programs.ts";
 import type { MemberDirectories } from "../data-directory/facts.ts";
 import type { Known } from "../settings/trust.ts";
 import { type Candidate, isRestorable, newestFirst, precedes } from "./choice.ts";

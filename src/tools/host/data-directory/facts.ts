@@ -56,6 +56,7 @@ export type Contents = {
   /** The number of values in etcd's database that its WAL does not have, so that nothing can show whether they are right. */
   readonly unverified?: number | undefined;
   readonly users?: readonly string[] | undefined;
+  readonly hasAuthentication?: boolean;
   /** Data that neither an import nor a snapshot carries over, as a noun phrase such as "3 keys of the v2 API". */
   readonly uncarried?: string | undefined;
   /** True if this is a copy of a single member, which starts without that member's later writes. */

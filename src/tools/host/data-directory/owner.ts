@@ -1,6 +1,7 @@
 // Finds the user that a member's new files must belong to.
-import { spawnSync } from "node:child_process";
+
 import { Exit, fail } from "../../../cli/exit.ts";
+import { spawnSync } from "../../../node/programs.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import type { DirectoryFacts, Owner } from "./facts.ts";
 

@@ -74,5 +74,6 @@ export function stateContents({ membership, access, lessor }: Tables, store: Sto
     liveBytes: store.liveBytes,
     indexBytes: Math.ceil(memoryUseOf({ store, lessor }).indexBytes),
     users: access.store.state.users.map(({ name }) => utf8FromBytes(name)),
+    ...(access.enabled && { hasAuthentication: true }),
   };
 }

@@ -4,7 +4,6 @@ import { latin1ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { escapeKey } from "../../../base/key-escape.ts";
-import { type Shell, sh } from "../../../base/shell.ts";
 import { bool } from "../../../cli/specs.ts";
 import { NO_SLOT } from "../../../core/mvcc/contract.ts";
 import type { Loss } from "../../../member/damage/salvage/loss.ts";
@@ -12,6 +11,7 @@ import { salvageMember } from "../../../member/damage/salvage/newest-state.ts";
 import type { StoppedState } from "../../../member/snapshot/backup.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
+import { argv, type Words } from "../command.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { salvageEtcd } from "./etcd-salvage/current-keys.ts";
 import type { Contents, DirectoryFacts, MemberDirectories } from "./facts.ts";
@@ -89,10 +89,9 @@ export function salvageWords({
   dataDirectory,
   walDirectory,
   isLogMissing,
-}: MemberDirectories & { readonly isLogMissing?: boolean | undefined }): Shell {
-  const wal = walDirectory ? sh` --wal-dir=${walDirectory}` : sh``;
-  const flags = sh`--data-dir=${dataDirectory}${[wal]}`;
-  return isLogMissing ? sh`export ${[flags]} ${SALVAGED_FILE}` : sh`restore --from-member ${[flags]}`;
+}: MemberDirectories & { readonly isLogMissing?: boolean | undefined }): Words {
+  const flags = argv`--data-dir=${dataDirectory} ${walDirectory ? argv`--wal-dir=${walDirectory}` : []}`;
+  return isLogMissing ? argv`export ${flags} ${SALVAGED_FILE}` : argv`restore --from-member ${flags}`;
 }
 
 /** What is lost, in whole sentences and without the names of keys. */

@@ -1,9 +1,10 @@
 // What a check knows about the command that asks it. A check is a pure function of this, the survey and the facts of the
 // directory, and returns a Refusal or nothing, so that it can be tested without processes.
-import { type Shell, sh } from "../../../base/shell.ts";
+
 import { type Listed, nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
 import { unaccounted } from "../cluster/rules.ts";
-import { type Next, Refusal, type Run } from "./plan.ts";
+import { argv, type Command, commandOn, type Words } from "../command.ts";
+import { Refusal, type Run } from "./plan.ts";
 
 export type Identity = Pick<Listed, "name" | "peerUrls" | "clientUrls">;
 
@@ -14,12 +15,12 @@ export type Caller = Pick<Run, "again"> & {
   /** From --gone. */
   readonly gone: readonly string[];
   /** Another `cairn` command for this member, with the flags that were needed to find it: `here("member start --apply")`. */
-  readonly here: (command: Shell) => Next;
+  readonly here: (command: Words) => Command;
   /**
    * Builds a `cairn` command for another node, with --user if this one needed it. If members are started by hand, it
    * adds the flags that select that node's member.
    */
-  readonly there: (node: string, command: Shell) => Next;
+  readonly there: (node: string, command: Words) => Command;
 };
 
 /** The local member, as far as its settings describe it. */
@@ -67,8 +68,8 @@ export function otherNode(name: string): string {
   return name.replace(/^default(?= |$)/, "the node of the member named default");
 }
 
-export function doctorOn(node: string): Next {
-  return { on: node, command: sh`cairn doctor` };
+export function doctorOn(node: string): Command {
+  return commandOn(node, ["cairn", "doctor"]);
 }
 
 /** Refuses unless each of these voters has responded, refuses connections, or is named in --gone. */
@@ -81,6 +82,6 @@ export function checkAccounted(
   if (unknown.length === 0) return undefined;
   return new Refusal(
     `${unknown.join(", ")} cannot be reached, ${risk}. Repair the network, or use --gone for a machine that is switched off or destroyed`,
-    again(sh`--gone=${unknown.join(",")}`),
+    again(argv`--gone=${unknown.join(",")}`),
   );
 }

@@ -123,6 +123,20 @@ test("no command relies on a member that serves but cannot write", () => {
         /cannot be asked/,
       ] as const;
     }),
+    [
+      "a switch without the right certificate",
+      checks.checkNoOutage(
+        caller(),
+        beside(c, { ...peer("a", "waiting"), failure: { kind: "tls", text: "" } }),
+      ),
+      /cannot be asked/,
+    ],
+    [
+      "a stop of one that only the others reach",
+      checks.checkStop(caller(), { own: peer("a", "waiting"), others: [b, peer("c", "stopped")] }),
+      /no quorum/,
+    ],
+    ["a stop of one that hangs", checks.checkStop(caller(), { own: peer("a", "waiting"), others: [b, c] })],
     ["a stop of the first", checks.checkStop(caller(), beside(c))],
   ]);
 });

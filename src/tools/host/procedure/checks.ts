@@ -1,11 +1,13 @@
 // The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
+
 import { sh } from "../../../base/shell.ts";
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { countsForQuorum, impairmentOf } from "../cluster/health.ts";
 import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../cluster/peer.ts";
 import { belongsTo, type Cluster, clusterOf, countingVoters, isUp, votersOf } from "../cluster/rules.ts";
 import { minorOf } from "../cluster/versions.ts";
+import { argv, input } from "../command.ts";
 import { type Contents, type DirectoryFacts, startOnDamage } from "../data-directory/facts.ts";
 import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "./caller.ts";
 import { storedIn } from "./local-data.ts";
@@ -32,7 +34,7 @@ export function checkNoSplit(
 ): Refusal | undefined {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const join =
-    serving && here(sh`member join${[endpoints.length > 0 ? sh`` : sh` --endpoints=${serving.endpoint}`]}`);
+    serving && here(argv`member join ${endpoints.length > 0 ? [] : argv`--endpoints=${serving.endpoint}`}`);
   // The others may have started empty, and a join would then give up the only copy.
   const isAhead = (facts.revision ?? 0) > (serving?.status?.revision ?? Infinity);
   const refusal = (reason: string): Refusal =>
@@ -123,12 +125,30 @@ export function checkRestart(
   );
 }
 
+/** The cluster that the local member serves. If it runs without responding to this command, the others may still rely on it. */
+function clusterAround({ own, others }: Surroundings): Cluster | undefined {
+  return clusterOf(own?.state === "waiting" && own.status === undefined ? others : own ? [own] : []);
+}
+
+/** A member that this command cannot ask must not be taken for one without a cluster. */
+function checkIsSeen({ local }: Caller, { own, others }: Surroundings, way = ""): Refusal | undefined {
+  const failure = own?.status === undefined ? own?.failure : undefined;
+  if (others.length === 0 || failure === undefined || !["tls", "reset", "login"].includes(failure.kind))
+    return undefined;
+  const flags = failure.kind === "login" ? "--user" : "--cacert, --cert and --key";
+  return new Refusal(
+    `${local.name} cannot be asked whether the quorum needs it (${failure.text}). Correct ${flags}${way}`,
+  );
+}
+
 /**
  * Refuses to stop the member if a serving cluster would lose its quorum. Clusters of one or two members are exempt,
  * because they cannot avoid that.
  */
 export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | undefined {
-  const cluster = found.own && found.others.length >= 2 ? clusterOf([found.own]) : undefined;
+  const blind = checkIsSeen(caller, found);
+  if (blind !== undefined) return blind;
+  const cluster = found.own && found.others.length >= 2 ? clusterAround(found) : undefined;
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
   return new Refusal(
     `without ${caller.local.name} there would be no quorum`,
@@ -140,19 +160,22 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
 /** Refuses to end a quorum, which needs --accept-outage. A voter that does not count for it can always be stopped. */
 export function checkStop(caller: Caller, found: Surroundings): Refusal | undefined {
   const { local, again } = caller;
-  const failure = found.own?.status === undefined ? found.own?.failure : undefined;
-  if (found.others.length > 0 && (failure?.kind === "tls" || failure?.kind === "login"))
-    return new Refusal(
-      `${local.name} cannot be asked whether the quorum needs it (${failure.text}). Correct ${failure.kind === "tls" ? "--cacert, --cert and --key" : "--user"}. To stop it anyway, add --accept-outage`,
-    );
-  const cluster = found.own && countsForQuorum(found.own) ? clusterOf([found.own]) : undefined;
+  const blind = checkIsSeen(caller, found, ". To stop it anyway, add --accept-outage");
+  if (blind !== undefined) return blind;
+  const mayCount = found.own && (found.own.status === undefined || countsForQuorum(found.own));
+  const cluster = mayCount ? clusterAround(found) : undefined;
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
   const reason = `without ${local.name} there would be no quorum`;
   if (votersOf(cluster.members).length < 3)
-    return new Refusal(`${reason}. To stop it anyway, add --accept-outage`, again(sh`--accept-outage`));
+    return new Refusal(`${reason}. To stop it anyway, add --accept-outage`, again(argv`--accept-outage`));
   const counting = countingVoters(found.others, cluster);
   const missing = votersOf(cluster.members)
-    .filter(({ id }) => id !== found.own!.id && !counting.some((peer) => peer.id === id))
+    .filter(
+      (member) =>
+        member.id !== found.own!.id &&
+        !isLocal(member, local) &&
+        !counting.some(({ id }) => id === member.id),
+    )
     .map((member) => {
       const peer = found.others.find(({ id }) => id === member.id);
       return (peer && impairmentOf(peer)) ?? `${nameOf(member)} does not serve`;
@@ -196,7 +219,7 @@ export function checkReplacement(
   if (namesake !== undefined)
     return new Refusal(
       `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name`,
-      there(nameOf(cluster.via), sh`member remove ${namesake.id}`),
+      there(nameOf(cluster.via), argv`member remove ${namesake.id}`),
       again(),
     );
   const healthy = countingVoters(others, cluster).filter(
@@ -223,12 +246,12 @@ export function checkReplacement(
   if (learner !== undefined && isAbandoned(learner))
     return new Refusal(
       `the learner at ${peerUrls.join(",")} has never started, and members join one at a time. Remove it, unless its node is joining right now`,
-      there(nameOf(cluster.via), sh`member remove ${id}`),
+      there(nameOf(cluster.via), argv`member remove ${id}`),
       again(),
     );
   return new Refusal(
     `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "${sh`cairn member remove ${id}`}" instead`,
-    there(nodeOf(learner ?? learners[0]!), sh`member join --endpoints=${publicUrl(cluster.via)} --apply`),
+    there(nodeOf(learner ?? learners[0]!), argv`member join --endpoints=${publicUrl(cluster.via)} --apply`),
     again(),
   );
 }
@@ -248,7 +271,7 @@ export function checkRemoval(
   const refusal = (sign: string): Refusal =>
     new Refusal(
       `${name} ${sign}: check the name, or stop that member first`,
-      there(name, sh`member stop --apply`),
+      there(name, argv`member stop --apply`),
       again(),
     );
   if (peer?.status !== undefined)
@@ -261,7 +284,7 @@ export function checkRemoval(
   if (contacts !== undefined || gone.includes(name) || gone.includes(member.id)) return undefined;
   return new Refusal(
     `${name} cannot be reached from this node, and the other members serve no metrics that would show whether they reach it. Use --gone if its machine is switched off or destroyed`,
-    again(sh`--gone=${name}`),
+    again(argv`--gone=${name}`),
   );
 }
 
@@ -301,7 +324,7 @@ export function checkNoOtherCluster(
   if (other === undefined) return undefined;
   return new Refusal(
     `${nameOf(other)} of --initial-cluster serves another cluster than ${nameOf(cluster.via)}, and lists this node. To move the node to the cluster of ${nameOf(cluster.via)}, correct its --initial-cluster first`,
-    here(sh`member join --endpoints=${other.endpoint}`),
+    here(argv`member join --endpoints=${other.endpoint}`),
   );
 }
 
@@ -312,7 +335,7 @@ export function checkAddressIsFree({ local, here }: Caller, others: readonly Pee
     taken &&
     new Refusal(
       `${nameOf(taken)} is running at ${taken.peerUrls.join(",")}`,
-      here(sh`member set-address ANOTHER-ADDRESS`),
+      here(argv`member set-address ${input("ANOTHER-ADDRESS")}`),
     )
   );
 }

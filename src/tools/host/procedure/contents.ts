@@ -1,5 +1,6 @@
 // What a cluster contains, beside the copies on this node: the refusal to join one that was emptied, and the count that
 // ends a repair. A member that serves is no proof of a repair, because an empty store serves too.
+
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
@@ -8,6 +9,7 @@ import { RpcError } from "../../../client/errors.ts";
 import { orProblem, withClient } from "../cluster/ask.ts";
 import { nameOf, type Peer } from "../cluster/peer.ts";
 import { probe } from "../cluster/survey.ts";
+import { argv } from "../command.ts";
 import { type Candidate, newestFirst } from "../copies/choice.ts";
 import { emptiedOf, emptiedText, hasTrustedData, isNewStore } from "../copies/emptied.ts";
 import type { History } from "../copies/history.ts";
@@ -123,7 +125,7 @@ export function countStep(reach: Reach & Caller): Step {
 
 /** Ends with a command, and so without a full stop. */
 function wayToRestore({ here }: Caller, { path, isDirectory, walDirectory }: Candidate): string {
-  const dryRun = (file: string): string => here(sh`restore ${file}`).command;
+  const dryRun = (file: string): string => here(argv`restore ${file}`).command;
   if (!isDirectory) return `begin with this dry run: ${dryRun(path)}`;
   const wal = walDirectory === undefined ? [] : [sh` --wal-dir=${walDirectory}`];
   const save = sh`cairn export --data-dir=${path}${wal} ${EXPORTED_FILE}`;

@@ -56,12 +56,18 @@ export async function endSteps({ local, access }: Reach, end: () => Ending): Pro
   };
   const run: Step["run"] = async (report) => {
     const ending = end();
-    const before = await processesOf(local);
-    await sleep(restartMillisOf(local));
-    const after = await processesOf(local);
     const doctor = doctorOn(name);
-    if (!after.isRunning || (before.pids.length > 0 && !after.pids.some((pid) => before.pids.includes(pid))))
-      throw new Refusal(`${name} has exited since its start`, doctor);
+    const before = await processesOf(local);
+    const requireSameProcess = async (): Promise<void> => {
+      const after = await processesOf(local);
+      if (
+        !after.isRunning ||
+        (before.pids.length > 0 && !after.pids.some((pid) => before.pids.includes(pid)))
+      )
+        throw new Refusal(`${name} has exited since its start`, doctor);
+    };
+    if (!(await service?.state?.())?.isSteady) await sleep(restartMillisOf(local));
+    await requireSameProcess();
     if (ending.mayLackQuorum && (await probe(listedOf(local), access)).state !== "serving")
       return report(`${name} runs, but there is no quorum yet.`);
     await waitUntil(() => difference(ending), CONFIRM_SECONDS, report).catch((error: unknown) => {
@@ -69,6 +75,7 @@ export async function endSteps({ local, access }: Reach, end: () => Ending): Pro
         ? new Refusal(`the result is not as planned: ${error.message}`, doctor)
         : error;
     });
+    await requireSameProcess();
   };
   const text = `Check that ${name} stays up on ${dataDirectory}, in one cluster that has lost no other voter and no revision.`;
   return [{ text, run, changesNothing: true }];

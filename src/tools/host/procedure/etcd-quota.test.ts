@@ -1,7 +1,9 @@
 // Goal: data that would exceed etcd's quota is refused with a quota that is then accepted, and other data is not. Method:
 // the check alone. The interop cases "etcd's quota:" have a real etcd.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { commandOn } from "../command.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { needsMoreThanDefault, requireEtcdQuota } from "./etcd-quota.ts";
 import { Refusal } from "./plan.ts";
@@ -14,7 +16,7 @@ async function outcome(given: Partial<MemberSettings>, target: Target, fileBytes
   const printed: string[] = [];
   const settings = { kind: "process", source: "process 7", flags: {}, ...given };
   const print = (line: string): void => void printed.push(line);
-  const asker = { local: { name: "m1", settings }, print, again: () => ({ on: "m1", command: "" }) };
+  const asker = { local: { name: "m1", settings }, print, again: () => commandOn("m1", []) };
   const incoming = { bytes: fileBytes / 2, measure: async () => fileBytes };
   return await requireEtcdQuota(asker as never, target, incoming).then(
     () => printed.join(),

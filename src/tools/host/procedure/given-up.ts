@@ -1,14 +1,38 @@
 // What a join and a restore say about the keys that they give up: which they are, and how to get them back.
+
 import { resolve } from "node:path";
 import { sh } from "../../../base/shell.ts";
-import { bool } from "../../../cli/specs.ts";
+import { bool, uint } from "../../../cli/specs.ts";
+import { argv, commandOn, flagOf } from "../command.ts";
 import { fullLines, summaryLines } from "../copies/lost-keys.ts";
 import { clientFilesOf } from "../settings/client-access.ts";
 import { type LossFacts, plannedLoss } from "./loss.ts";
-import { asDryRun, type Plan } from "./plan.ts";
+import { asDryRun, type Plan, Refusal } from "./plan.ts";
 import type { Procedure } from "./procedure.ts";
 
 export const LIST_KEYS = bool("list-keys", "list every key that would be lost, instead of a summary");
+
+export const LOSS_UP_TO = uint(
+  "accept-loss-up-to",
+  "with --accept-loss: the newest revision of the old cluster that may be given up",
+);
+
+/** Refuses to give up data that has been written to since its loss was accepted. */
+export function requireAccepted(
+  { invocation: { flags }, local, again }: Procedure,
+  revision: number | undefined,
+): void {
+  const limit = flags.lookup(LOSS_UP_TO.name) === undefined ? 0 : flags.number(LOSS_UP_TO.name);
+  if (limit === 0 || revision === undefined || revision <= limit) return;
+  const { on, words } = asDryRun(again());
+  throw new Refusal(
+    `${local.name} has revision ${revision}, but a loss was accepted only up to revision ${limit}`,
+    commandOn(
+      on,
+      words.filter((word) => flagOf(word) !== LOSS_UP_TO.name),
+    ),
+  );
+}
 
 /** The part of a plan that says what it gives up. */
 export function lossOfPlan(
@@ -22,7 +46,7 @@ export function lossOfPlan(
 function lostKeyLines({ invocation, again }: Procedure, keys: readonly string[]): Iterable<string> {
   // A command without the flag has no other way to show them all.
   if (invocation.flags.lookup(LIST_KEYS.name)?.value !== false) return fullLines(keys);
-  return summaryLines(keys, asDryRun(again(sh`--list-keys`)).command);
+  return summaryLines(keys, asDryRun(again(argv`--list-keys`)).command);
 }
 
 /** `paths` are the new places of an intact copy. The line is no "Next", because the operator may not want the keys. */

@@ -1,15 +1,30 @@
 // Lets a plan outlive the terminal that started it, as under nohup. A plan that ended between its stop and its start
 // would leave the member down, and its operator, whose SSH connection has dropped, would not see that.
 
+let [isDriven, isAbandoned] = [false, false];
+
 function ignore(): void {}
+
+function onHangUp(): void {
+  isAbandoned = isDriven;
+}
+
+/** For a command of --ssh, SIGHUP means that its driver has gone, and that nobody can see or interrupt it any more. */
+export function followDriver(): void {
+  isDriven = true;
+}
+
+export function hasDriverGone(): boolean {
+  return isAbandoned;
+}
 
 /**
  * From now on, neither SIGHUP nor a failed write to stdout or stderr ends this process. That lasts until it exits, so
  * that its exit code is the plan's. SIGINT and SIGTERM still end it.
  */
 export function outliveTerminal(): void {
-  if (process.listeners("SIGHUP").includes(ignore)) return;
-  process.on("SIGHUP", ignore);
+  if (process.listeners("SIGHUP").includes(onHangUp)) return;
+  process.on("SIGHUP", onHangUp);
   for (const stream of [process.stdout, process.stderr]) stream.on("error", ignore);
 }
 

@@ -13,7 +13,7 @@ import { type ClusterConfiguration, parseConfiguration } from "../settings/kubea
 import { MachineFiles } from "../settings/machine-files.ts";
 import { apiServerFlags } from "../settings/static-pods.ts";
 import type { LocalMember } from "./local-member.ts";
-import { type Print, type Step, waitUntil } from "./plan.ts";
+import { type Print, type Step, waitAtSafePoint } from "./plan.ts";
 import { tryProgram } from "./programs.ts";
 import { killApiServer, restartKubelet } from "./static-pod.ts";
 
@@ -73,7 +73,7 @@ async function checkApiServer(client: ServiceClient, report: Print): Promise<voi
   // The kubeconfig names a load balancer, which may lead to another node.
   const server = `--server=https://${isIPv6(host) ? `[${host}]` : host}:${flags["secure-port"] ?? "6443"}`;
   const prefix = (flags["etcd-prefix"] ?? "/registry").replace(/\/$/, "");
-  await waitUntil(
+  await waitAtSafePoint(
     async () => {
       const nodes = await tryProgram(kubectl(server, "get", "nodes"));
       if (!nodes.ok) return nodes.problem;

@@ -1,5 +1,6 @@
 // Goal: an edited --data-dir or --wal-dir is noticed, and so are a volume that is not mounted, deleted files and
 // dangerous settings. Method: this process opens a member's files, or links to them.
+
 import assert from "node:assert/strict";
 import { closeSync, mkdirSync, openSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -8,6 +9,7 @@ import { linuxOnly, testWith } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import { LocalNode } from "../../member/testing/local-node.ts";
+import { commandOn } from "../command.ts";
 import { useVirtualTime } from "../testing/virtual-time.ts";
 import { requireOwnDirectories, requireSafeSettings, requireSameDirectory } from "./local-checks.ts";
 import type { LocalMember } from "./local-member.ts";
@@ -52,7 +54,7 @@ test("no member starts or is restored behind a link to a volume that is not moun
   const place = { dataDirectory, walDirectory: "" };
   const settings = { ...place, kind: "file", source: "", flags: {}, hostPath: String } as const;
   const local = { ...place, name: "a", peerUrls: [], clientUrls: [], service: undefined, settings };
-  const check = (): void => requireSafeSettings(local, "restore", (command) => ({ on: "a", command }));
+  const check = (): void => requireSafeSettings(local, "restore", (words) => commandOn("a", words));
   symlinkSync(join(dataDirectory, "volume"), join(dataDirectory, "member"));
   assert.throws(check, /mount its volume/);
   mkdirSync(join(dataDirectory, "volume"));
@@ -70,7 +72,7 @@ test("no member is started with settings that would replace its cluster", () => 
       hostPath: String,
     };
     const local = { ...place, name: "a", settings } as unknown as LocalMember;
-    requireSafeSettings(local, "restart", (command) => ({ on: "a", command }));
+    requireSafeSettings(local, "restart", (words) => commandOn("a", words));
   };
   check("false");
   assert.throws(() => check("true"), /have --force-new-cluster/);

@@ -8,6 +8,7 @@ import { isRoot } from "../../../node/guarded/user.ts";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
+import { verbOf } from "../command.ts";
 import { deletedFileOf, useOf } from "../data-directory/use.ts";
 import { isOwnDirectory } from "../settings/chosen-paths.ts";
 import { startBlockersOf } from "../settings/hazards.ts";
@@ -58,7 +59,7 @@ export function linesOf({ preparation, words }: Way, here: Caller["here"]): Next
 /** Checks the first of the lines for this node. Later ones depend on what that one does. */
 export function checkedLines(next: readonly Next[], state: NodeState, here: Caller["here"]): readonly Next[] {
   const at = next.findIndex(({ on }) => on === state.name);
-  const unmet = unmetFor(next[at]?.verb, state);
+  const unmet = unmetFor(verbOf(next[at]?.words), state);
   if (unmet === undefined) return next;
   // That command ends by naming what the other nodes need.
   if (unmet.instead !== undefined) return [...next.slice(0, at), ...linesOf(unmet.instead, here)];

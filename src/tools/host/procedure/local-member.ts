@@ -4,7 +4,6 @@
 import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, isAbsolute, resolve } from "node:path";
-import { sh } from "../../../base/shell.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
@@ -15,10 +14,11 @@ import { readText } from "../../../node/read-text.ts";
 import type { MemberDirectories } from "../data-directory/facts.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
 import { dialable, urlsOf } from "../settings/client-access.ts";
-import { findMembers, merged, settingsOfCommand } from "../settings/discovery.ts";
+import { findMembers, merged, rankOf, settingsOfCommand } from "../settings/discovery.ts";
 import type { Flags, MemberSettings } from "../settings/member-settings.ts";
 import { variablesIn } from "../settings/systemd/syntax.ts";
 import { DISTRUST_ADVICE, ignoredText } from "../settings/trust.ts";
+import { doctorOn } from "./caller.ts";
 import { Refusal } from "./plan.ts";
 import { commandService, type Service, serviceOf } from "./service.ts";
 
@@ -89,10 +89,7 @@ export async function findLocalMember(
   if (settings.isAssumed)
     throw new Refusal(
       `the member's settings cannot be read: ${settings.defects?.[0]?.text ?? `${settings.source} names a file that is not readable, so try sudo`}`,
-      {
-        on: settings.flags["name"] ?? hostname(),
-        command: sh`cairn doctor`,
-      },
+      doctorOn(settings.flags["name"] ?? hostname()),
     );
   const directories = {
     dataDirectory: resolve(lastingPath(settings, settings.dataDirectory, described.dataDirectory)),
@@ -135,8 +132,9 @@ async function select(
           isSamePath(member.file.path, described.file.path))
       : name === "" || (member.flags["name"] || "default") === name,
   );
-  const supervised = matching.filter(({ kind }) => kind !== "process");
-  const [found, ...more] = supervised.length > 0 ? supervised : matching;
+  // Of two members that the node is set up to run, the command may be meant for the one that has stopped.
+  const ranks = matching[0] === undefined ? [] : rankOf(matching[0]) === 0 ? [0, 2] : [rankOf(matching[0])];
+  const [found, ...more] = matching.filter((member) => ranks.includes(rankOf(member)));
   if (more.length > 0 && isOptional) return described;
   if (more.length > 0) {
     const list = [found!, ...more].map(

@@ -4,11 +4,11 @@
 import { readdir, realpath } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { withoutPort } from "../../../base/host-port.ts";
-import { type Shell, sh } from "../../../base/shell.ts";
 import { VoteFile } from "../../../member/damage/rebuild/vote-file.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { logDirectory } from "../../../storage/log/files/paths.ts";
+import { argv, type Words } from "../command.ts";
 import type { MemberDirectories } from "../data-directory/facts.ts";
 import { readOnlyDisk } from "../data-directory/read-only-disk.ts";
 import { bare, isAt } from "../settings/client-access.ts";
@@ -51,12 +51,12 @@ export async function neighboursOf(directories: MemberDirectories): Promise<Neig
 }
 
 /** The flags that keep a command for `node` from acting on another member. */
-export function selectingFlags(node: string, neighbours: readonly Neighbour[] = []): Shell[] {
+export function selectingFlags(node: string, neighbours: readonly Neighbour[] = []): Words {
   // A node without a name is called by its id, by its URL or by a phrase.
   if (/[\s:]|^[0-9a-f]{12,16}$|^$/.test(node)) return [];
   const named = neighbours.filter(({ name }) => name === node);
-  const directory = named.length === 1 ? [sh`--data-dir=${named[0]!.dataDirectory}`] : [];
-  return [sh`--name=${node}`, ...directory];
+  const directory = named.length === 1 ? argv`--data-dir=${named[0]!.dataDirectory}` : [];
+  return argv`--name=${node} ${directory}`;
 }
 
 function hostOf([url = ""]: readonly string[] = []): string {

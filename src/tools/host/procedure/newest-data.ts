@@ -1,5 +1,6 @@
 // A member that cannot flush still applies what the others commit. If they are then lost, the newest data exists only
 // in its memory, and no command may stop it before a snapshot is saved.
+
 import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-file.ts";
 import { sh } from "../../../base/shell.ts";
 import type { Access } from "../cluster/ask.ts";
@@ -7,6 +8,7 @@ import { withConditions } from "../cluster/ask-health.ts";
 import { impairmentOf, isStoredElsewhere, mayBeAheadOfDisk } from "../cluster/health.ts";
 import type { Peer } from "../cluster/peer.ts";
 import { probe, survey } from "../cluster/survey.ts";
+import { argv } from "../command.ts";
 import { inspectDirectory, isReplica } from "../data-directory/inspect.ts";
 import { clientFilesOf } from "../settings/client-access.ts";
 import { type Caller, listedOf } from "./caller.ts";
@@ -52,7 +54,7 @@ export async function keepNewestData(
   throw new Refusal(
     `${risk}. Before ${local.name} stops, save a snapshot. If ${RESCUE_DIRECTORY} is on the failing disk, choose a directory on another one`,
     rescueCommand(local, own),
-    here(sh`member stop --accept-loss --apply`),
+    here(argv`member stop --accept-loss --apply`),
     ...then,
   );
 }

@@ -1,9 +1,11 @@
 // Goal: a plan acts only when it may, ends with what is left to do, and names only commands that can work. Method: plans
 // whose steps record their runs, and tables of surveys and settings.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sh } from "../../../base/shell.ts";
 import type { Peer } from "../cluster/peer.ts";
+import { argv, commandOn } from "../command.ts";
 import { useVirtualTime } from "../testing/virtual-time.ts";
 import { sameCluster } from "./end.ts";
 import { checkedLines } from "./local-checks.ts";
@@ -43,7 +45,7 @@ test("a plan runs only with --apply, and gives up data only with --accept-loss",
     { on: "b", command: sh`x` },
     { on: "c", command: sh`y` },
   ];
-  const lossy = { loss: "A key.", alternative: ["Or"], confirmations: [sh`--sure`] };
+  const lossy = { loss: "A key.", alternative: ["Or"], confirmations: ["--sure"] };
   const steps = [{ caveat: () => "empty" }] as never;
   assert.equal(
     await outcome({ beforeApply: [x], unknownLoss: "?" }, false),
@@ -58,7 +60,7 @@ test("a plan runs only with --apply, and gives up data only with --accept-loss",
     await outcome({ steps, next: () => [x, y] }, true),
     "began; ran; Warning: empty; Next, on b: x",
   );
-  assert.equal(asDryRun({ on: "a", command: sh`x --accept-loss --apply-y --apply` }).command, "x --apply-y");
+  assert.equal(asDryRun(commandOn("a", argv`x --accept-loss --apply-y --apply`)).command, "x --apply-y");
 });
 
 test("a wait reports every five seconds, and ends at its deadline", async (t) => {
@@ -103,7 +105,7 @@ test("a command is refused only for what keeps it from starting the member safel
   assert.deepEqual(refused(state("", { "unsafe-no-fsync": "true" })), verbs.slice(0, 6));
   assert.deepEqual(refused(state("cairn-directory")), verbs.slice(0, 3));
   assert.deepEqual(refused(state("manifest-aside", { "strict-reconfig-check": "false" })), []);
-  const next = ["b", "a", "c"].map((on) => ({ on, command: sh`start`, verb: "start" }));
+  const next = ["b", "a", "c"].map((on) => ({ on, command: sh`start`, words: ["cairn", "member", "start"] }));
   const checked = (reason: string) => lines(checkedLines(next, state(reason), caller().here));
   assert.equal(checked("mount"), "b: start | a: resolve this first: | a: start | c: start");
   assert.match(

@@ -2,11 +2,11 @@
 // prints its plan and what would be lost, acts only with --apply, and ends by naming the next command and its node.
 
 import { errorText } from "../../../base/error-text.ts";
-import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { sleep, systemClock } from "../../../client/clock.ts";
-import { outliveTerminal } from "./hang-up.ts";
+import { type Command, commandOn, type Next, type Words } from "../command.ts";
+import { hasDriverGone, outliveTerminal } from "./hang-up.ts";
 import type { Print } from "./lines.ts";
-import { type Next, printNext, type Recorder } from "./result.ts";
+import { printNext, type Recorder } from "./result.ts";
 
 export type { Next, Print };
 
@@ -39,9 +39,11 @@ export type Plan = {
   /** True if a comparison has shown that the data which the steps give up exists elsewhere. */
   readonly isLossless?: boolean;
   /** Further flags without which --apply would be refused. */
-  readonly confirmations?: readonly Shell[];
+  readonly confirmations?: Words;
   /** What a dry run has tolerated, and must be done before --apply. */
   readonly beforeApply?: readonly Next[];
+  /** The lines that end a dry run whose loss cannot be accepted yet, because it still grows. */
+  readonly insteadOfApply?: readonly Next[] | undefined;
   /** Lines about a way to lose less. They are printed until the loss is accepted. */
   readonly alternative?: readonly string[] | undefined;
   /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
@@ -62,8 +64,8 @@ export type Run = {
   readonly acceptsLoss: boolean;
   /** Called before each step. Until then a refusal says that nothing was changed. */
   readonly onStep: () => void;
-  /** This command as it was typed, on this node, with the given flags added if it lacks them. */
-  readonly again: (...flags: readonly Shell[]) => Next;
+  /** This command as it was typed, on this node, with the given flags added, or in the place of the typed ones. */
+  readonly again: (...flags: readonly Words[]) => Command;
   /** Corrects lines whose command would refuse on this node as it is now. */
   readonly checked?: (next: readonly Next[]) => Promise<readonly Next[]>;
 };
@@ -83,8 +85,11 @@ export class Refusal extends Error {
 export class FinalRefusal extends Refusal {}
 
 /** The same command without the flags that make it act. */
-export function asDryRun(next: Next): Next {
-  return { ...next, command: replaceWords(next.command, / --(?:apply|accept-loss)(?= |$)/g, () => sh``) };
+export function asDryRun({ on, words }: Command): Command {
+  return commandOn(
+    on,
+    words.filter((word) => word !== "--apply" && word !== "--accept-loss"),
+  );
 }
 
 /** Throws the result of a check, if it has refused. */
@@ -103,6 +108,7 @@ export async function runPlan(
     isLossless,
     confirmations = [],
     beforeApply = [],
+    insteadOfApply,
     alternative = [],
     shortfall,
     warning,
@@ -126,14 +132,10 @@ export async function runPlan(
     if (unknownLoss !== undefined) show(`May be lost: ${unknownLoss}`);
     if (isLossless) show("Nothing will be lost.");
     if (!(applies && acceptsLoss)) for (const line of alternative) show(line);
-    const confirmed = again(
-      ...confirmations,
-      ...(loss === undefined ? [] : [sh`--accept-loss`]),
-      sh`--apply`,
-    );
+    const confirmed = again(confirmations, loss === undefined ? [] : ["--accept-loss"], ["--apply"]);
     if (!applies) {
       show("\nThis was a dry run. Nothing was changed.");
-      return printNext([...beforeApply, confirmed], { print, record });
+      return printNext(insteadOfApply ?? [...beforeApply, confirmed], { print, record });
     }
     if (loss !== undefined && !acceptsLoss)
       throw new Refusal("this plan gives up data, and needs --accept-loss", confirmed);
@@ -180,7 +182,8 @@ async function runSteps(
   }
 }
 
-const POLL_MILLIS = 250;
+/** Most waits are short, so the pause grows with the wait. */
+const [POLL_MILLIS_MIN, POLL_MILLIS_MAX] = [25, 250];
 const REPORT_MILLIS = 5000;
 
 /**
@@ -202,6 +205,20 @@ export async function waitUntil(
       report(`Waiting (${Math.round(waited / 1000)} s): ${missing}.`, "waiting");
       reported = waited;
     }
-    await sleep(POLL_MILLIS);
+    await sleep(Math.min(Math.max(POLL_MILLIS_MIN, waited / 8), POLL_MILLIS_MAX));
   }
+}
+
+/** A healthy member needs less, so most abandoned plans still finish. */
+const ABANDONED_MILLIS = 10_000;
+
+/** Like `waitUntil`, for a long wait that a repeated command takes up again. It gives up soon if the driver has gone. */
+export function waitAtSafePoint(...[obstacle, seconds, report]: Parameters<typeof waitUntil>): Promise<void> {
+  const watched: typeof obstacle = async (waitedMillis) => {
+    const missing = await obstacle(waitedMillis);
+    if (missing !== undefined && hasDriverGone() && waitedMillis > ABANDONED_MILLIS)
+      throw new Refusal(`${missing}, and the command with --ssh has gone`);
+    return missing;
+  };
+  return waitUntil(watched, seconds, report);
 }

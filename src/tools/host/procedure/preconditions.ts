@@ -1,6 +1,8 @@
 // What each command needs from its node, as a pure function. A command refuses by it, and the doctor and the `Next` lines
 // ask it before they name a command, so advice and refusal cannot disagree.
+
 import { type Shell, sh } from "../../../base/shell.ts";
+import { argv, input, type Words } from "../command.ts";
 import { unsafeFlagsOf } from "../settings/hazards.ts";
 import { CAIRN_PROGRAM, type Installation } from "../settings/installation.ts";
 import type { MemberFlags } from "../settings/member-settings.ts";
@@ -19,7 +21,7 @@ export type Way = {
   /** What the operator must do first. */
   readonly preparation: Shell | undefined;
   /** The words after `cairn`. */
-  readonly words: Shell;
+  readonly words: Words;
 };
 
 export type Unmet = {
@@ -68,12 +70,12 @@ export function wayToCairn(installation: Installation | undefined): Way {
   if (installation === undefined)
     return {
       preparation: sh`replace IMAGE in the next command with the image of Cairn that last ran here`,
-      words: sh`member switch cairn --image=IMAGE --apply`,
+      words: argv`member switch cairn --image=${input("IMAGE")} --apply`,
     };
   return {
     preparation: installation.hasProgram
       ? undefined
       : sh`put the executable into /opt/cairn, as docs/install.md describes`,
-    words: sh`member switch cairn --program=${CAIRN_PROGRAM} --apply`,
+    words: argv`member switch cairn --program=${CAIRN_PROGRAM} --apply`,
   };
 }

@@ -3,7 +3,7 @@
 
 import { hostname } from "node:os";
 import { isRescueFile } from "../../../base/rescue-file.ts";
-import { type Shell, sh, shellWords, withArguments } from "../../../base/shell.ts";
+import { sh } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
 import { variableName } from "../../../cli/connection/environment.ts";
@@ -19,6 +19,17 @@ import type { Access } from "../cluster/ask.ts";
 import { type Listed, memberAt, type Peer, publicUrl, sharesUrl } from "../cluster/peer.ts";
 import { ELECTION_MILLIS, mayBeElecting } from "../cluster/rules.ts";
 import { membersBehind, probe, survey } from "../cluster/survey.ts";
+import { TAKES_TURNS } from "../cluster/turn-lease.ts";
+import {
+  argv,
+  type Command,
+  commandOn,
+  flagOf,
+  verbOf,
+  type Words,
+  withArguments,
+  withFlags,
+} from "../command.ts";
 import { DirectoryRefusal } from "../data-directory/guards.ts";
 import { clientFilesOf, type TlsFiles } from "../settings/client-access.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
@@ -82,8 +93,6 @@ export type Procedure = Run &
     readonly turn?: Turn | undefined;
   };
 
-const TAKES_TURNS = ["join", "remove", "restart", "set-address", "stop", "switch"];
-
 export const UNCHANGED = "Nothing was changed";
 
 /** Wraps the body of a command. If that fails, the output still ends with the next command. */
@@ -95,7 +104,7 @@ export function withLocalMember(
     const { flags, print, record } = invocation;
     let procedure: Procedure | undefined;
     let hasBegun = false;
-    const verb = subcommandOf(invocation.command.path().split(" ").slice(1));
+    const verb = verbOf(invocation.command.path().split(" "));
     try {
       procedure = await openProcedure(invocation, need, () => {
         hasBegun = true;
@@ -115,7 +124,7 @@ export function withLocalMember(
         await keepDeletedFiles(procedure, need === "restore" || !startsMember(verb));
       // Members that are stopped for an outage need no order, and the last of them could not release the lock.
       if (procedure.applies && TAKES_TURNS.includes(verb ?? "") && !acceptsOutage(invocation))
-        procedure = { ...procedure, turn: new Turn(procedure, procedure.access, print) };
+        procedure = { ...procedure, turn: new Turn(procedure, procedure.access, print, verb) };
       await body(procedure);
     } catch (error) {
       const isExpected =
@@ -129,12 +138,23 @@ export function withLocalMember(
       const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const again = flags.lookup("apply") === undefined ? undefined : procedure?.again();
       const next = named.length === 0 && again ? [again] : ((await procedure?.checked?.(named)) ?? named);
-      printNextAfterRefusal(next, hasBegun ? undefined : again, { print, record });
+      // Clients may write again before it is repeated, and nobody has accepted the loss of that.
+      const lines = next.map((one) =>
+        hasBegun && again && one.command === again.command ? withoutConsent(again) : one,
+      );
+      printNextAfterRefusal(lines, hasBegun ? undefined : again, { print, record });
       throw new SilentExit(Exit.Error);
     } finally {
       await procedure?.turn?.release();
     }
   });
+}
+
+function withoutConsent({ on, words }: Command): Command {
+  return commandOn(
+    on,
+    words.filter((word) => word !== "--accept-loss"),
+  );
 }
 
 /** The field `member` of the result. */
@@ -155,17 +175,12 @@ export function acceptsOutage({ flags }: Invocation): boolean {
   return flags.lookup(ACCEPT_OUTAGE.name) !== undefined && flags.bool(ACCEPT_OUTAGE.name);
 }
 
-/** Takes the arguments of `cairn`. */
-function subcommandOf([command, subcommand]: readonly string[]): string | undefined {
-  return command === "member" ? subcommand : command === "restore" ? command : undefined;
-}
-
 /** The doctor cannot find a stopped member that no file of this node describes, and would examine another. */
 function aimed(next: Next, local: LocalMember | undefined): Next {
   if (local?.settings.kind !== "file" || local.settings.distribution !== undefined) return next;
   if (next.on !== local.name || next.command !== doctorOn(local.name).command) return next;
-  const endpoints = local.clientUrls.length === 0 ? [] : [sh` --endpoints=${local.clientUrls.join(",")}`];
-  return { ...next, command: sh`${[next.command]} --data-dir=${local.dataDirectory}${endpoints}` };
+  const endpoints = local.clientUrls.length === 0 ? [] : argv`--endpoints=${local.clientUrls.join(",")}`;
+  return commandOn(next.on, argv`cairn doctor --data-dir=${local.dataDirectory} ${endpoints}`);
 }
 
 /**
@@ -180,9 +195,9 @@ export async function keepDeletedFiles(
   // etcd still acknowledges writes, so the new snapshot replaces an earlier rescue.
   const isOutdated = invocation.args.some(isRescueFile);
   throw new Refusal(
-    `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here(sh`member join`).command}". Otherwise save a snapshot now`,
+    `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here(argv`member join`).command}". Otherwise save a snapshot now`,
     rescueCommand(local, await probe(listedOf(local), access)),
-    mayGiveUp && !isOutdated ? again(sh`--accept-loss`) : here(sh`restore ${RESCUE_FILE} --accept-loss`),
+    mayGiveUp && !isOutdated ? again(argv`--accept-loss`) : here(argv`restore ${RESCUE_FILE} --accept-loss`),
   );
 }
 
@@ -223,22 +238,20 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
   const isBare = local.service === undefined || flags.string("stop-command") !== "";
   // This is read first, because a restore or a join replaces the data that names the other members.
   const neighbours = isBare ? await neighboursOf(local) : [];
-  const line = (on: string, text: Shell, ...more: readonly Shell[]): Next => ({
-    on,
-    command: sh`cairn ${[text, ...more]}`,
-    verb: subcommandOf(text.split(" ")),
-  });
+  const line = (on: string, text: Words, more: Words): Command => commandOn(on, ["cairn", ...text, ...more]);
   /** Without a supervisor, --apply would refuse. The dry run makes the same checks, and then asks for the start. */
-  const possible = (text: Shell, node: string): Shell => {
+  const possible = (text: Words, node: string): Words => {
     const isOnThisMachine = node === local.name || neighbours.some(({ name }) => name === node);
     const isByHand = local.service === undefined && isOnThisMachine;
-    return isByHand && text === "member start --apply" ? sh`member start` : text;
+    return isByHand && verbOf(["cairn", ...text]) === "start"
+      ? text.filter((word) => word !== "--apply")
+      : text;
   };
-  const here = (text: Shell): Next =>
+  const here = (text: Words): Command =>
     line(
       local.name,
       possible(text, local.name),
-      ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
+      words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.map(flagOf).includes(name)),
     );
   return {
     invocation,
@@ -254,12 +267,18 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
     again: (...more) =>
       line(
         local.name,
-        shellWords(command.path().split(" ").slice(1)),
-        ...withArguments(args, [...new Set([...words(() => true), ...more])]),
+        command.path().split(" ").slice(1),
+        withArguments(
+          args,
+          withFlags(
+            words(() => true),
+            more.flat(),
+          ),
+        ),
       ),
     here,
     async checked(next) {
-      if (!next.some(({ on, verb }) => on === local.name && startsMember(verb))) return next;
+      if (!next.some((one) => one.on === local.name && startsMember(verbOf(one.words)))) return next;
       // The steps may have changed the settings. A member that was found only as a process may be gone by now.
       const now = await findLocalMember(flags, refuseManaged, false).catch((error: unknown) => {
         if (!(error instanceof Refusal)) throw error;
@@ -267,12 +286,10 @@ async function openProcedure(invocation: Recording, need: Need, onStep: () => vo
       return now ? checkedLines(next, stateOf(now), here) : next;
     },
     there: (node, text) =>
-      line(
-        otherNode(node),
-        possible(text, node),
+      line(otherNode(node), possible(text, node), [
         ...(isBare ? selectingFlags(node, neighbours) : []),
         ...words((name) => name === "user"),
-      ),
+      ]),
   };
 }
 

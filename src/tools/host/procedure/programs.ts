@@ -1,12 +1,12 @@
 // Runs the node's own programs, such as systemctl, crictl and kubectl.
 
-import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { shellWords } from "../../../base/shell.ts";
 import { NOBODY } from "../../../node/guarded/user.ts";
-import { otherWriters, privilegedUsers } from "../../../node/host/file-trust.ts";
+import { privilegedUsers } from "../../../node/host/file-trust.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
+import { execFile, locateProgram, programsNamed, strangersTo } from "../../../node/programs.ts";
 import { watchHangUps } from "./hang-up.ts";
 import { Refusal } from "./plan.ts";
 
@@ -19,7 +19,7 @@ const OUTPUT_BYTES_MAX = 256 << 20;
 /** A program that another user can replace, such as a member's executable, gets neither root's rights nor its variables. */
 function rightsFor(program: string): { uid?: number; gid?: number; env?: NodeJS.ProcessEnv } {
   if (process.geteuid?.() !== 0 || !program.includes("/")) return { env: userEnvironment() };
-  const writers = otherWriters(program, privilegedUsers());
+  const writers = strangersTo(program, privilegedUsers());
   const [uid, ...more] = new Set(writers.map(({ by, status }) => (by === "owner" ? status.uid : NOBODY)));
   if (uid === undefined) return { env: userEnvironment() };
   return { uid: more.length === 0 ? uid : NOBODY, gid: NOBODY, env: { PATH: process.env["PATH"] } };
@@ -45,9 +45,17 @@ export function ignoringHangUp(command: readonly string[]): readonly string[] {
  * It is repeated only if this process has received the signal too, because any program may exit with 129.
  */
 export async function tryProgram(command: readonly string[], seconds = 30): Promise<Outcome> {
+  const [name, ...args] = command as [string, ...string[]];
+  // A path is started with the rights of those who can change it.
+  const located = name.includes("/") ? undefined : locateProgram(name);
+  if (located?.state === "distrusted")
+    return { ok: false, problem: `${name} is not run, because ${located.reason}`, isMissing: true };
+  // The shell would start the first program of that name, even if that was passed over.
+  const isFirst = located?.state !== "found" || located.path === programsNamed(name, process.env)[0];
+  const started = [isFirst ? name : located.path, ...args];
   for (let hangUps = 0; ; hangUps++) {
     const hasHungUp = watchHangUps();
-    const { outcome, mayBeHungUp } = await runOnce(command, seconds);
+    const { outcome, mayBeHungUp } = await runOnce(command, started, seconds);
     if (!mayBeHungUp || hangUps === HANG_UPS_MAX) return outcome;
     // The signal may arrive just after the child's exit. Only the second turn is sure to follow a poll for signals.
     await nextTurn();
@@ -58,12 +66,13 @@ export async function tryProgram(command: readonly string[], seconds = 30): Prom
 
 function runOnce(
   command: readonly string[],
+  started: readonly string[],
   seconds: number,
 ): Promise<{ outcome: Outcome; mayBeHungUp?: boolean }> {
   const [program] = command;
   const options = { timeout: Math.ceil(seconds * 1000), maxBuffer: OUTPUT_BYTES_MAX, ...rightsFor(program!) };
   return new Promise((resolve) => {
-    const [file, ...words] = ignoringHangUp(command);
+    const [file, ...words] = ignoringHangUp(started);
     const child = execFile(file!, words, options, (error, output, errors) => {
       // At the timeout, Node discards the unread output even of a program that has succeeded.
       if (error === null && child.stdout!.readableEnded) return resolve({ outcome: { ok: true, output } });

@@ -1,11 +1,13 @@
 // Goal: a command neither stops the only holder of the newest data, nor reports a repair that has not happened.
 // Method: tables of what the members a and b respond, and of what the directory of a contains, in virtual time.
+
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
 import { PEER_HEADERS } from "../../../base/peer-headers.ts";
 import { sh } from "../../../base/shell.ts";
 import { RpcError } from "../../../client/errors.ts";
+import { argv, commandOn, type Words } from "../command.ts";
 import type { Candidate } from "../copies/choice.ts";
 import { KEEPS_CHANGING } from "../data-directory/inspect.ts";
 import { useVirtualTime } from "../testing/virtual-time.ts";
@@ -247,7 +249,7 @@ test("the lost keys are listed in full on request, and the way back has every pa
     const command = commandIn({ local: { settings: { flags: own, hostPath: String } } });
     return {
       ...command,
-      again: (flag = sh``) => ({ on: "a", command: sh`again --apply ${[flag]}` }),
+      again: (flag: Words = []) => commandOn("a", argv`again --apply ${flag}`),
       invocation: { flags } as never,
     };
   };
@@ -269,6 +271,6 @@ test("the lost keys are listed in full on request, and the way back has every pa
   assert.equal(wayBack({}, "x"), `${start} --endpoints=b:1 --cacert=/none/ca --cert=/none/c --key=/none/k`);
   assert.equal(
     wayBack({ cacert: "ca", user: "ann:secret" }, "x", "y"),
-    `${start} ${sh`--set-aside=${resolve("y")}`} --endpoints=b:1 --cacert=ca --user=ann`,
+    `${start} ${argv`--set-aside=${resolve("y")}`} --endpoints=b:1 --cacert=ca --user=ann`,
   );
 });

@@ -1,28 +1,24 @@
 // The result of a command that has a plan, which --output=json prints (docs/automation.md). The text is printed from the
 // same values, and goes to stderr then, so that stdout has one JSON object and nothing else.
+
 import { hostname } from "node:os";
 import { errorText } from "../../../base/error-text.ts";
 import { indented, printableLine } from "../../../base/printable.ts";
-import { type Shell, wordsOf } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { SilentExit } from "../../../cli/exit.ts";
 import { wantsJson } from "../../../cli/output-flag.ts";
+import { distrustText, onDistrust } from "../../../node/programs.ts";
+import type { Next } from "../command.ts";
+import { followDriver } from "./hang-up.ts";
 import { type LineKind, MARK_VARIABLE, marked, type Print } from "./lines.ts";
 
-/** What the operator does next: a command line, or a sentence for what no command of ours can do. */
-export type Next = {
-  readonly on: string;
-  readonly command: Shell;
-  /** The subcommand of `cairn member` that the line runs, or "restore". */
-  readonly verb?: string | undefined;
-  readonly details?: string;
-};
-
-/** `args` is null for a sentence, and for a line that needs a shell. */
+/** `args` is null for a sentence, for a line that needs a shell, and for a command that still needs `inputs`. */
 export type NextJson = {
   readonly node: string;
   readonly args: readonly string[] | null;
   readonly text: string;
+  /** The names that stand in the text for values which only the operator knows. */
+  readonly inputs: readonly string[];
 };
 
 export type Result = {
@@ -74,10 +70,12 @@ export function withResult(
     const { flags, output } = invocation;
     if (!wantsJson(flags)) return await body(withoutResult(invocation));
     const isMarked = process.env[MARK_VARIABLE] !== undefined;
+    if (isMarked) followDriver();
     // The programs that this command starts do not print for the driver.
     delete process.env[MARK_VARIABLE];
     const err: Recording["err"] = (text, kind) => output.err(isMarked ? marked(text, kind) : text);
     const print: Print = (line, kind = "note") => err(printableLine(line), kind);
+    onDistrust((path, reason) => print(distrustText(path, reason), "warning"));
     const result = { ...NO_RESULT };
     const record: Recorder = (fields) => void Object.assign(result, fields);
     try {
@@ -91,16 +89,13 @@ export function withResult(
   };
 }
 
-/** A sentence is made of plain words too, and differs from a command only in its first one. */
-const PROGRAMS = ["cairn", "etcdctl", "etcdutl", "kubectl", "kubeadm", "systemctl"];
-
 /** A member without --name is called "default". That is the local one here, because the others go through `otherNode`. */
-export function nextJson({ on, command, details }: Next): NextJson {
-  const words = wordsOf(command);
+export function nextJson({ on, command, words, inputs = [], details }: Next): NextJson {
   return {
     node: on === "default" ? hostname() : on,
-    args: words !== undefined && PROGRAMS.includes(words[0]!) ? words : null,
+    args: words?.every((word) => typeof word === "string") ? words : null,
     text: [command, details].filter(Boolean).join(" "),
+    inputs,
   };
 }
 

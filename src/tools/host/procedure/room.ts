@@ -18,25 +18,38 @@ export function roomForMember(databaseBytes: number, server: DirectoryFacts["for
   return { data: server === "etcd" ? databaseBytes : 2 * databaseBytes, log: LOG_BYTES };
 }
 
-/** Returns the start of a sentence that names the volume with too little free space, if there is one. */
-export function lackOfRoom(
-  { dataDirectory, walDirectory }: MemberDirectories,
-  room: Room,
-): string | undefined {
+type Volume = { readonly path: string; readonly free: number };
+
+/** `log` is absent if the log is on the volume of the data. */
+export type Volumes = { readonly data: Volume; readonly log?: Volume };
+
+export function volumesOf({ dataDirectory, walDirectory }: MemberDirectories): Volumes {
   const [data, log] = [existing(dataDirectory), existing(walDirectory || dataDirectory)];
-  const needs: [string, number][] =
-    statSync(data).dev === statSync(log).dev
+  const volume = (path: string): Volume => {
+    const { bavail, bsize } = fileCall("statfs", path, () => statfsSync(path));
+    return { path, free: bavail * bsize };
+  };
+  return { data: volume(data), ...(statSync(data).dev !== statSync(log).dev && { log: volume(log) }) };
+}
+
+/** Returns the start of a sentence that names the volume with too little free space, if there is one. */
+export function lackOn({ data, log }: Volumes, room: Room): string | undefined {
+  const needs: [Volume, number][] =
+    log === undefined
       ? [[data, room.data + room.log]]
       : [
           [data, room.data],
           [log, room.log],
         ];
-  for (const [path, bytes] of needs) {
-    const { bavail, bsize } = fileCall("statfs", path, () => statfsSync(path));
-    if (bavail * bsize < bytes)
-      return `${path} has ${humanBytes(bavail * bsize)} of free space, but ${humanBytes(bytes)} are needed`;
-  }
-  return undefined;
+  const [volume, bytes] = needs.find(([{ free }, needed]) => free < needed) ?? [];
+  return (
+    volume &&
+    `${volume.path} has ${humanBytes(volume.free)} of free space, but ${humanBytes(bytes!)} are needed`
+  );
+}
+
+export function lackOfRoom(directories: MemberDirectories, room: Room): string | undefined {
+  return lackOn(volumesOf(directories), room);
 }
 
 export function requireRoom(directories: MemberDirectories, room: Room): void {

@@ -1,5 +1,6 @@
 // Stops and starts the local member by the node's own means: the kubelet, systemd, or the operator's commands. Whether
 // the member has stopped is never taken from the supervisor's word, but from its processes and file locks.
+
 import { existsSync } from "node:fs";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import type { MemberDirectories } from "../data-directory/facts.ts";
@@ -7,6 +8,7 @@ import { useOf } from "../data-directory/use.ts";
 import { runningMembers } from "../settings/discovery.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
+import { askProperties } from "../settings/systemd/ask.ts";
 import { restartDelayOf } from "../settings/units.ts";
 import { type Print, Refusal, waitUntil } from "./plan.ts";
 import { runProgram, tryProgram } from "./programs.ts";
@@ -20,7 +22,16 @@ export interface Service {
   stop(report: Print): Promise<void>;
   /** Resolves when the start was requested. It does not wait for a quorum, which may need a command on another node. */
   start(report: Print): Promise<void>;
+  /** Undefined if the supervisor cannot be asked. A command must then watch the member for a while. */
+  state?(): Promise<SupervisedState | undefined>;
 }
+
+export type SupervisedState = {
+  /** The supervisor has nothing to do, and no other unit could start the member by being started itself. */
+  readonly isAtRest: boolean;
+  /** The member runs, and has not exited since it was started by a command. */
+  readonly isSteady: boolean;
+};
 
 /** systemd waits 100 ms by default, and Docker and runit at most a second. */
 const RESTART_MILLIS = 2000;
@@ -83,6 +94,20 @@ function systemdUnit(unit: string, directories: MemberDirectories): Service {
       await tryProgram(["systemctl", "reset-failed", unit]);
       // A unit of Type=notify does not finish starting until there is a quorum.
       await runProgram(["systemctl", "start", "--no-block", unit]);
+    },
+    async state() {
+      const starters = ["TriggeredBy", "UpheldBy", "RequiredBy", "WantedBy", "BoundBy"];
+      const said = await askProperties(unit, ["ActiveState", "Job", "NRestarts", ...starters]);
+      if (said?.has("NRestarts") !== true) return undefined;
+      const value = (name: string): string => said.get(name)?.[0] ?? "";
+      const units = starters.flatMap((name) => value(name).split(" ").filter(Boolean));
+      return {
+        isAtRest:
+          /^(inactive|failed)$/.test(value("ActiveState")) &&
+          !Number(value("Job")) &&
+          units.every((one) => one.endsWith(".target")),
+        isSteady: value("ActiveState") === "active" && value("NRestarts") === "0",
+      };
     },
   };
 }

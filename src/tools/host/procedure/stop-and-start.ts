@@ -1,17 +1,19 @@
 // The steps that stop and start the local member. A plan that gives up must start what it has stopped.
-import { type Shell, sh } from "../../../base/shell.ts";
+
+import { sh } from "../../../base/shell.ts";
 import type { Peer } from "../cluster/peer.ts";
 import { probe } from "../cluster/survey.ts";
+import { argv, type Words } from "../command.ts";
 import { inspectDirectory } from "../data-directory/inspect.ts";
 import { doctorOn, listedOf } from "./caller.ts";
 import type { LocalMember } from "./local-member.ts";
 import { keepNewestData } from "./newest-data.ts";
-import { type Next, type Print, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
+import { type Next, type Print, Refusal, type Run, type Step, waitAtSafePoint, waitUntil } from "./plan.ts";
 import type { Procedure, Reach } from "./procedure.ts";
 import { isRunning, type Service } from "./service.ts";
 
 /** The stop that precedes a restore, or another step during which the cluster need not serve. */
-export const STOP_FOR_OUTAGE: Shell = sh`member stop --accept-outage --apply`;
+export const STOP_FOR_OUTAGE: Words = argv`member stop --accept-outage --apply`;
 
 /**
  * Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. `isDataKept` means that the
@@ -28,7 +30,7 @@ export async function stopSteps(
   if (!(await isRunning(local))) return [];
   throw new Refusal(
     `${dataDirectory} is in use, and neither the kubelet nor systemd runs ${name}: stop this member first, or specify --stop-command and --start-command`,
-    here(isOutage ? STOP_FOR_OUTAGE : sh`member stop --apply`),
+    here(isOutage ? STOP_FOR_OUTAGE : argv`member stop --apply`),
     again(),
   );
 }
@@ -67,6 +69,9 @@ async function startAgain({ local, access }: Reach, service: Service, report: Pr
   await waitUntil(absence, EXITED_MILLIS / 1000, report);
 }
 
+/** The member does not stay up, and its supervisor may still be trying. */
+export class ExitRefusal extends Refusal {}
+
 /** An import of 8 GB, or a snapshot from the leader, takes minutes. */
 export const START_SECONDS = 1800;
 /** A member that is not running this long after its start has exited. */
@@ -87,16 +92,17 @@ export function startSteps(
   const run: Step["run"] = async (report) => {
     await service.start(report);
     let [stoppedMillis, last] = [0, 0];
-    await waitUntil(
+    await waitAtSafePoint(
       async (waited) => {
         const peer = await probe(listedOf(local), access);
         // A member that its supervisor keeps restarting runs only now and then, so the times are added up.
         if (peer.status === undefined && !(await isRunning(local))) stoppedMillis += waited - last;
         last = waited;
         if (stoppedMillis > EXITED_MILLIS)
-          throw new Refusal(
-            `${name} exits after its start. Once the cause is resolved, repeat "${again().command}"`,
+          throw new ExitRefusal(
+            `${name} exits after its start. Once the cause is resolved, the same command continues`,
             doctorOn(name),
+            again(),
           );
         return await obstacle(peer);
       },

@@ -1,8 +1,9 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
-import { type Shell, sh } from "../../../base/shell.ts";
+
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { nameOf, nodeOf, type Peer, publicUrl } from "../cluster/peer.ts";
 import { type Cluster, countingVoters, impairedVoters, votersOf } from "../cluster/rules.ts";
+import { argv, type Words } from "../command.ts";
 import { type Caller, doctorOn, isLocal, otherNode } from "./caller.ts";
 import type { Next } from "./plan.ts";
 
@@ -25,13 +26,13 @@ export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Cluster
 export const IF_MOST_ARE_LOST =
   'If most members have lost their data, run "cairn restore --from-member" on the node that still has it';
 
-const START = sh`member start --apply`;
+const START = argv`member start --apply`;
 
 /** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
 export function waysToQuorum(
   { here, there, local }: Caller,
   others: readonly Peer[],
-  start: Shell = START,
+  start: Words = START,
 ): Next[] {
   const stopped = others.filter(({ state }) => state === "stopped");
   if (stopped.length > 0)
@@ -49,7 +50,7 @@ export function isAbandoned({ id, name, state }: Peer): boolean {
  */
 export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
   const abandoned = others.filter((peer) => isAbandoned(peer) && !peer.isLearner);
-  if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(sh`member remove ${id}`));
+  if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(argv`member remove ${id}`));
   const impaired = impairedVoters(others);
   // If only a learner is missing, a join was interrupted. Starting the learner would not make it a voter.
   const missing = others.filter(({ state }) => state !== "serving");
@@ -67,14 +68,14 @@ export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
 export function needsOf(
   { here, there, local }: Caller,
   others: readonly Peer[],
-  start: Shell = START,
+  start: Words = START,
 ): Next[] {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
-  const endpoint = local.clientUrls.length === 0 ? sh`` : sh` --endpoints=${publicUrl(local)}`;
+  const endpoint = local.clientUrls.length === 0 ? [] : argv`--endpoints=${publicUrl(local)}`;
   const known = current.flatMap((peer) => {
-    if (isAbandoned(peer)) return here(sh`member remove ${peer.id}`);
-    if (peer.isLearner) return there(nodeOf(peer), sh`member join${[endpoint]} --apply`);
+    if (isAbandoned(peer)) return here(argv`member remove ${peer.id}`);
+    if (peer.isLearner) return there(nodeOf(peer), argv`member join ${endpoint} --apply`);
     return peer.state === "stopped" ? there(nodeOf(peer), start) : [];
   });
   const isUnexplained =

@@ -6,9 +6,9 @@ import { sleep, systemClock } from "../../../client/clock.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Access, networkOf, orProblem } from "../cluster/ask.ts";
-import { type Peer, sharesUrl } from "../cluster/peer.ts";
+import { nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
 import { type Cluster, clusterOf, countingVoters, votersOf } from "../cluster/rules.ts";
-import { TURN_LEASE } from "../cluster/turn-lease.ts";
+import { nameLease, TAKES_TURNS, TURN_LEASE } from "../cluster/turn-lease.ts";
 import { type Caller, isLocal } from "./caller.ts";
 import { type Print, Refusal, waitUntil } from "./plan.ts";
 
@@ -20,19 +20,42 @@ const WAIT_SECONDS = 7200;
 const ATTEMPTS_MAX = 2;
 /** Longer than a command takes from its survey to the stop of its member. */
 const STAGGER_MILLIS = 10_000;
+/** The lock may pass to a third command during the wait. */
+const NAME_MILLIS = 2000;
 
-const HELD = `another command is stopping or adding a member, and holds lease ${TURN_LEASE.toString(16)}`;
+/** Says who has the lock. The holder has no name if it runs on a node that is not a member yet. */
+async function holderOf(
+  client: ServiceClient,
+  { members }: Cluster,
+  { timeoutMillis }: Access,
+): Promise<string> {
+  const names = await Promise.all(
+    members.flatMap((member) =>
+      TAKES_TURNS.map(async (verb) => {
+        const seen = await orProblem(
+          client.lease.timeToLive(nameLease(verb, member.peerUrls), { timeoutMillis }),
+        );
+        return seen instanceof RpcError || seen.ttl < 0
+          ? []
+          : [`"cairn member ${verb}" on ${nameOf(member)}`];
+      }),
+    ),
+  );
+  return `${names.flat().join(" or ") || "another command"} is stopping or adding a member, and holds lease ${TURN_LEASE.toString(16)}`;
+}
 
 export class Turn {
   readonly #caller: Pick<Caller, "local" | "endpoints">;
   readonly #access: Access;
   readonly #print: Print;
+  readonly #name: bigint;
   readonly #released = new AbortController();
   #attempts = 0;
   /** `expires` is the earliest time at which another command can get the lease. */
   #held: { readonly client: ServiceClient; expires: number } | undefined;
 
-  constructor(caller: Pick<Caller, "local" | "endpoints">, access: Access, print: Print) {
+  constructor(caller: Pick<Caller, "local" | "endpoints">, access: Access, print: Print, verb = "") {
+    this.#name = nameLease(verb, caller.local.peerUrls);
     this.#caller = caller;
     this.#access = access;
     this.#print = print;
@@ -50,7 +73,7 @@ export class Turn {
     const endpoints = countingVoters(peers, cluster).map(({ endpoint }) => endpoint!);
     if (endpoints.length === 0) return false;
     const client = networkOf(this.#access).connect({ ...this.#access.options, endpoints });
-    const failure = await this.#acquire(client).finally(() => this.#held ?? client.close());
+    const failure = await this.#acquire(client, cluster).finally(() => this.#held ?? client.close());
     if (failure === undefined) return true;
     this.#attempts = failure.temporary ? this.#attempts + 1 : ATTEMPTS_MAX;
     this.#print(
@@ -61,27 +84,36 @@ export class Turn {
     return true;
   }
 
-  async #acquire(client: ServiceClient): Promise<RpcError | undefined> {
+  async #acquire(client: ServiceClient, cluster: Cluster): Promise<RpcError | undefined> {
     const options = { timeoutMillis: this.#access.timeoutMillis };
     let failure: RpcError | undefined;
     let [isTaken, respondedMillis] = [false, 0];
+    let named = { text: "", millis: -Infinity };
+    const held = async (millis: number): Promise<string> => {
+      if (millis - named.millis > NAME_MILLIS)
+        named = { text: await holderOf(client, cluster, this.#access), millis };
+      return named.text;
+    };
     const obstacle = async (waitedMillis: number): Promise<string | undefined> => {
       // A grant that fails is still written to the log, and a query is not.
       const seen = isTaken ? await orProblem(client.lease.timeToLive(TURN_LEASE, options)) : undefined;
       if (seen !== undefined && !(seen instanceof RpcError) && seen.ttl >= 0) {
         respondedMillis = waitedMillis;
-        return HELD;
+        return await held(waitedMillis);
       }
       const sent = systemClock.now();
       const granted = await orProblem(client.lease.grant(TTL_SECONDS, { ...options, id: TURN_LEASE }));
-      if (!(granted instanceof RpcError)) return void this.#hold(client, sent + TTL_SECONDS * 1000);
+      if (!(granted instanceof RpcError)) {
+        await orProblem(client.lease.grant(TTL_SECONDS, { ...options, id: this.#name }));
+        return void this.#hold(client, sent + TTL_SECONDS * 1000);
+      }
       if (granted.is(errors.leaseExist)) {
-        if (!isTaken) this.#print(`Waiting, because ${HELD}.`, "waiting");
+        if (!isTaken) this.#print(`Waiting, because ${await held(waitedMillis)}.`, "waiting");
         [isTaken, respondedMillis] = [true, waitedMillis];
-        return HELD;
+        return await held(waitedMillis);
       }
       // The holder's own stop can cause an election.
-      if (isTaken && waitedMillis - respondedMillis < TTL_SECONDS * 1000) return HELD;
+      if (isTaken && waitedMillis - respondedMillis < TTL_SECONDS * 1000) return await held(waitedMillis);
       failure = granted;
       return undefined;
     };
@@ -99,6 +131,10 @@ export class Turn {
       }))
         held.expires = renewal.expires;
     };
+    const renewName = async (): Promise<void> => {
+      for await (const _ of client.lease.keepAlive(this.#name, { signal: this.#released.signal, expires }));
+    };
+    void orProblem(renewName());
     void orProblem(renew()).then(() => {
       held.expires = 0;
     });
@@ -126,7 +162,11 @@ export class Turn {
     this.#released.abort();
     // After its expiry, the same id may be another command's.
     if (systemClock.now() < expires)
-      await orProblem(client.lease.revoke(TURN_LEASE, { timeoutMillis: this.#access.timeoutMillis }));
+      await Promise.all(
+        [this.#name, TURN_LEASE].map((id) =>
+          orProblem(client.lease.revoke(id, { timeoutMillis: this.#access.timeoutMillis })),
+        ),
+      );
     client.close();
   }
 }

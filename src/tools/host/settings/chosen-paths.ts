@@ -1,9 +1,11 @@
 // Limits the paths in flags that the member's own user can choose. Through them, that user must never get root to use a
 // key or to write in a directory that is out of the user's own reach.
+
 import { closeSync, existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { accountOf } from "../../../node/guarded/account.ts";
 import { statSync } from "../../../node/guarded/files.ts";
-import { accountOf, asUser } from "../../../node/guarded/user.ts";
+import { asUser } from "../../../node/guarded/user.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { openRegularFile } from "../../../node/read-text.ts";
 import type { Flags, MemberSettings } from "./member-settings.ts";

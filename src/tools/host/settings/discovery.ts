@@ -35,7 +35,7 @@ export async function findMembers(root = "", named: readonly Known[] = []): Prom
     ...microk8sLaunches(files),
     ...k0sLaunches(unitFiles),
   ];
-  const units = (await unitLaunches(unitFiles)).filter(
+  const units = (await unitLaunches(unitFiles, kubernetes.length > 0)).filter(
     ({ origin }) => !kubernetes.some((one) => one.origin.unit === origin.unit),
   );
   const { unread } = files;
@@ -73,7 +73,7 @@ export async function settingsOf(dataDirectory: string, root = ""): Promise<Memb
   return members.find((member) => !member.isAssumed && isSamePath(member.dataDirectory, dataDirectory));
 }
 
-/** Joins each process with the manifest or unit that has started it. Kubernetes' member is first, bare processes last. */
+/** Joins each process with the manifest or unit that has started it. The strongest evidence comes first. */
 export function merged(members: readonly MemberSettings[]): MemberSettings[] {
   const processes = new Set(members.filter(({ kind }) => kind === "process"));
   const configured = members
@@ -115,7 +115,15 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
     ((flags["listen-client-urls"] === undefined && configured.length > 1) ||
       configured.some((other) => other.pid !== undefined && isAt(other.flags, [endpointOf(flags)])));
   const meant = configured.filter((member) => !isIdle(member));
-  return [...(meant.length > 0 ? meant : configured.slice(0, 1)), ...processes];
+  const all = [...(meant.length > 0 ? meant : configured.slice(0, 1)), ...processes];
+  return all.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+/** The weight of the evidence that this is the node's member: the lower, the stronger. */
+export function rankOf({ kind, distribution, pid, isDisabled }: MemberSettings): number {
+  if (kind === "process") return 1;
+  if (pid !== undefined || distribution !== "systemd") return 0;
+  return isDisabled ? 3 : 2;
 }
 
 /** Returns the settings of a member that would be started in the current directory with these arguments and variables. */

@@ -4,7 +4,7 @@
 import { statSync } from "node:fs";
 import { posix } from "node:path";
 import { type Shell, sh } from "../../../base/shell.ts";
-import { trace } from "../../../node/guarded/walk.ts";
+import { trace } from "../../../node/guarded/trace.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { nodeProcesses } from "../../../node/host/processes.ts";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";

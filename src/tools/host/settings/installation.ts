@@ -11,6 +11,7 @@ export const CAIRN_PROGRAM = "/opt/cairn/bin/etcd";
 
 /** Packages use /usr/bin. kubespray and etcd's own guide use /usr/local/bin, or /opt/bin on Flatcar. */
 const ETCD_PROGRAM = /^(\/usr|\/usr\/local|\/opt)?\/s?bin\/etcd$/;
+export const ETCD_PATHS: readonly string[] = ["/usr/bin/etcd", "/usr/local/bin/etcd", "/opt/bin/etcd"];
 /** An image in any other repository may be Cairn's under a new name. */
 const ETCD_IMAGE = /^(registry\.k8s\.io|gcr\.io\/etcd-development|quay\.io\/coreos)\/etcd:(?!.*cairn)/;
 const KUBESPRAY_FLAGS = "/etc/etcd.env";
@@ -45,11 +46,12 @@ export function isEtcdPath(program: string): boolean {
   return ETCD_PROGRAM.test(program);
 }
 
-/** The file with the unit's ExecStart=, if a package or kubespray owns it. Neither touches the drop-ins in /etc. */
+/** The file with the unit's ExecStart=, if a package or kubespray can change the program there. Neither touches the drop-ins in /etc. */
 export function managedUnitOf(
-  { definitions = [], flagFiles }: Settings,
+  { definitions = [], flagFiles, launcher }: Settings,
   files: MachineFiles,
 ): string | undefined {
+  if (launcher?.isSwitched) return undefined;
   const path = definitions.findLast((one) => /^[ \t]*ExecStart *=./m.test(files.text(one) ?? ""));
   const isKubespray = path === definitions[0] && flagFiles?.includes(KUBESPRAY_FLAGS);
   return isKubespray || /^(\/usr)?\/lib\//.test(path ?? "") ? path : undefined;

@@ -90,8 +90,10 @@ export type MemberSettings = {
   readonly memoryLimitBytes?: number | undefined;
   /** The image of a static pod. */
   readonly image?: string | undefined;
-  /** The server's executable, and the unit's ExecStart= line as it is written before and after it, if it is in that line. */
-  readonly launcher?: { readonly program: string; readonly around?: readonly [string, string] };
+  /** The server's executable. `isSwitched` means that `cairn member switch` has put it in the place of the unit's own. */
+  readonly launcher?: { readonly program: string; readonly isSwitched?: boolean };
+  /** True for a unit that systemd does not start at boot. */
+  readonly isDisabled?: boolean;
   /** The file to edit in order to change the flags. */
   readonly file?: {
     readonly path: string;

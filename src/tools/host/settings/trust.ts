@@ -1,5 +1,6 @@
 // Decides which processes and files may describe a member of this node (decision 385). Of any other process, only the
 // command line is read, and only to tell the operator about it.
+
 import { statSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { entriesBelow } from "../../../node/guarded/files.ts";
@@ -20,9 +21,13 @@ import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import { serverArgs } from "./flags.ts";
 import { MachineFiles } from "./machine-files.ts";
 import type { IgnoredProcess, MemberSettings } from "./member-settings.ts";
+import { areServerArgs } from "./server-program.ts";
 
 /** A member that the node's files declare, or that the operator has named. */
-export type Known = Pick<MemberSettings, "dataDirectory" | "walDirectory" | "user" | "unit" | "file">;
+export type Known = Pick<
+  MemberSettings,
+  "dataDirectory" | "walDirectory" | "user" | "unit" | "file" | "launcher"
+>;
 
 export type MemberProcess = { readonly pid: number; readonly uid: number; readonly args: readonly string[] };
 
@@ -40,7 +45,11 @@ export function memberProcesses(
   const ignored: IgnoredProcess[] = [];
   for (const { pid, words } of unverifiedProcesses()) {
     // Cairn sets its process title to the command line, which makes it a single argument.
-    const args = serverArgs(words.length === 1 ? wordsOfTitle(words[0]!) : words);
+    const all = words.length === 1 ? wordsOfTitle(words[0]!) : words;
+    const isDeclared = known.some(({ launcher }) => launcher !== undefined && launcher.program === all[0]);
+    const isRenamed =
+      (isDeclared || areServerArgs(all.slice(1))) && serverArgs(all.slice(0, 1)) === undefined;
+    const args = serverArgs(all) ?? (isRenamed ? serverArgs(["etcd", ...all.slice(1)]) : undefined);
     const evidence = args && evidenceOf(pid);
     if (args === undefined || evidence === undefined) continue;
     const why = whyForeign(evidence, expected);

@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
-import { programDropIn } from "../../member/program-drop-in.ts";
-import { findMembers } from "./discovery.ts";
+import { dropInText } from "../../member/program-drop-in.ts";
+import { findMembers, merged } from "./discovery.ts";
+import { scriptPathOf, scriptText } from "./program-script.ts";
 import { KUBEADM_MANIFEST } from "./static-pods.ts";
 
 const UNIT = "/etc/systemd/system/etcd.service";
@@ -145,14 +146,48 @@ test("a static pod's references are resolved as by the kubelet, or refused", asy
   assert.deepEqual([directories, unread[0]?.split(": ")[0]], [[], `${KUBEADM_MANIFEST}:3`]);
 });
 
-test("the drop-in of a switch changes nothing but the program", async () => {
-  const line = (program: string): string =>
-    `-/usr/bin/env A=%d ${program} --name %m "--data-dir=%L/5%% $\{A}"`;
-  const { declared } = await found(`ExecStart=${line("/bin/%p")}`);
-  assert.equal(
-    programDropIn(declared[0]!, "/opt/etcd", true).text.split("\n").at(-2),
-    `ExecStart=${line("/opt/etcd")}`,
+test("a switch changes the program, and the flags stay those of the unit", async () => {
+  const switched = {
+    [`${UNIT}.d/zz-program.conf`]: dropInText("etcd.service", ["/bin/etcd"], true),
+    [scriptPathOf("etcd.service")]: scriptText("/opt/etcd"),
+  };
+  for (const [line, program] of [
+    ["/bin/%p --data-dir /d", "/opt/etcd"],
+    ["/e/a.conf", "/opt/etcd"],
+    ["/sbin/etcd --data-dir /d", "/sbin/etcd"],
+  ]) {
+    const { declared, directories } = await found(
+      `ExecStart=${line}`,
+      "#!/bin/sh\nexec /bin/etcd --data-dir /d",
+      switched,
+    );
+    assert.deepEqual([declared[0]!.launcher!.program, directories], [program, ["/d"]]);
+  }
+});
+
+test("a server of another name is known by its flags, and a program that passes them on is not", async () => {
+  const flags = "--data-dir /d --listen-client-urls http://a:1";
+  assert.deepEqual((await found(`ExecStart=/bin/store ${flags}`)).directories, ["/d"]);
+  for (const line of [`/bin/docker run image ${flags}`, `/bin/sudo -u etcd /bin/etcd ${flags}`])
+    assert.deepEqual((await found(`ExecStart=${line}`)).directories, []);
+});
+
+test("a process ranks before an enabled unit, and that before a disabled one", () => {
+  const member = (source: string, more: object) => ({
+    kind: "unit",
+    distribution: "systemd",
+    source,
+    dataDirectory: `/${source}`,
+    flags: { name: source, "listen-client-urls": `http://${source}:1` },
+    ...more,
+  });
+  const members = [
+    member("disabled", { isDisabled: true }),
+    member("enabled", {}),
+    member("process", { kind: "process", pid: 1 }),
+  ];
+  assert.deepEqual(
+    merged(members as never).map(({ source }) => source),
+    ["process", "enabled", "disabled"],
   );
-  const scripted = await found("ExecStart=/e/a.conf", "#!/bin/sh\nexec /bin/etcd");
-  assert.throws(() => programDropIn(scripted.declared[0]!, "/opt/etcd", true), /through a script/);
 });

@@ -1,11 +1,14 @@
 // Finds the systemd units that start a member. A unit that cannot be read with certainty gives no member, but a line in
 // `MachineFiles.unread`: a guess would end in etcd's defaults, and so in the wrong data directory.
+
 import { totalmem } from "node:os";
+import { basename } from "node:path";
 import { sh } from "../../../base/shell.ts";
 import { NotUnderstood } from "./doubts.ts";
 import { flagsIn, hostPathOf, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
+import { scriptedProgram, scriptPathOf } from "./program-script.ts";
 import { type Answers, askSystemd, NO_ANSWERS } from "./systemd/ask.ts";
 import { Service } from "./systemd/service.ts";
 import { nameSpecifiers, withSpecifiers } from "./systemd/specifiers.ts";
@@ -18,8 +21,8 @@ const MEMBER_UNIT = /^(etcd|cairn)(\d*|-member|-server|@.*)\.service$/;
 const SERVER_CALL =
   /\betcd["' \\\n]{1,80}--(?:name|data-dir|config-file|listen-|initial-|advertise-)|bin\/etcd["']?(?:$| {1,80}(?!--?version)[-$"\\])/m;
 
-/** Asks systemd, if the machine is this host. */
-export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {
+/** Asks systemd, if the machine is this host. `hasOther` means that Kubernetes runs a member here. */
+export async function unitLaunches(units: UnitFiles, hasOther = false): Promise<Launch[]> {
   const names = candidatesOf(units);
   const answers = units.files.root === "" ? await askSystemd(names) : NO_ANSWERS;
   const launchOf = (name: string, mayBlock?: boolean) => launchOfUnit(name, units, answers, mayBlock) ?? [];
@@ -27,7 +30,7 @@ export async function unitLaunches(units: UnitFiles): Promise<Launch[]> {
     names.filter((name) => units.isEnabled(name)).map((name) => [name, launchOf(name)]),
   );
   // Systems such as Flatcar ship a unit that nobody uses.
-  const hasMember = [...enabled.values()].flat().length > 0;
+  const hasMember = hasOther || [...enabled.values()].flat().length > 0;
   return names.flatMap((name) => enabled.get(name) ?? launchOf(name, !hasMember));
 }
 
@@ -36,7 +39,7 @@ function candidatesOf(units: UnitFiles): string[] {
     (name) =>
       // The temporary units of `cairn member switch` are no members.
       !name.startsWith("cairn-trial-") &&
-      /etcd|cairn/i.test(name + new Service(name, units).list("ExecStart").at(-1)?.value),
+      /etcd|cairn|-(client|peer)-urls/i.test(name + new Service(name, units).list("ExecStart").at(-1)?.value),
   );
 }
 
@@ -100,6 +103,7 @@ function launchOf(
     ({ path, isOptional }) => files.utf8(path) === undefined && (!isOptional || files.exists(path)),
   );
   const program = start.words.find((word) => serverArgs([word]) !== undefined) ?? start.words[0]!;
+  const launcher = launcherOf(service, program, files);
   return {
     origin: {
       kind: "unit",
@@ -108,18 +112,19 @@ function launchOf(
       log: { kind: "unit", name },
       distribution: "systemd",
       unit: name,
-      launcher: launcherOf(service, program),
+      launcher,
+      ...(!units.isEnabled(name) && { isDisabled: true }),
       file:
         edited === undefined || hasFlags
           ? { path: line.path, form: "unit" }
           : { path: edited, form: "environment" },
-      definitions: paths,
+      definitions: launcher.isSwitched ? [...paths, scriptPathOf(name)] : paths,
       flagFiles,
       memoryLimitBytes: memoryLimitOf(service),
-      defects: defectsOf(service, way.program, units),
+      defects: defectsOf(service, launcher.isSwitched ? launcher.program : way.program, units),
       ...(isAssumed && { isAssumed }),
     },
-    args: serverArgs(start.words)!,
+    args: serverArgs(start.words) ?? start.words.slice(1),
     variables: Object.fromEntries(
       Object.entries(start.variables).map(([key, value]) => [key, doubts.asWritten(value)]),
     ),
@@ -127,13 +132,18 @@ function launchOf(
   };
 }
 
-function launcherOf(service: Service, program: string): NonNullable<MemberSettings["launcher"]> {
-  const { value: line, place } = service.list("ExecStart").at(-1)!;
-  const found = [...line.matchAll(/[^\s"';@:+!-][^\s"';]*/g)].find(
-    ([word]) => service.expanded(word, place) === program,
-  );
-  if (found === undefined) return { program };
-  return { program, around: [line.slice(0, found.index), line.slice(found.index + found[0].length)] };
+function launcherOf(
+  service: Service,
+  named: string,
+  files: MachineFiles,
+): NonNullable<MemberSettings["launcher"]> {
+  const covered = service
+    .mounts()
+    .flatMap(({ host, inside }) => (host === scriptPathOf(service.name) ? inside : []));
+  if (covered.length === 0) return { program: named };
+  const isCovered = covered.some((path) => path === named || basename(path) === named);
+  const program = (isCovered && scriptedProgram(service.name, files)) || named;
+  return { program, isSwitched: isCovered || scriptedProgram(service.name, files) === named };
 }
 
 /** The reasons for which systemd cannot start the unit. */

@@ -1,5 +1,6 @@
 // Follows a command through `env`, `nice` and simple shell scripts to the server that it starts. It runs nothing, and
 // throws `NotUnderstood` at anything that could change the server's arguments, variables or directory in an unknown way.
+
 import { basename, resolve } from "node:path";
 import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { readRegularFile } from "../../../node/read-text.ts";
@@ -7,6 +8,7 @@ import { type Doubts, NotUnderstood } from "./doubts.ts";
 import { serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Flags } from "./member-settings.ts";
+import { areServerArgs, isServerProgram } from "./server-program.ts";
 import { commandsIn, type SimpleCommand } from "./shell-script.ts";
 import { variablesOf } from "./systemd/syntax.ts";
 
@@ -72,7 +74,7 @@ export class Wrappers {
       );
       return at < 0 ? undefined : this.serverOf({ ...start, words: words.slice(at) });
     }
-    if (!SHELLS.test(name)) return this.#inScript(start, words, true);
+    if (!SHELLS.test(name)) return this.#isRenamed(start) ? start : this.#inScript(start, words, true);
     const at = words.findIndex((word, index) => index > 0 && !/^-[ceux]+$/.test(word));
     if (words[at]?.startsWith("-"))
       throw new NotUnderstood(place, `the option ${words[at]} of the shell is not understood`);
@@ -87,6 +89,13 @@ export class Wrappers {
     return (
       text?.startsWith("#!") === true && text.split("\n").some((line) => SETTINGS.test(line.split("#")[0]!))
     );
+  }
+
+  #isRenamed({ words: [program = "", ...args], directory }: Start): boolean {
+    if (!program.includes("/") || serverArgs(["etcd", ...args]) === undefined) return false;
+    const path = resolve(directory, program);
+    if (isServerProgram(this.#files.root + path)) return true;
+    return areServerArgs(args) && scriptAt(path, this.#files) === undefined;
   }
 
   #afterEnv(start: Start): Start | undefined {

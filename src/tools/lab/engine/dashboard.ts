@@ -1,10 +1,11 @@
 // Runs `cairn dashboard` for a lab. The command runs in the lab's network, where the members have their addresses, and
 // serves a socket that was opened on the host's loopback. Nothing else connects the two networks.
-import { spawn } from "node:child_process";
+
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { ownCommand } from "../../../node/process/own-files.ts";
 import { isRunning } from "../../../node/process/process-mark.ts";
+import { spawn } from "../../../node/programs.ts";
 import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
 import { IDLE_MILLIS, markUsed } from "./idle.ts";
 import type { Lab } from "./lab.ts";

@@ -1,11 +1,12 @@
 // Creates disk faults without root privileges: slow fsyncs (inside Cairn's process, or with strace for etcd), and a
 // small volume that can fill up. The volume is a tmpfs on the member's node.
-import { execFileSync } from "node:child_process";
+
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { IS_EXECUTABLE } from "../../../node/process/own-files.ts";
 import { packageRoot } from "../../../node/process/package-root.ts";
 import { seenBy } from "../../../node/process/process-mark.ts";
+import { execFileSync } from "../../../node/programs.ts";
 import { memberPaths, NODE_PATHS } from "../../lab-state/layout.ts";
 import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
 import type { Lab } from "./lab.ts";

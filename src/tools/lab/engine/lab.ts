@@ -1,5 +1,5 @@
 // A running lab, for lessons and commands: members, network, helper processes, certificates and clients.
-import { execFile, spawn } from "node:child_process";
+
 import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -7,6 +7,7 @@ import { errorText } from "../../../base/error-text.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { ownCommand } from "../../../node/process/own-files.ts";
 import { isRunning, signalGroup } from "../../../node/process/process-mark.ts";
+import { execFile, spawn } from "../../../node/programs.ts";
 import { lastLines } from "../../lab-state/files.ts";
 import {
   clientSocket,

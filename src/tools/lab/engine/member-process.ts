@@ -1,10 +1,11 @@
 // The process of one member: starts it as its unit specifies, stops it, and waits until it listens. Its output goes to
 // a file.
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { family } from "../../../node/host/socket-owner.ts";
 import { markOf, type ProcessMark, signalGroup } from "../../../node/process/process-mark.ts";
+import { spawn } from "../../../node/programs.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
 import { UnitFiles } from "../../host/settings/systemd/unit-files.ts";
 import { launchOfUnit } from "../../host/settings/units.ts";

@@ -1,13 +1,14 @@
 // Gives a member a node of its own: files, processes, network and host name. All namespaces are unnamed and belong to
 // the lab's user namespace, so they disappear with their processes. Nothing is ever mounted or linked in the host's
 // namespaces.
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+
 import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { isAbsolute, join, normalize } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { ownFiles } from "../../../node/process/own-files.ts";
 import { isRunning, type ProcessMark } from "../../../node/process/process-mark.ts";
+import { execFileSync, spawn, spawnSync } from "../../../node/programs.ts";
 import { type MemberPlan, nodePlan, ROUTER } from "../../lab-state/layout.ts";
 
 export const SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

@@ -1,6 +1,6 @@
 // Drops packets in the router of an isolated lab, with nftables. Unlike the rules of the proxies, this is visible to
 // the nodes' kernels, which retransmit. It must run only in the router's network namespace.
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "../../../node/programs.ts";
 import { AS_ROUTER, SYSTEM_PATH } from "./namespaces.ts";
 
 /** Applies to the packets between a node and the other nodes, in both directions. */

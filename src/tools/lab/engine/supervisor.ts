@@ -1,10 +1,11 @@
 // The background process of a lab: runs the members, the proxies of their ports and the helper processes, and executes
 // the requests of control.ts. Stops all of them on request, on a signal, or when its owner process exits.
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { closeSync, openSync, rmSync } from "node:fs";
 import type { Socket } from "node:net";
 import { socketOwner } from "../../../node/host/socket-owner.ts";
 import { isRunning, markOf, type ProcessMark, signalGroup } from "../../../node/process/process-mark.ts";
+import { spawn } from "../../../node/programs.ts";
 import { shortenLog } from "../../lab-state/files.ts";
 import {
   clientSocket,

@@ -1,7 +1,8 @@
 // A member's volume is full, because of another program's file.
-import { execFileSync } from "node:child_process";
+
 import { rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
+import { execFileSync } from "../../../node/programs.ts";
 import { askDoctor, GET_NODES, healthCommand, kubectlFails, verifySteps } from "../course.ts";
 import { moveToSmallVolume, volumeOf } from "../engine/disk-faults.ts";
 import { fill } from "../engine/fill.ts";

@@ -6,10 +6,11 @@ import { basename } from "node:path";
 import { hereDocument, type Shell, sh } from "../../../base/shell.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
-import { managedUnitOf } from "../../host/settings/installation.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
+import { scriptPathOf } from "../../host/settings/program-script.ts";
 import { UnitFiles } from "../../host/settings/systemd/unit-files.ts";
 import { readUnit, type Setting, serviceSettings } from "../../host/settings/units.ts";
+import { coveredPaths } from "../program-drop-in.ts";
 import { neededRelaxations, type Relaxation, relaxationsOf } from "./relaxations.ts";
 import { RUNTIME_UNITS, removeAbandonedTrials, runTrial } from "./trial.ts";
 
@@ -31,10 +32,11 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
   if (process.getuid?.() !== 0)
     throw new Refusal(`only root can try Cairn under ${name}: run this command with sudo`);
   const program = invocation.flags.string("program") || launcher.program;
-  const settings = serviceSettings(name, files);
-  // The switch sets this together with the program.
-  if (program !== launcher.program || managedUnitOf(local.settings, files) !== undefined)
-    settings.push(["NotifyAccess", "all"]);
+  const script = `${scriptPathOf(name)}:`;
+  const settings = serviceSettings(name, files).filter(([, value]) => !value.startsWith(script));
+  // The switch sets these together with the program. Some containers do not let systemd mount anything.
+  if (coveredPaths(local.settings, program, true).length > 0)
+    settings.push(["NotifyAccess", "all"], ["BindReadOnlyPaths", program]);
   const dropIns = unit.paths.slice(1).map((path) => basename(path));
   const host = /\[(?!::\])/.test(flags["listen-client-urls"] ?? "") ? "::1" : "127.0.0.1";
   const failureWith = (added: readonly Relaxation[]): Promise<string | undefined> =>

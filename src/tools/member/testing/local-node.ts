@@ -1,17 +1,18 @@
 // The node on which a `cairn member` command runs: node a of a cluster in memory. Its directory is real, but holds one
 // small file in place of the data. Each run of a command is checked against what all commands promise.
+
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { crc32c } from "../../../base/crc32c.ts";
-import { type Shell, sh } from "../../../base/shell.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { readJoinMarker } from "../../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../../node/disk.ts";
 import { temporaryDirectory, writeFiles } from "../../../node/testing/temporary-directory.ts";
 import type { SeededRandom } from "../../../sim/random.ts";
+import { commandOn, type Words } from "../../host/command.ts";
 import type { Candidate } from "../../host/copies/choice.ts";
 import { describeDirectory } from "../../host/copies/copy.ts";
 import type { CopySource, OpenCopy } from "../../host/copies/sources.ts";
@@ -170,9 +171,9 @@ export class LocalNode {
       local: this.#local(),
       access: { options: {}, peerTls: undefined, timeoutMillis: 1000, network: this.cluster.network },
       ...{ applies: !isDryRun, acceptsLoss, gone, endpoints },
-      again: (...more: readonly Shell[]) => ({ on: "a", command: sh`again ${more}` }),
-      here: (command: Shell) => ({ on: "a", command }),
-      there: (on: string, command: Shell) => ({ on, command }),
+      again: (...more: readonly Words[]) => commandOn("a", ["again", ...more.flat()]),
+      here: (words: Words) => commandOn("a", words),
+      there: commandOn,
     };
   }
 

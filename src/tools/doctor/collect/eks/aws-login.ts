@@ -1,8 +1,8 @@
 // Chooses the account and the region as the `aws` command does, by asking it if it is installed. AWS's clients for
 // JavaScript would choose others. Keys are only kept in memory.
 
-import { type Environment, lastLine, trustedProgram } from "../../../../node/host/installed-program.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
+import { type Environment, lastLine, trustedProgram } from "../../../../node/programs.ts";
 import { runChild } from "../child.ts";
 import type { AwsIdentity } from "../kubernetes/eks-cluster.ts";
 import { fieldsIn, textOf, valueAt } from "../kubernetes/fields.ts";

@@ -1,8 +1,8 @@
 // Gets the token of a kubeconfig's auth-provider. Only kubectl renews one, because it also saves the new refresh token,
 // and the issuer may accept each refresh token only once.
 
-import type { Environment } from "../../../../node/host/installed-program.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
+import type { Environment } from "../../../../node/programs.ts";
 import type { Gap } from "../../observation.ts";
 import { fieldsIn } from "./fields.ts";
 import { type KubeAccess, kubectlFor, problem, readKubeconfig } from "./kubeconfig.ts";

@@ -2,8 +2,8 @@
 // terminal and with a timeout that also covers its child processes. The credentials are only kept in memory.
 
 import { errorText } from "../../../../base/error-text.ts";
-import { lastLine } from "../../../../node/host/installed-program.ts";
 import { userEnvironment } from "../../../../node/process/node-variables.ts";
+import { lastLine, locateProgram } from "../../../../node/programs.ts";
 import type { Gap } from "../../observation.ts";
 import { runChild } from "../child.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
@@ -26,6 +26,12 @@ export async function runExecPlugin(
     );
   if (plugin.isInteractive)
     return problem(`${command} wants to ask questions`, "use a kubeconfig with a token or certificate");
+  const located = locateProgram(command, { ...userEnvironment(), ...env });
+  if (located.state === "distrusted")
+    return problem(
+      `${command} was not run, because ${located.reason}`,
+      "run the doctor as the user who owns it",
+    );
   const spec = { interactive: false, cluster };
   const info = JSON.stringify({ apiVersion, kind: "ExecCredential", spec });
   try {

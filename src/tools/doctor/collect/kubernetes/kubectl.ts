@@ -1,7 +1,7 @@
 // Asks an installed kubectl what its kubeconfig files mean, and lets it log in. It must never get a file that a less
 // privileged user can change, because a kubeconfig can make it run any program.
 import { delimiter } from "node:path";
-import { type Environment, lastLine } from "../../../../node/host/installed-program.ts";
+import { type Environment, lastLine } from "../../../../node/programs.ts";
 import { type Ended, runChild } from "../child.ts";
 import { type Fields, fieldsIn } from "./fields.ts";
 

@@ -1,7 +1,7 @@
 // Collects data from the Kubernetes API server of a kubeconfig. Changes nothing, ends within the deadline, and
 // never throws: each failure becomes a gap with advice, or an unreachable replica.
 
-import type { Environment } from "../../../../node/host/installed-program.ts";
+import type { Environment } from "../../../../node/programs.ts";
 import { objectCounts } from "../../facts/api-load.ts";
 import type { Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";

@@ -1,8 +1,8 @@
 // Finds the kubeconfig that the user's own kubectl would read on a control-plane node.
 import { existsSync, realpathSync } from "node:fs";
 import { basename, delimiter, join } from "node:path";
-import { type Environment, findProgram } from "../../../../node/host/installed-program.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
+import { type Environment, programsNamed } from "../../../../node/programs.ts";
 import { readText } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
 import type { KubeSource } from "./kubeconfig.ts";
@@ -24,7 +24,7 @@ export function ownKubeconfig(adminPath: string, environment: Environment = proc
       : { source: { paths, foundBy, context: "", kubectlFlag: "" } };
   const listed = (environment["KUBECONFIG"] ?? "").split(delimiter).filter((path) => path !== "");
   if (listed.length > 0) return at(listed, "KUBECONFIG");
-  const kubectl = findProgram("kubectl", environment);
+  const [kubectl] = programsNamed("kubectl", environment);
   // The kubectl of k3s reads the administrator's kubeconfig, even if the user has one.
   if (kubectl !== undefined && basename(realPath(kubectl)) === "k3s") return {};
   const caller = environment["SUDO_USER"];

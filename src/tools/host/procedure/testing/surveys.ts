@@ -1,6 +1,7 @@
 // What a survey of the cluster a, b, c finds, and a command that runs on a.
-import { sh } from "../../../../base/shell.ts";
+
 import type { Listed, Peer, PeerState } from "../../cluster/peer.ts";
+import { commandOn } from "../../command.ts";
 import type { Caller } from "../caller.ts";
 
 export const entry = (id: string): Listed => ({
@@ -30,9 +31,9 @@ export function caller(...gone: string[]): Caller {
     local: { ...A, dataDirectory: "/data" },
     endpoints: [],
     gone,
-    again: (...flags) => ({ on: "a", command: sh`${[sh`again`, ...flags]}` }),
-    here: (command) => ({ on: "a", command }),
-    there: (on, command) => ({ on, command }),
+    again: (...flags) => commandOn("a", ["again", ...flags.flat()]),
+    here: (words) => commandOn("a", words),
+    there: commandOn,
   };
 }
 

@@ -1,7 +1,7 @@
 // Asks the running systemd how it has read some units. It changes nothing, and so never makes systemd reload its files.
-import { execFile } from "node:child_process";
+
 import { existsSync } from "node:fs";
-import { trustedProgram } from "../../../../node/host/installed-program.ts";
+import { execFile, trustedProgram } from "../../../../node/programs.ts";
 import { MANAGED_DIRECTORIES } from "./specifiers.ts";
 
 /** The values of each property, as `systemctl show` prints them. A list of files or commands has one value for each. */
@@ -41,6 +41,15 @@ export async function askSystemd(names: readonly string[]): Promise<Answers> {
     manager: manager ?? new Map(),
     units: new Map(current.map((one) => [one.get("Id")?.[0] ?? "", one])),
   };
+}
+
+/** Never rejects. Undefined without systemd. */
+export async function askProperties(
+  name: string,
+  properties: readonly string[],
+): Promise<Properties | undefined> {
+  const program = existsSync(SOCKET) ? trustedProgram("systemctl", process.env) : undefined;
+  return program === undefined ? undefined : (await show(program, properties, [name]))[0];
 }
 
 function show(

@@ -22,8 +22,12 @@ export class UnitFiles {
   readonly #aliases = new Map<string, string>();
   readonly #enabled: ReadonlySet<string>;
 
-  constructor(files: MachineFiles) {
+  readonly #ignored: string | undefined;
+
+  /** The drop-ins with the name `ignored` are left out. */
+  constructor(files: MachineFiles, ignored?: string) {
     this.files = files;
+    this.#ignored = ignored;
     for (const folder of DIRECTORIES)
       for (const name of files.names(folder)) this.#paths.set(name, [...this.#at(name), `${folder}/${name}`]);
     for (const [name, [path]] of this.#paths) {
@@ -66,7 +70,7 @@ export class UnitFiles {
     const dropIns = new Map<string, string>();
     for (const folder of folders.reverse())
       for (const file of this.files.names(folder))
-        if (/^[^.].*\.conf$/.test(file)) dropIns.set(file, `${folder}/${file}`);
+        if (/^[^.].*\.conf$/.test(file) && file !== this.#ignored) dropIns.set(file, `${folder}/${file}`);
     const own = [...this.#at(name), ...this.#at(name.replace(/@.*/, "@.service"))].find(
       (path) => this.files.exists(path) && !this.#isMask(path),
     );
