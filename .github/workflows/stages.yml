@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [fuzz, interop, conformance, bench]
+        stage: [fuzz, interop, procedures, conformance, bench]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The cases take packages from Debian 12, and create namespaces, volumes and cgroups.

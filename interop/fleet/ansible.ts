@@ -1,21 +1,25 @@
 // Real Ansible runs the manual's play, and runs each command on all hosts at once, as it does without `serial`.
+
 import { equal, say } from "../../test/framework/case.ts";
 import { documented } from "../../test/framework/documented.ts";
 import { until } from "../../test/framework/until.ts";
 import { SWITCH } from "./commands.ts";
-import { EXECUTABLE, NAMES, requireAllRun, type Server, Site } from "./site.ts";
+import { EXECUTABLE } from "./machine.ts";
+import { NAMES, PASSWORD, requireAllRun, type Server, Site } from "./site.ts";
 import { underLoad } from "./witness.ts";
 
 /** Returns the number of tasks that have changed something, on each host. */
 async function play(site: Site, text: string, flags = ""): Promise<number[]> {
-  site.operator.write("/run/root/play.yaml", text);
-  const output = await site.run(`ansible-playbook -i hosts play.yaml ${flags}`);
+  site.operator.write("/var/lib/play.yaml", text);
+  const output = await site.run(
+    `env ETCDCTL_USER=root:${PASSWORD} ansible-playbook -i hosts play.yaml ${flags}`,
+  );
   return [...output.matchAll(/^cp\d +: ok=\d+ +changed=(\d+)/gm)].map(([, count]) => Number(count));
 }
 
 function atOnce(site: Site, command: string): Promise<number[]> {
   const task = {
-    command: `/opt/cairn/bin/${command} -o json`,
+    command: `/opt/cairn/bin/${command} --user root:${PASSWORD} -o json`,
     register: "result",
     changed_when: "(result.stdout | from_json).changed",
   };
@@ -23,9 +27,9 @@ function atOnce(site: Site, command: string): Promise<number[]> {
 }
 
 export function ansible(rounds: number): Promise<void> {
-  return Site.with("cairn", async (site) => {
+  return Site.with({ server: "cairn", hasLogins: true }, async (site) => {
     site.operator.write(
-      "/run/root/hosts",
+      "/var/lib/hosts",
       `[etcd]\n${NAMES.join("\n")}\n[etcd:vars]\nansible_python_interpreter=/usr/bin/python3\n`,
     );
     const expect = async (
@@ -61,7 +65,7 @@ export function ansible(rounds: number): Promise<void> {
     }
     const upgrade = () =>
       play(site, documented("automation.md", "A rolling upgrade with Ansible", "yaml"), "-e executable=new");
-    site.operator.write("/run/root/new", `${EXECUTABLE}# Another build.\n`);
+    site.operator.write("/var/lib/new", `${EXECUTABLE}# Another build.\n`);
     await expect("the upgrade", upgrade, [2, 2, 2]);
     await expect("a second upgrade", upgrade, [0, 0, 0]);
   });

@@ -1,10 +1,10 @@
 // The commands with --ssh, as the manual prints them. The tests must have no copy of them.
-import { documented } from "../../test/framework/documented.ts";
-import type { Server } from "./site.ts";
+import { documented, documentedProcedures } from "../../test/framework/documented.ts";
+import type { Server, Site } from "./site.ts";
 
-/** The line of a page's first `bash` block that acts. */
-function applied(page: string, heading: string): string {
-  return documented(page, heading, "bash")
+/** The line of a page's first block that acts. */
+function applied(page: string, heading: string, language = "bash"): string {
+  return documented(page, heading, language)
     .split("\n")
     .find((line) => line.includes("--apply"))!
     .replace(/ #.*/, "");
@@ -17,6 +17,9 @@ export const SWITCH: Readonly<Record<Server, string>> = {
   etcd: applied("migration.md", "Back to etcd"),
 };
 
-export function saveFrom(url: string): string {
-  return `etcdctl --endpoints ${url} snapshot save snapshot.db`;
+export const RENEW: string = applied("certificates.md", "Renew", "sh");
+export const JOIN: string = documentedProcedures().get("Join a member")!.at(-1)!.command;
+
+export function saveFrom(site: Site): string {
+  return `etcdctl ${site.etcdctlFlags(site.nodes[0]!)} snapshot save snapshot.db`;
 }

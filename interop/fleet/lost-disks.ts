@@ -1,20 +1,28 @@
 // All disks of a Kubernetes cluster's etcd are lost. One command brings every object back, and is timed beside the steps
 // of Kubernetes' guide "Operating etcd clusters": stop the API servers, restore each member, and start everything.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { check, equal, match, say } from "../../test/framework/case.ts";
-import { kubectl, peer } from "../../test/framework/peers/go-programs.ts";
+import { kubectl } from "../../test/framework/peers/go-programs.ts";
 import { Kubernetes } from "../../test/framework/peers/kubernetes.ts";
 import { until } from "../../test/framework/until.ts";
 import { RESTORE, saveFrom } from "./commands.ts";
-import { DATA, NAMES, requireAllRun, type Server, Site } from "./site.ts";
+import { followGuide } from "./restore-time.ts";
+import { NAMES, requireAllRun, type Server, Site } from "./site.ts";
 
 const KINDS = "nodes,namespaces,configmaps,secrets";
 const OBJECTS_PER_KIND = 20;
 
 export function lostDisks(server: Server): Promise<void> {
-  return Site.with(server, async (site) => {
+  return Site.with({ server }, async (site) => {
     const members = site.nodes.map(({ url }) => ({ clientUrl: url, options: { dataDir: "" } }));
+    const tls = Object.entries(site.tls).map(([name, text]) => {
+      writeFileSync(join(site.directory, name), text);
+      return `--etcd-${name}file=${join(site.directory, name)}`;
+    });
     // This process has a network namespace of its own, whose only neighbours are the nodes.
-    const kubernetes = await Kubernetes.start(members, site.directory, ["--bind-address=0.0.0.0"]);
+    const kubernetes = await Kubernetes.start(members, site.directory, ["--bind-address=0.0.0.0", ...tls]);
     try {
       await compare(site, kubernetes, server);
     } finally {
@@ -24,15 +32,15 @@ export function lostDisks(server: Server): Promise<void> {
 }
 
 async function compare(site: Site, kubernetes: Kubernetes, server: Server): Promise<void> {
-  const { box, url } = site.nodes[0]!;
+  const { machine } = site.nodes[0]!;
   const kubeconfig = kubernetes
     .kubeconfig()
     .replace(
       '"server":"https://127.0.0.1',
       `"tls-server-name":"localhost","server":"https://${site.address}`,
     );
-  box.write("/etc/kubernetes/admin.conf", kubeconfig, 0o600);
-  box.write("/usr/local/bin/kubectl", `->${await kubectl()}`);
+  machine.write("/etc/kubernetes/admin.conf", kubeconfig, 0o600);
+  machine.write("/usr/local/bin/kubectl", readFileSync(await kubectl()), 0o755);
   const create = async (path: string, name: string): Promise<void> =>
     equal(
       (await kubernetes.call("POST", `/api/v1/${path}`, { metadata: { name } })).status,
@@ -47,7 +55,7 @@ async function compare(site: Site, kubernetes: Kubernetes, server: Server): Prom
     (await kubernetes.tryKubectl(["get", KINDS, "-A", "-o=jsonpath={.items[*].metadata.uid}"])).stdout;
   const saved = await objects();
   check(saved.split(" ").length > 2 * OBJECTS_PER_KIND, "the objects were not listed");
-  await site.run(saveFrom(url));
+  await site.run(saveFrom(site));
 
   const secondsOf = async (repair: () => Promise<void>): Promise<string> => {
     await create("namespaces/shop/configmaps", "after-the-backup");
@@ -61,19 +69,12 @@ async function compare(site: Site, kubernetes: Kubernetes, server: Server): Prom
     async () => void match(await site.run(RESTORE), /cp1: NAME +STATUS.*\n.*cp1: cp1 /, "kubectl get nodes"),
   );
   await requireAllRun(site, server);
-  const theirs = await secondsOf(() => followGuide(site, kubernetes));
+  const theirs = await secondsOf(() => withoutApiServer(site, kubernetes));
   say(`${server}: one command ${ours} s; the guide's steps, scripted, ${theirs} s`);
 }
 
-async function followGuide(site: Site, kubernetes: Kubernetes): Promise<void> {
+async function withoutApiServer(site: Site, kubernetes: Kubernetes): Promise<void> {
   await kubernetes.stop();
-  const peerUrls = site.nodes.map(({ url }) => url.replace("2379", "2380"));
-  const cluster = NAMES.map((name, at) => `${name}=${peerUrls[at]}`).join(",");
-  for (const [at, name] of NAMES.entries()) {
-    await site.run(`scp snapshot.db ${name}:`);
-    const flags = `--data-dir ${DATA} --name ${name} --initial-cluster ${cluster} --initial-advertise-peer-urls ${peerUrls[at]}`;
-    await site.run(`ssh ${name} sudo ${await peer("etcdutl")} snapshot restore snapshot.db ${flags}`);
-  }
-  for (const name of NAMES) await site.run(`ssh ${name} sudo systemctl start etcd.service`);
+  await followGuide(site);
   await kubernetes.restart([]);
 }

@@ -2,17 +2,16 @@
 import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import { ansible } from "./ansible.ts";
-import { interruptedMoves, interruptedRestores } from "./interruptions.ts";
 import { lostDisks } from "./lost-disks.ts";
 import { moves, servingCluster } from "./moves.ts";
+import { restoreTime } from "./restore-time.ts";
 import type { Server } from "./site.ts";
 
 const SCENARIOS = {
   serving: servingCluster,
   moves,
   lostDisks,
-  interruptedRestores,
-  interruptedMoves: (_, count) => interruptedMoves(count),
+  restoreTime,
   ansible: (_, count) => ansible(count),
 } satisfies Record<string, (server: Server, count: number) => Promise<void>>;
 

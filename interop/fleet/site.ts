@@ -1,90 +1,79 @@
-// Three nodes with a real sshd and sudo, and an operator's machine, all made of namespaces. systemd is imitated. The
-// operator's ssh knows these nodes and no other host.
-import { once } from "node:events";
-import * as fs from "node:fs";
-import { join } from "node:path";
+// Three nodes as operators run them, and the operator's machine: real systemd with the shipped unit, sshd, sudo, mutual
+// TLS, and optionally logins. The operator's ssh knows these nodes and no other host.
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { ServiceClient } from "../../src/client/services/service-client.ts";
+import { httpGet } from "../../src/client/transport/http-get.ts";
 import { check, equal } from "../../test/framework/case.ts";
-import { CONTROL, Systemd, withControl } from "../../test/framework/machines/installation/supervisors.ts";
-import { type Run, type Shared, track } from "../../test/framework/machines/machine.ts";
-import {
-  createLan,
-  type Lan,
-  Namespaces,
-  RUNNER,
-  removeLan,
-  signalInside,
-} from "../../test/framework/namespaces.ts";
-import { makeRunDir, removeRunDir } from "../../test/framework/paths.ts";
-import { peer } from "../../test/framework/peers/go-programs.ts";
-import { mustRun } from "../../test/framework/process/command.ts";
+import { createLan, type Lan, RUNNER, removeLan } from "../../test/framework/namespaces.ts";
+import { NETWORK, type Need, programs } from "../../test/framework/needs.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../test/framework/paths.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
+import { SYSTEMD } from "../../test/framework/systemd.ts";
 import { until } from "../../test/framework/until.ts";
+import { type Job, Machine } from "./machine.ts";
 
 export type Server = "etcd" | "cairn";
 export const NAMES = ["cp1", "cp2", "cp3"];
 export const DATA = "/var/lib/etcd";
-const PROGRAMS = { etcd: "/usr/bin/etcd", cairn: "/opt/cairn/bin/etcd" };
-const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/** Stands for the single executable, which is one file under several names. */
-export const EXECUTABLE = `#!/bin/sh
-case \${0##*/} in etcd*) name=\${0##*/} ;; *) name=cairn ;; esac
-exec "${join(ownProgram("cairn"), "..")}/$name" "$@"\n`;
+/** On the operator's machine: the CA with its key, and the client's certificate. */
+export const KEYS = "/mnt/keys";
+export const PASSWORD = "secret";
+export const SITE: readonly Need[] = [...NETWORK, ...SYSTEMD, ...programs("sshd", "ssh", "sudo", "flock")];
 
-/** /opt gets an overlay like /usr, and root a home of its own, so that nothing is written to the host. */
-const PREPARE = `mkdir -p /run/.opt/upper /run/.opt/work /run/sshd /run/root/.ssh /run/admin
-mount -n -t overlay -o lowerdir=/opt,upperdir=/run/.opt/upper,workdir=/run/.opt/work overlay /opt
-sed -i 's,^\\(root:.*\\):/root:,\\1:/run/root:,' /etc/passwd
-echo 'admin:*:60123:60123::/run/admin:/bin/sh' >> /etc/passwd
-echo 'admin:*:20000::::::' >> /etc/shadow
-chown 60123 /run/admin
-rm -rf /opt/cairn /etc/kubernetes /usr/local/bin/kubectl /etc/ssh/ssh_config.d`;
-const SSHD = `HostKey /etc/ssh/test_key
-AuthorizedKeysFile /etc/ssh/test_authorized
-AllowUsers admin
-UsePAM no
-PasswordAuthentication no
-PidFile none
-LogLevel ERROR
-Subsystem sftp internal-sftp
-`;
+const SSHD =
+  "HostKey /etc/ssh/key\nAuthorizedKeysFile /etc/ssh/key.pub\nUsePAM no\nPasswordAuthentication no\nPidFile none\nSubsystem sftp internal-sftp\n";
+
+export type Setup = {
+  readonly server: Server;
+  /** root has a password, and no certificate names a user. */
+  readonly hasLogins?: boolean;
+  /** The directory of another build's programs. */
+  readonly programs?: string | undefined;
+};
 
 export type Node = {
   readonly name: string;
   readonly url: string;
-  readonly box: Namespaces;
-  readonly systemd: Systemd;
-  readonly client: ServiceClient;
+  readonly machine: Machine;
+  client: ServiceClient;
 };
 
 export class Site {
   readonly directory = makeRunDir("fleet");
   readonly nodes: Node[] = [];
-  /** Called before a command stops a member that runs. */
-  onStop: (node: Node) => Promise<void> = async () => {};
-  readonly #shared: Shared = { variables: {}, runs: [], hasUsers: false };
-  readonly #closing = new AbortController();
-  readonly #boxes: Namespaces[] = [];
+  readonly hasLogins: boolean;
+  /** What has been typed on any machine. */
+  readonly jobs: Job[] = [];
+  operator!: Machine;
+  tls!: { readonly ca: string; readonly cert: string; readonly key: string };
+  readonly #machines: Machine[] = [];
   readonly #lan: Lan;
-  #operator!: Namespaces;
 
-  private constructor(lan: Lan) {
+  private constructor(lan: Lan, hasLogins: boolean) {
     this.#lan = lan;
+    this.hasLogins = hasLogins;
   }
 
   /** Runs `body` with a cluster that serves. */
-  static async with(server: Server, body: (site: Site) => Promise<void>): Promise<void> {
-    const site = new Site(await createLan());
+  static async with<T>(setup: Setup, body: (site: Site) => Promise<T>): Promise<T> {
+    const site = new Site(await createLan(), setup.hasLogins ?? false);
     try {
-      await site.#build(server);
-      await site.untilHealthy();
-      await body(site);
+      await site.#build(setup);
+      return await body(site);
     } catch (error) {
-      for (const { what, output } of site.#shared.runs.slice(-8))
-        console.log(`--- ${what}\n${output.slice(what.startsWith("the member") ? -800 : -8000)}`);
+      for (const { command, output } of site.jobs.slice(-4))
+        console.log(`--- ${command}\n${output.slice(-6000)}`);
+      for (const { name, machine } of site.nodes)
+        console.log(
+          `--- the log of ${name}\n${await machine.shell("journalctl -u etcd -n 8 -o cat | cut -c1-300").catch(String)}`,
+        );
       throw error;
     } finally {
-      await site.#close();
+      for (const { client } of site.nodes) client.close();
+      await Promise.all(site.#machines.map((machine) => machine.close()));
+      await removeLan(site.#lan);
+      removeRunDir(site.directory);
     }
   }
 
@@ -93,144 +82,153 @@ export class Site {
     return this.#lan.address(RUNNER);
   }
 
-  get operator(): Namespaces {
-    return this.#operator;
-  }
-
-  /** Starts a shell command on the operator's machine. */
-  start(command: string): Run {
-    const variables = { PATH: `/opt/cairn/bin:${PATH}`, HOME: "/run/root", LANG: "C.UTF-8" };
-    return this.#spawn(this.#operator, ["sh", "-c", `cd /run/root && exec ${command}`], variables, command);
+  /** Starts a shell command. A command that asks for a password gets it. */
+  start(command: string, on = this.operator, variables: Readonly<Record<string, string>> = {}): Job {
+    const job = on.start(command, `${PASSWORD}\n`, variables);
+    this.jobs.push(job);
+    return job;
   }
 
   /** Returns both outputs together. */
-  async run(command: string, code = 0): Promise<string> {
-    const run = this.start(command);
-    await run.closed;
-    equal(run.code, code, `${command}\n${run.output}`);
-    return run.output;
+  async run(command: string, code = 0, on = this.operator): Promise<string> {
+    const job = this.start(command, on);
+    equal(await job.ended, code, `the exit code of ${command}`);
+    return job.output;
+  }
+
+  /** The flags with which etcdctl reaches a node from the operator's machine. */
+  etcdctlFlags({ url }: Node): string {
+    const files = `--cacert ${KEYS}/ca.crt --cert ${KEYS}/client.crt --key ${KEYS}/client.key`;
+    return `--endpoints ${url} ${files}${this.hasLogins ? ` --user root:${PASSWORD}` : ""}`;
   }
 
   /** Whether the node's member responds to a linearizable request as a voter. */
   async serves({ client }: Node): Promise<boolean> {
-    return await client.cluster.memberList({ timeoutMillis: 10_000 }).then(
+    return await client.cluster.memberList({ timeoutMillis: 3000 }).then(
       ({ header, members }) => members.some(({ id, isLearner }) => id === header!.memberId && !isLearner),
       () => false,
     );
   }
 
-  async untilHealthy(): Promise<void> {
-    for (const node of this.nodes)
-      await until(() => this.serves(node), `${node.name} to serve`, 120_000, 200);
+  async serverOf({ url }: Node): Promise<Server> {
+    const page = await httpGet(`${url}/metrics`, 10_000, this.tls);
+    check(page.ok && page.code === 200, `${url} serves no metrics`);
+    return page.ok && /^cairn_/m.test(page.body) ? "cairn" : "etcd";
+  }
+
+  async untilHealthy(nodes: readonly Node[] = this.nodes): Promise<void> {
+    for (const node of nodes) await until(() => this.serves(node), `${node.name} to serve`, 60_000, 50);
   }
 
   /** Stops the member, and empties its disk. */
-  async wipe({ box, systemd }: Node): Promise<void> {
-    await systemd.halt("SIGKILL");
-    for (const name of fs.readdirSync(box.root + DATA))
-      fs.rmSync(join(box.root, DATA, name), { recursive: true });
+  async wipe({ machine }: Node): Promise<void> {
+    await machine.shell(`systemctl kill -s KILL etcd || true; systemctl stop etcd; rm -rf ${DATA}/*`);
   }
 
-  #spawn(
-    box: Namespaces,
-    argv: readonly string[],
-    variables: Readonly<Record<string, string>>,
-    what: string,
-  ): Run {
-    const child = box.spawn(argv, { PATH, ...variables });
-    child.stdin!.end();
-    return track(this.#shared, child, what, (signal) => signalInside(child, signal));
-  }
-
-  async #boot(name: string, host: number): Promise<Namespaces> {
-    const box = await Namespaces.boot(join(this.directory, name), name, this.#lan, host);
-    this.#boxes.push(box);
-    await box.shell(PREPARE);
-    if (!process.execPath.startsWith("/usr/local/bin/"))
-      box.write("/usr/local/bin/node", `->${process.execPath}`);
-    box.write("/etc/hosts", `127.0.0.1 localhost\n${this.#lan.address(host)} ${name}\n`);
-    box.write("/opt/cairn/bin/cairn", EXECUTABLE, 0o755);
-    for (const link of ["etcd", "etcdctl", "etcdutl"]) box.write(`/opt/cairn/bin/${link}`, "->cairn");
-    return box;
-  }
-
-  async #build(server: Server): Promise<void> {
-    const keyOf = async (name: string): Promise<{ secret: string; shown: string }> => {
-      const path = join(this.directory, name);
-      await mustRun(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", path]);
-      return { secret: fs.readFileSync(path, "utf8"), shown: fs.readFileSync(`${path}.pub`, "utf8") };
-    };
-    const [hostKey, userKey] = [await keyOf("host"), await keyOf("user")];
-    const addresses = NAMES.map((_, at) => this.#lan.address(at + 1));
-    this.#operator = await this.#boot("operator", 9);
-    const hosts = NAMES.map((name, at) => `Host ${name}\n  HostName ${addresses[at]}\n  User admin\n`);
-    this.#operator.write("/run/root/.ssh/config", hosts.join(""), 0o600);
-    this.#operator.write("/run/root/.ssh/id_ed25519", userKey.secret, 0o600);
-    this.#operator.write("/run/root/.ssh/known_hosts", `${addresses.join(",")} ${hostKey.shown}`);
-    const cluster = NAMES.map((name, at) => `${name}=http://${addresses[at]}:2380`).join(",");
-    for (const [at, name] of NAMES.entries()) {
-      const box = await this.#boot(name, at + 1);
-      box.write("/etc/ssh/test_key", hostKey.secret, 0o600);
-      box.write("/etc/ssh/test_authorized", userKey.shown);
-      box.write("/etc/ssh/sshd_config", SSHD);
-      box.write("/etc/sudoers", `Defaults secure_path="${PATH}"\nadmin ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
-      box.write(PROGRAMS.etcd, `->${await peer("etcd")}`);
-      const sshd = this.#spawn(box, ["/usr/sbin/sshd", "-D", "-e"], {}, `sshd on ${name}`);
-      await this.#addMember(name, box, addresses[at]!, `${PROGRAMS[server]} --initial-cluster ${cluster}`);
-      const listens = async (): Promise<boolean> => (await box.shell("ss -Hltn sport 22")) !== "";
-      await until(listens, { what: "sshd", logs: () => sshd.output }, 30_000, 100);
-    }
-  }
-
-  async #addMember(name: string, box: Namespaces, address: string, command: string): Promise<void> {
-    const [url, peerUrl] = [`http://${address}:2379`, `http://${address}:2380`];
-    const urls = `--listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
-    const unit = `[Service]\nExecStart=${command} --name ${name} --data-dir ${DATA} ${urls} --log-level warn\nRestart=on-failure\n`;
-    box.write("/etc/systemd/system/etcd.service", unit);
-    fs.mkdirSync(box.root + DATA, { mode: 0o700 });
-    const systemd = new Systemd(box.root, name, (argv, variables) =>
-      this.#spawn(box, argv, variables, `the member ${name}`),
+  async #build({ server, programs = dirname(ownProgram("cairn")) }: Setup): Promise<void> {
+    const names = [...NAMES, "desk"];
+    for (const [at, name] of names.entries())
+      this.#machines.push(await Machine.boot(name, this.#lan, at + 1, join(this.directory, name), programs));
+    const [operator, machines] = [this.#machines.at(-1)!, this.#machines.slice(0, -1)];
+    this.operator = operator;
+    const hosts = this.#machines.map(({ name, address }) => `${address} ${name}\n`).join("");
+    for (const machine of this.#machines) machine.write("/etc/hosts", `127.0.0.1 localhost\n${hosts}`);
+    await operator.shell(`mount -t tmpfs -o mode=755 tmpfs /mnt; mkdir -m 700 /root/.ssh; cd /root/.ssh
+ssh-keygen -q -t ed25519 -N '' -f id_ed25519; echo "cp? $(cat id_ed25519.pub)" >known_hosts; echo 'User admin' >config
+cairn cert create-ca --dir ${KEYS}; cairn cert issue client --dir ${KEYS}
+${machines.map(({ name, address }) => `cairn cert issue ${name} --dir ${KEYS} --hosts ${address} --days 30 &`).join("\n")}
+wait`);
+    const [ca, cert, key] = ["ca.crt", "client.crt", "client.key"].map((name) =>
+      operator.read(`${KEYS}/${name}`),
     );
-    const node = { name, url, box, systemd, client: new ServiceClient({ endpoints: [url] }) };
-    this.nodes.push(node);
-    const control = systemd.control.bind(systemd);
-    systemd.control = async (words) => {
-      if (words[1] === "stop" && systemd.isRunning) await this.onStop(node);
-      return await control(words);
-    };
-    // sshd and sudo drop the variable through which the imitation finds its supervisor.
-    await new Promise<void>((resolve) => {
-      void withControl(systemd, this.address, async ({ SUPERVISOR }) => {
-        box.write("/usr/local/sbin/systemctl", CONTROL.replace("\n", `\nSUPERVISOR=${SUPERVISOR}\n`), 0o755);
-        resolve();
-        await once(this.#closing.signal, "abort");
+    this.tls = { ca: ca!, cert: cert!, key: key! };
+    for (const machine of machines) {
+      const url = `https://${machine.address}:2379`;
+      this.nodes.push({
+        name: machine.name,
+        url,
+        machine,
+        client: new ServiceClient({ endpoints: [url], tls: this.tls }),
       });
-    });
-    systemd.boot();
+    }
+    await Promise.all(this.nodes.map((node) => this.#install(node, server)));
+    await this.untilHealthy();
+    if (this.hasLogins) await this.#enableLogins();
   }
 
-  async #close(): Promise<void> {
-    this.#closing.abort();
-    for (const { systemd, client } of this.nodes) {
-      systemd.close();
-      client.close();
-    }
-    for (const box of this.#boxes) await box.close();
-    await removeLan(this.#lan);
-    removeRunDir(this.directory);
+  async #install({ name, url, machine }: Node, server: Server): Promise<void> {
+    const files = {
+      "/etc/ssh/key": "/root/.ssh/id_ed25519",
+      "/etc/ssh/key.pub": "/root/.ssh/id_ed25519.pub",
+      "/etc/etcd/ca.crt": `${KEYS}/ca.crt`,
+      "/etc/etcd/member.crt": `${KEYS}/${name}.crt`,
+      "/etc/etcd/member.key": `${KEYS}/${name}.key`,
+    };
+    for (const [path, from] of Object.entries(files))
+      machine.write(path, this.operator.read(from), path.endsWith("key") ? 0o600 : 0o644);
+    const tls = ["", "PEER_"].flatMap((port) =>
+      [
+        "CERT_FILE=/etc/etcd/member.crt",
+        "KEY_FILE=/etc/etcd/member.key",
+        "TRUSTED_CA_FILE=/etc/etcd/ca.crt",
+        "CLIENT_CERT_AUTH=true",
+      ].map((one) => port + one),
+    );
+    const settings = [
+      ...[`NAME=${name}`, `LISTEN_CLIENT_URLS=${url}`, `ADVERTISE_CLIENT_URLS=${url}`, ...tls],
+      ...[`LISTEN_PEER_URLS=${peerUrlOf(url)}`, `INITIAL_ADVERTISE_PEER_URLS=${peerUrlOf(url)}`],
+      `INITIAL_CLUSTER=${this.initialCluster}`,
+    ];
+    machine.write("/etc/default/etcd", settings.map((one) => `ETCD_${one}\n`).join(""));
+    const unit = readFileSync(join(projectRoot, "deploy/etcd.service"), "utf8");
+    machine.write(
+      "/etc/systemd/system/etcd.service",
+      server === "etcd" ? unit.replace("/opt/cairn/bin/etcd", "/usr/bin/etcd") : unit,
+    );
+    machine.write("/etc/ssh/sshd_config", SSHD);
+    machine.write(
+      "/etc/systemd/system/ssh.service",
+      "[Service]\nExecStart=/usr/sbin/sshd -D -e\nKillMode=process\n",
+    );
+    await machine.shell(
+      "chown etcd /etc/etcd/member.*; systemctl daemon-reload; systemctl -q enable etcd; systemctl start --no-block ssh etcd",
+    );
   }
+
+  get initialCluster(): string {
+    return this.nodes.map(({ name, url }) => `${name}=${peerUrlOf(url)}`).join(",");
+  }
+
+  async #enableLogins(): Promise<void> {
+    const etcdctl = `/opt/etcd/etcdctl ${this.etcdctlFlags(this.nodes[0]!).replace(/ --user .*/, "")}`;
+    await this.operator.shell(
+      `${etcdctl} user add root:${PASSWORD}; ${etcdctl} user grant-role root root; ${etcdctl} auth enable`,
+    );
+    for (const node of this.nodes) {
+      node.client.close();
+      node.client = new ServiceClient({
+        endpoints: [node.url],
+        tls: this.tls,
+        username: "root",
+        password: PASSWORD,
+      });
+    }
+  }
+}
+
+export function peerUrlOf(clientUrl: string): string {
+  return clientUrl.replace(/2379$/, "2380");
 }
 
 /** Fails unless every node runs this server, as one of three voters. */
 export async function requireAllRun(site: Site, server: Server): Promise<void> {
+  await site.untilHealthy();
   for (const node of site.nodes) {
-    check(await site.serves(node), `${node.name} does not serve`);
     equal(
       (await node.client.cluster.memberList()).members.length,
       NAMES.length,
       `the members of ${node.name}`,
     );
-    const metrics = await (await fetch(`${node.url}/metrics`)).text();
-    equal(/^cairn_/m.test(metrics) ? "cairn" : "etcd", server, `the server of ${node.name}`);
+    equal(await site.serverOf(node), server, `the server of ${node.name}`);
   }
 }

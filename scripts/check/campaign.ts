@@ -16,6 +16,11 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["recovery", "bench/recovery/run", "the recovery from outages under a crowd of clients, beside etcd"],
   ["floods", "bench/floods/run", "the calls that are answered in time under overload, beside etcd"],
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
+  [
+    "procedures",
+    "interop/fleet/campaign",
+    "an operator on real systemd, sshd and TLS, with errors and interruptions",
+  ],
   ["doctor", "interop/doctor/run", "the doctor's reports and repairs, on injected faults"],
   ["kubernetes", "interop/kubernetes-conformance/run", "Kubernetes' conformance suite, on real workers"],
 ];

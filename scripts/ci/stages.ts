@@ -113,6 +113,22 @@ export function stages(seed: number): Stage[] {
       steps: [`node dist/interop/run.js --quick --seed ${seed} --part ${NODES}`],
     },
     {
+      name: "procedures",
+      about: "an operator's procedures on real systemd, sshd, TLS and logins",
+      needs: "root, Debian 12, Go",
+      covers: [
+        "src/tools/host/",
+        "src/tools/fleet/",
+        "src/tools/member/",
+        "src/tools/restore/",
+        "src/tools/cert/",
+        "interop/fleet/",
+        "deploy/etcd.service",
+      ],
+      setup: [".ci/tools procedures", "node dist/interop/peers.js etcd etcdctl etcdutl"],
+      steps: [`node dist/scripts/check/campaign.js procedures --seed ${seed} --seeds 2`],
+    },
+    {
       name: "conformance",
       about: "some of etcd's own tests, and our etcdctl against the real one",
       needs: "Go, curl",

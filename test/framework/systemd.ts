@@ -12,13 +12,21 @@ import { until } from "./until.ts";
 
 export const SYSTEMD: readonly Need[] = [ROOT, CGROUPS, ...programs("/lib/systemd/systemd", "nsenter")];
 
+/** Lines for sh. The first run while the host's directories are still visible, except for /run. */
+export type Preparation = { readonly beforeHiding?: string; readonly beforeStart?: string };
+
 /** It prints the host's id of the process. systemd empties /tmp and sets sysctls only through units, which are hidden. */
-const BOOT = `read -r pid _ < /proc/self/stat
+const bootScript = ({
+  beforeHiding = "",
+  beforeStart = "",
+}: Preparation): string => `read -r pid _ < /proc/self/stat
 mount -t proc proc /proc
 mount --bind -o ro /proc/sys /proc/sys
 mount -t sysfs -o ro sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
-for path in /run /srv /var/lib /var/log /lib/systemd/system /lib/systemd/system-generators; do
+mount -t tmpfs -o mode=755 tmpfs /run
+${beforeHiding}
+for path in /srv /var/lib /var/log /lib/systemd/system /lib/systemd/system-generators; do
   mount -t tmpfs -o mode=755 tmpfs $path
 done
 mkdir /run/.upper /run/.work /run/.dev
@@ -29,43 +37,63 @@ cp -a /dev/null /dev/zero /dev/random /dev/urandom /dev/fd /run/.dev
 mount --move /run/.dev /dev
 echo 5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e > /etc/machine-id
 for target in sysinit basic default; do printf '[Unit]\\nDefaultDependencies=no\\n' > /lib/systemd/system/$target.target; done
+${beforeStart}
 echo $pid
 exec env -i container=other /lib/systemd/systemd --default-standard-output=null < /dev/null > /dev/null 2>&1`;
 
 export type Systemd = {
+  /** The host's id of its process 1. */
+  readonly pid: number;
+  /** The command prefix that runs a program in its namespaces. */
+  readonly enter: readonly string[];
   write(path: string, content: string | Uint8Array, mode?: number): void;
   /** Runs a command in its namespaces, and returns the output. */
   run(...argv: string[]): Promise<string>;
+  close(): Promise<void>;
 };
 
-export async function withSystemd<T>(body: (systemd: Systemd) => Promise<T>): Promise<T> {
+export async function bootSystemd(preparation: Preparation = {}): Promise<Systemd> {
   const cgroup = Cgroup.named(`cairn-${crypto.randomUUID()}`, "all").create();
-  const [program, ...args] = [...cgroup.launcher, "unshare", "-mpnuiCf", "--kill-child", "sh", "-ec", BOOT];
+  const [program, ...args] = [
+    ...cgroup.launcher,
+    "unshare",
+    "-mpnuiCf",
+    "--kill-child",
+    "sh",
+    "-ec",
+    bootScript(preparation),
+  ];
   const child = spawn(program!, args, { stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
+  const close = async (): Promise<void> => {
+    child.kill("SIGKILL");
+    await cgroup.remove();
+  };
   try {
     const [printed] = await Promise.race([once(child.stdout, "data"), once(child, "exit")]);
     if (!Buffer.isBuffer(printed)) throw new Error("the namespaces for systemd could not be prepared");
     const pid = Number(printed);
+    const enter = ["nsenter", `--target=${pid}`, ..."-m -p -n -u -i".split(" ")];
     const systemd: Systemd = {
+      pid,
+      enter,
       write(path, content, mode = 0o644) {
         mkdirSync(dirname(`/proc/${pid}/root${path}`), { recursive: true });
         writeFileSync(`/proc/${pid}/root${path}`, content, { mode });
       },
-      run: (...argv) =>
-        mustRun(["nsenter", `--target=${pid}`, ..."-m -p -n -u -i".split(" "), ...argv], {
-          timeoutMs: 300_000,
-        }),
+      run: (...argv) => mustRun([...enter, ...argv], { timeoutMs: 300_000 }),
+      close,
     };
-    await until(
-      () => systemd.run("systemctl", "is-active", "default.target").catch(() => undefined),
-      "systemd's start",
-      60_000,
-      200,
-    );
-    return await body(systemd);
-  } finally {
-    child.kill("SIGKILL");
-    await cgroup.remove();
+    const isUp = () => systemd.run("systemctl", "is-active", "default.target").catch(() => undefined);
+    await until(isUp, "systemd's start", 60_000, 200);
+    return systemd;
+  } catch (error) {
+    await close();
+    throw error;
   }
+}
+
+export async function withSystemd<T>(body: (systemd: Systemd) => Promise<T>): Promise<T> {
+  const systemd = await bootSystemd();
+  return await body(systemd).finally(systemd.close);
 }

@@ -1,11 +1,11 @@
-// Whole-cluster procedures through real sshd, sudo and Ansible, on the machines of interop/fleet.
+// Whole-cluster procedures through real systemd, sshd, sudo and Ansible, on the machines of interop/fleet.
 import { join } from "node:path";
 import { type Case, equal, type Suite, say } from "../../../test/framework/case.ts";
-import { NETWORK, programs } from "../../../test/framework/needs.ts";
+import { programs } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
 import type { Scenario } from "../../fleet/run.ts";
-import type { Server } from "../../fleet/site.ts";
+import { type Server, SITE } from "../../fleet/site.ts";
 
 const HOUR_MILLIS = 3_600_000;
 const ANSIBLE_ROUNDS = 10;
@@ -17,11 +17,10 @@ function caseOf(
   server: Server = "cairn",
   count = (rounds: number) => rounds,
 ): Case {
-  const limitMs = scenario.startsWith("interrupted") ? 3 * HOUR_MILLIS : HOUR_MILLIS;
   return {
     name: `fleet: ${name}`,
     longOnly: true,
-    limitMs,
+    limitMs: HOUR_MILLIS,
     async run({ rounds }) {
       const argv = [
         process.execPath,
@@ -30,7 +29,7 @@ function caseOf(
         server,
         String(count(rounds)),
       ];
-      const { code, stderr } = await runCommand(argv, { timeoutMs: limitMs, onLine: say });
+      const { code, stderr } = await runCommand(argv, { timeoutMs: HOUR_MILLIS, onLine: say });
       equal(code, 0, stderr);
     },
   };
@@ -38,8 +37,8 @@ function caseOf(
 
 export const suite: Suite = {
   schedule: "weekly/fleet",
-  longOptions: "--rounds 100",
-  needs: [...NETWORK, ...programs("sshd", "ssh", "sudo", "flock")],
+  longOptions: "--rounds 10",
+  needs: SITE,
   covers: [
     "src/tools/fleet/",
     "src/tools/host/procedure/turn.ts",
@@ -62,13 +61,8 @@ export const cases: readonly Case[] = [
       "lostDisks",
       server,
     ),
-    caseOf(
-      `an interrupted restore is finished by the same command, on ${server}`,
-      "interruptedRestores",
-      server,
-    ),
+    caseOf(`the time of a restore of 200 MB, on ${server}`, "restoreTime", server),
   ]),
-  caseOf("an interrupted move is finished by the same command", "interruptedMoves"),
   {
     ...caseOf(
       "Ansible upgrades, restarts, switches and joins without losing the quorum",
