@@ -10,7 +10,11 @@ import { killOnExit } from "./process/children.ts";
 import { mustRun } from "./process/command.ts";
 import { until } from "./until.ts";
 
-export const SYSTEMD: readonly Need[] = [ROOT, CGROUPS, ...programs("/lib/systemd/systemd", "nsenter")];
+export const SYSTEMD: readonly Need[] = [
+  ROOT,
+  CGROUPS,
+  ...programs("/lib/systemd/systemd", "nsenter", "setpriv"),
+];
 
 /** Lines for sh. The first run while the host's directories are still visible, except for /run. */
 export type Preparation = { readonly beforeHiding?: string; readonly beforeStart?: string };
@@ -56,6 +60,8 @@ export async function bootSystemd(preparation: Preparation = {}): Promise<System
   const cgroup = Cgroup.named(`cairn-${crypto.randomUUID()}`, "all").create();
   const [program, ...args] = [
     ...cgroup.launcher,
+    // It must end even if the run is killed.
+    ...["setpriv", "--pdeathsig=KILL"],
     "unshare",
     "-mpnuiCf",
     "--kill-child",

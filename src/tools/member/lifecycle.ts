@@ -1,8 +1,6 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
 
 import { sh } from "../../base/shell.ts";
-import type { FlagSpec } from "../../cli/flag.ts";
-import { bool } from "../../cli/specs.ts";
 import { sleep } from "../../client/clock.ts";
 import { withConditions } from "../host/cluster/ask-health.ts";
 import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
@@ -15,19 +13,13 @@ import { checkRestart, checkStop } from "../host/procedure/checks.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { keepNewestData } from "../host/procedure/newest-data.ts";
 import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { acceptsOutage, type Procedure } from "../host/procedure/procedure.ts";
+import { acceptsOutage, type Procedure, TOGETHER } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
 import { cannotStart, startSteps, stopForAWhile } from "../host/procedure/stop-and-start.ts";
 import { allPeers, hasQuorumWithoutLocal, type Surroundings } from "../host/procedure/surroundings.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
-
-/** The driver of --ssh stops all members at once, so a survey would only wait for those that have gone already. */
-export const TOGETHER: FlagSpec = {
-  ...bool("together", "with --accept-outage: all members are being stopped"),
-  hidden: true,
-};
 
 export async function stop(procedure: Procedure): Promise<void> {
   const { local, access, here, invocation } = procedure;

@@ -1,4 +1,5 @@
 // `cairn member`: the commands that stop, start, replace and move the member of this node, for Cairn and for etcd.
+// Each is imported when it runs, because loading them all takes longer than `list` itself.
 
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { runCommands } from "../../cli/run-commands.ts";
@@ -13,18 +14,10 @@ import {
   APPLY,
   GONE,
   PROCEDURE_FLAGS,
+  TOGETHER,
   withLocalMember,
 } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
-import { clean } from "./clean.ts";
-import { join } from "./join.ts";
-import { restart, stop, TOGETHER } from "./lifecycle.ts";
-import { list } from "./list.ts";
-import { remove } from "./remove.ts";
-import { repairDirectory } from "./repair-directory.ts";
-import { setAddress } from "./set-address.ts";
-import { start } from "./start.ts";
-import { switchServer } from "./switch.ts";
 
 const SERVERS = ["etcd", "cairn"];
 
@@ -44,7 +37,7 @@ Shows the members, their versions and health, and the remaining fault tolerance.
 unless all members are serving and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
     commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
-    run: withLocalMember("list", list),
+    run: withLocalMember("list", async (procedure) => (await import("./list.ts")).list(procedure)),
   },
   {
     use: "join",
@@ -65,7 +58,7 @@ that cluster was created again on purpose, add --accept-empty.`,
     args: noName,
     commonFlags: ["apply", "endpoints", "user", "gone", "accept-loss"],
     flags: [APPLY, ACCEPT_LOSS, { ...LOSS_UP_TO, hidden: true }, ACCEPT_EMPTY, LIST_KEYS, GONE],
-    run: withLocalMember("join", join),
+    run: withLocalMember("join", async (procedure) => (await import("./join.ts")).join(procedure)),
   },
   {
     use: "remove NAME",
@@ -79,7 +72,7 @@ unreachable from here, and the other members' metrics do not confirm that it is 
     args: args.exactly(1),
     commonFlags: ["apply", "endpoints", "user", "gone"],
     flags: [APPLY, GONE],
-    run: withLocalMember("remove", remove),
+    run: withLocalMember("remove", async (procedure) => (await import("./remove.ts")).remove(procedure)),
   },
   {
     use: "set-address ADDRESS",
@@ -98,7 +91,9 @@ steps.`,
       NO_COPY,
       strings("ca-key", "files or directories with the CAs' keys (default: beside the CA files)"),
     ],
-    run: withLocalMember("other", setAddress),
+    run: withLocalMember("other", async (procedure) =>
+      (await import("./set-address.ts")).setAddress(procedure),
+    ),
   },
   {
     use: "restart",
@@ -111,7 +106,10 @@ write, and warns if one is degraded. With --ssh it restarts the members of those
     args: noName,
     commonFlags: ["apply", "ssh", "stop-command", "start-command"],
     flags: [APPLY, SSH, GONE, NO_COPY],
-    run: orOverSsh(withLocalMember("other", restart), rolling),
+    run: orOverSsh(
+      withLocalMember("other", async (procedure) => (await import("./lifecycle.ts")).restart(procedure)),
+      rolling,
+    ),
   },
   {
     use: "stop",
@@ -127,7 +125,7 @@ and refuses if the newest data may exist only in this member's memory.`,
       TOGETHER,
       { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" },
     ],
-    run: withLocalMember("other", stop),
+    run: withLocalMember("other", async (procedure) => (await import("./lifecycle.ts")).stop(procedure)),
   },
   {
     use: "start",
@@ -144,7 +142,7 @@ data, it saves a copy in the data directory first.`,
       NO_COPY,
       bool("bootstrap", "start a member without data, for the first start of a new cluster"),
     ],
-    run: withLocalMember("other", start),
+    run: withLocalMember("other", async (procedure) => (await import("./start.ts")).start(procedure)),
   },
   {
     use: "switch etcd|cairn",
@@ -184,7 +182,10 @@ needs.`,
       bool("record-image", "with kubeadm: also write the image to the ConfigMap kubeadm-config"),
       string("program", "the new executable, unless the member is a static pod"),
     ],
-    run: orOverSsh(withLocalMember("other", switchServer), rolling),
+    run: orOverSsh(
+      withLocalMember("other", async (procedure) => (await import("./switch.ts")).switchServer(procedure)),
+      rolling,
+    ),
   },
   {
     use: "repair-directory",
@@ -198,7 +199,9 @@ that this user has chosen but does not own.`,
     args: noName,
     commonFlags: ["apply"],
     flags: [APPLY],
-    run: withLocalMember("list", repairDirectory),
+    run: withLocalMember("list", async (procedure) =>
+      (await import("./repair-directory.ts")).repairDirectory(procedure),
+    ),
   },
   {
     use: "clean",
@@ -214,7 +217,7 @@ A copy that was set aside may have writes that the cluster lacks, so deleting it
     args: noName,
     commonFlags: ["apply", "accept-loss"],
     flags: [APPLY, ACCEPT_LOSS],
-    run: withLocalMember("list", clean),
+    run: withLocalMember("list", async (procedure) => (await import("./clean.ts")).clean(procedure)),
   },
   {
     use: AGENT,

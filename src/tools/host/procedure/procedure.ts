@@ -73,6 +73,11 @@ export const CONNECTION_FLAGS: readonly FlagSpec[] = GLOBAL_FLAGS.map((flag) =>
 export const APPLY = bool("apply", "carry out the plan; without this flag, nothing is changed");
 export const ACCEPT_LOSS = bool("accept-loss", "with --apply: accept the data loss that the plan describes");
 export const ACCEPT_OUTAGE = bool("accept-outage", "stop the member even if the cluster then has no quorum");
+/** The driver of --ssh stops all members at once, so a survey would only wait for those that have gone already. */
+export const TOGETHER: FlagSpec = {
+  ...bool("together", "with --accept-outage: all members are being stopped"),
+  hidden: true,
+};
 export const GONE: FlagSpec = strings("gone", "unreachable members whose machines are off or destroyed");
 /** The flags that `withLocalMember` needs. */
 export const PROCEDURE_FLAGS: readonly FlagSpec[] = [
