@@ -38,7 +38,7 @@ export function ansible(rounds: number): Promise<void> {
       changes: readonly number[],
     ): Promise<void> =>
       say(
-        `${what}: ${await underLoad(site, async () => equal(await run(), [...changes], `the changes of ${what}`))}`,
+        `${what}: ${await underLoad(site, async () => equal(await run(), [...changes], `the changes of ${what}`), { areAllMembers: what !== "join" })}`,
       );
     for (let round = 0; round < rounds; round++) {
       const server: Server = round % 2 === 0 ? "etcd" : "cairn";

@@ -137,12 +137,13 @@ async function restore(stage: Stage): Promise<void> {
     "": undefined,
     repeated: RESTORE,
     "repeated with a new copy of the file": RESTORE.replace("snapshot.db", "fetched.db"),
+    "repeated with a compressed copy": RESTORE.replace("snapshot.db", "fetched.db.gz"),
     "repeated with the hosts in another order": RESTORE.replace("cp1,cp2,cp3", "cp3,cp1,cp2"),
   };
   const [what, command] = pick(stage, Object.entries(repeats));
   if (command === undefined) return;
   note(what);
-  await site.run("cp snapshot.db fetched.db");
+  await site.operator.shell("cp snapshot.db fetched.db; gzip -kf fetched.db");
   await operator.carryOut(operator.withLogin(command));
 }
 

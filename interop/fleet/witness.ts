@@ -88,9 +88,14 @@ function refuses(host: string): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-/** For a procedure that must keep the cluster serving. Returns a sentence with the figures. */
-export async function underLoad(site: Site, body: () => Promise<unknown>): Promise<string> {
+/** For a procedure that must keep the cluster serving. Returns a sentence with the figures. Nodes that are no members yet may be down. */
+export async function underLoad(
+  site: Site,
+  body: () => Promise<unknown>,
+  { areAllMembers = true } = {},
+): Promise<string> {
   const witness = new Witness(site);
+  witness.isOutageAccepted = !areAllMembers;
   await body().finally(() => witness.stop());
   await witness.judge();
   const times = witness.writes.map(({ time }) => time);

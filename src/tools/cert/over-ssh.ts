@@ -29,7 +29,11 @@ export async function renewFleet(driver: Driver): Promise<void> {
   const keys = new Map(
     keysIn(places.filter((place) => existsSync(place))).map(({ key }) => [fingerprintOf(key), key]),
   );
-  if (keys.size === 0) return await roll(driver);
+  if (keys.size === 0) {
+    if (places.length > 0)
+      driver.print(`This machine has no key in ${places.join(", ")}, so each host looks for its own.`);
+    return await roll(driver);
+  }
   const renewal = {
     days: flags.number("days"),
     hosts: checkHosts(flags.strings("add-hosts"), "--add-hosts"),

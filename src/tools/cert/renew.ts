@@ -4,7 +4,6 @@
 import { hash } from "node:crypto";
 import { dirname } from "node:path";
 import { printableLine } from "../../base/printable.ts";
-import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
@@ -53,7 +52,8 @@ export async function renew(invocation: Recording): Promise<void> {
   if (flags.changed("driver-keys"))
     invocation.record({ requests: changes.flatMap(({ request }) => request ?? []) });
   await runChanges(invocation, changes, nodeOf(member), () =>
-    member === undefined ? [] : nextMember(invocation, member),
+    // A line for another host could not run there without the driver's keys.
+    member === undefined || flags.changed("driver-keys") ? [] : nextMember(invocation, member),
   );
 }
 
@@ -62,7 +62,7 @@ function isCaFile({ certificates }: CertificateFile): boolean {
 }
 
 function changeOf(
-  { args, flags, output }: Invocation,
+  { args, flags, output, record }: Recording,
   file: CertificateFile,
   member?: LocalMember,
 ): (Change & { readonly request?: SigningRequest }) | undefined {
@@ -94,11 +94,9 @@ function changeOf(
     );
   // A repeated command skips the files that it has just renewed.
   if (isSameCa && hosts.length === 0 && notAfter < leaf.notAfter + HOUR_MILLIS) {
-    output.out(
-      printableLine(
-        `${file.path} is already valid until ${dateOf(leaf.notAfter)}. For a longer validity, use --days.`,
-      ),
-    );
+    const reason = `${file.path} is already valid until ${dateOf(leaf.notAfter)}. For a longer validity, use --days.`;
+    output.out(printableLine(reason));
+    record({ reason });
     return undefined;
   }
   const added = hosts.length === 0 ? "" : `, and add ${hosts.join(", ")}`;
@@ -151,18 +149,15 @@ function requireTrusted(member: LocalMember, { path }: CertificateFile, ca: Stor
 /** The next member is one whose certificate expires before this member's does. */
 async function nextMember(invocation: Invocation, local: LocalMember): Promise<Next[]> {
   const { flags, output } = invocation;
-  // The key is on the operator's machine, so the command must run there.
   const renewalOn = (node: string, ...selection: string[]): Next =>
-    flags.changed("driver-keys")
-      ? { on: "the operator's machine", command: sh`repeat this command with the host of ${node} in --ssh` }
-      : commandOn(node, [
-          "cairn",
-          "cert",
-          "renew",
-          ...givenFlags(invocation, ["ca", "ca-key", "old-ca", "days"]),
-          ...selection,
-          "--apply",
-        ]);
+    commandOn(node, [
+      "cairn",
+      "cert",
+      "renew",
+      ...givenFlags(invocation, ["ca", "ca-key", "old-ca", "days"]),
+      ...selection,
+      "--apply",
+    ]);
   const members = await clusterMembers(local);
   if (typeof members === "string") {
     output.out(printableLine(`The other members are unknown (${members}).`));

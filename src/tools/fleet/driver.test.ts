@@ -1,9 +1,11 @@
 // Goal: the driver runs the right commands in the right order, and nothing after a surprise. Method: hosts that record
 // their commands, and answer from a table.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, exitCodeOf } from "../../cli/execute.ts";
+import { restoredIdentity } from "../host/copies/origin.ts";
 import type { Line } from "../host/procedure/lines.ts";
 import { NO_RESULT, type Result } from "../host/procedure/result.ts";
 import { ROOT as MEMBER } from "../member/main.ts";
@@ -116,6 +118,11 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
     [`${FILE} --ssh=a,b`, [], /^no host of --ssh has the member c/],
     [FILE, [[/^c restore/, newer]], /needs --accept-loss/],
     [
+      `${FILE} --ssh=a,b --gone=c`,
+      [[/^a restore \//, { others: [{ name: "b" }, { name: "c", state: "serving" }] }]],
+      /^c is named in --gone, but it runs/,
+    ],
+    [
       FILE,
       [
         [/^c restore/, forked("/own")],
@@ -227,6 +234,27 @@ test("a second run gives up only the writes that the first has known, unless a l
       "c member join --accept-loss --accept-loss-up-to=8 --endpoints=http://a:2379",
     ],
   );
+});
+
+test("a cluster that serves is known by its id to be restored from this file", async () => {
+  const clusterId = restoredIdentity({ clusterId: undefined, revision: 5 }, 0, 0).clusterId.toString(16);
+  const acts = async (sourceRevision: number) =>
+    (
+      await drive(`${FILE} --accept-loss --apply`, [
+        [/^a restore \//, { sourceRevision }],
+        [/^a restore/, { hasData: false, clusterId: undefined }],
+        [/restore/, { clusterId }],
+        [/^c member stop/, { isLeader: true }],
+      ])
+    ).acts.map((line) => line.split(" --")[0]);
+  assert.deepEqual(await acts(5), ["a member join", "b member join"]);
+  assert.ok((await acts(6)).includes(`a ${FILE}`));
+});
+
+test("without a quorum, a restore from a member leads to the one that is ahead", async () => {
+  const ahead = { copies: [{ path: "/own", modified: "2027-01-01", revision: 6, intact: true }] };
+  const { next } = await drive("restore --from-member", [[/^c restore/, ahead]]);
+  assert.equal(next[0]!.text, "cairn restore --from-member --ssh=c,a,b");
 });
 
 test("after a failure before the restore, the next line accepts no loss", async () => {

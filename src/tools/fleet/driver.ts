@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { variableName } from "../../cli/connection/environment.ts";
-import { Exit, SilentExit } from "../../cli/exit.ts";
+import { Exit, fail, SilentExit } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import {
   argv,
@@ -50,6 +50,11 @@ export async function withHosts<T>(
   const names = destinationsOf(flags);
   const text = (name: string): string => flags.string(name) || (process.env[variableName(name)] ?? "");
   const login = await credentialsOf(text("user"), text("password"), "Password: ", process.stderr);
+  if (login.password === "")
+    fail(
+      Exit.BadArgs,
+      `${login.username} was given no password: type it on a terminal, or set ETCDCTL_PASSWORD`,
+    );
   const hosts = names.map((name) => new Host(name, () => connect(name), login));
   try {
     return await use(hosts);
@@ -82,7 +87,15 @@ async function drive(
   const typed = driver.again();
   try {
     const problems = (await Promise.all(driver.hosts.map((host) => host.problem()))).filter(Boolean);
-    if (problems.length > 0) throw new Refusal(`${problems.join("\n")}\n${UNCHANGED}`);
+    const { flags } = driver.invocation;
+    const way = flags.lookup("gone")
+      ? ["If a host is off or destroyed, leave it out of --ssh, and name its member in --gone."]
+      : [];
+    if (problems.length > 0) throw new Refusal([...problems, ...way, UNCHANGED].join("\n"));
+    if (["cacert", "cert", "key"].some((name) => flags.lookup(name)?.changed))
+      driver.print(
+        "--cacert, --cert and --key are read on each host. Without them, a host uses its member's certificates.",
+      );
     await body(driver);
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;

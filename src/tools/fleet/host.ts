@@ -35,6 +35,8 @@ export class Host {
   readonly #connect: () => Session;
   #session: Session | undefined;
   #isAbandoned = false;
+  /** The name on this machine of each lent file, by its path on the host. */
+  readonly #lent = new Map<string, string>();
 
   constructor(name: string, connect: () => Session, login: Login) {
     this.name = name;
@@ -76,9 +78,16 @@ export class Host {
     const verb = textOf(words.slice(0, words[0] === "restore" ? 1 : 2));
     const holder = `"cairn ${verb}" of process ${process.pid} on ${hostname()}`;
     const request = { ...this.#request([...words, "--output=json"]), holder };
-    const { code, stdout, problem } = await this.#open().call(request, onLine);
+    const { code, stdout, problem } = await this.#open().call(request, (line) =>
+      onLine?.({ ...line, text: this.#asTyped(line.text) }),
+    );
     const answer = objectIn<Answer<Own>>(stdout);
-    if (answer !== undefined) return answer;
+    if (answer !== undefined)
+      return {
+        ...answer,
+        loss: answer.loss && this.#asTyped(answer.loss),
+        error: answer.error && this.#asTyped(answer.error),
+      };
     throw new Refusal(
       code === CONNECTION_FAILED
         ? `the connection to ${this.name} has ended (${problem}). A command that had begun there goes on to a safe point`
@@ -95,7 +104,10 @@ export class Host {
   /** Copies a file for the time of the connection, and returns its path on the host. One that this machine lacks is there. */
   async lend(file: string, print: Print): Promise<string> {
     const stats = fileCall("stat", file, () => statSync(file, { throwIfNoEntry: false }));
-    if (stats === undefined) return file;
+    if (stats === undefined) {
+      print(`This machine has no ${file}, so it is read on ${this.name}.`);
+      return file;
+    }
     if (!stats.isFile()) throw new Refusal(`${file} is not a file`);
     const { size, mtimeMs } = stats;
     print(`Copying ${resolve(file)} (${humanBytes(size)}) to ${this.name}, until this command ends.`);
@@ -110,6 +122,7 @@ export class Host {
   async #send(file: LentFile, data: AsyncIterable<Uint8Array>): Promise<string> {
     const { code, stdout, problem } = await this.#open().call({ file }, undefined, data);
     if (code !== 0) throw new Refusal(`${file.name} could not be copied to ${this.name}: ${problem}`);
+    this.#lent.set(stdout, file.name);
     return stdout;
   }
 
@@ -120,6 +133,10 @@ export class Host {
   abandon(): void {
     this.#isAbandoned = true;
     this.#session?.abandon();
+  }
+
+  #asTyped(text: string): string {
+    return [...this.#lent].reduce((rest, [path, name]) => rest.replaceAll(path, () => name), text);
   }
 
   /** A connection may have been dropped while another host was at work. */

@@ -86,5 +86,5 @@ function loginProblem(
     return `in the restored data, ${username} has another password. Give the one of that time in --user`;
   const [certificate] = first.readiness.namesUsers ? certificatesInPem(readiness.command.cert) : [];
   if (admins.names.includes(username ?? certificate?.commonName ?? "")) return undefined;
-  return `the restored data has authentication, so the joins need --user with a user of the role root: ${admins.names.join(", ")}`;
+  return `the restored data has authentication, so the joins need --user. Its administrators are: ${admins.names.join(", ")}`;
 }

@@ -1,8 +1,10 @@
 // What `cairn restore --ssh` knows about its hosts before it changes anything, and the refusals that follow from it.
+
 import { sharesUrl } from "../host/cluster/peer.ts";
 import { argv } from "../host/command.ts";
 import type { Candidate, Data } from "../host/copies/choice.ts";
 import { copyTable } from "../host/copies/copy-table.ts";
+import { originRevision } from "../host/copies/origin.ts";
 import type { Skipped } from "../host/copies/search.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
 import { type Driver, membersOf, relay, requireSupervised } from "./driver.ts";
@@ -32,10 +34,15 @@ export type Restoring = Restored & {
   /** The restored cluster has been in use, which the command reports as an error. */
   readonly writtenSince: boolean;
   /** The other members of the old cluster. After the restore, only their names are known. */
-  readonly others: readonly { readonly name: string; readonly peerUrls?: readonly string[] }[];
+  readonly others: readonly {
+    readonly name: string;
+    readonly peerUrls?: readonly string[];
+    readonly state?: string;
+  }[];
   /** With --evidence. */
   readonly source: Data;
   readonly sourceId: string;
+  readonly sourceRevision: number;
   readonly alternative: readonly string[];
 };
 
@@ -80,6 +87,14 @@ export function requireWholeCluster(
       `${stranger.host.name} has the data of member ${stranger.member.name} at ${stranger.member.peerUrls}, which the cluster does not list. Leave it out of --ssh, and run cairn member join there afterwards if it belongs to this cluster`,
     );
   const gone = invocation.flags.strings("gone");
+  const alive = others.find(
+    (other) =>
+      gone.includes(other.name) &&
+      /serving|waiting/.test(`${other.state}`) &&
+      !rest.some((node) => isSame(node, other)),
+  );
+  if (alive !== undefined)
+    throw new Refusal(`${alive.name} is named in --gone, but it runs. Add its host to --ssh instead`);
   const missing = others.filter(
     (other) => !gone.includes(other.name) && !rest.some((node) => isSame(node, other)),
   );
@@ -87,4 +102,25 @@ export function requireWholeCluster(
     throw new Refusal(
       `no host of --ssh has the member ${missing.map(({ name }) => name).join(", ")}. Add its host, or use --gone if its machine is switched off or destroyed`,
     );
+}
+
+/** The node that an earlier run has restored from this source, if that was not the first. */
+export function restoredElsewhere(
+  [first, ...rest]: readonly [Node, ...Node[]],
+  { sourceId }: Answer<Restoring>,
+): Node | undefined {
+  if (sourceId === undefined || first.restoredFrom === sourceId) return undefined;
+  // A member's own data is the same source only until that member has joined the restored cluster.
+  const isSame = ({ clusterId }: Node): boolean =>
+    !sourceId.startsWith("member") || clusterId !== first.clusterId;
+  return rest.find((node) => node.restoredFrom === sourceId && isSame(node));
+}
+
+/** Whether the node's cluster was restored from this file. Its id says so on every host, also if the receipt is lost. */
+export function isRestoredFrom(
+  { clusterId }: Node,
+  { sourceRevision: revision }: Answer<Restoring>,
+): boolean {
+  if (clusterId === undefined || revision === undefined) return false;
+  return originRevision(BigInt(`0x${clusterId}`), { clusterId: undefined, revision }) === revision;
 }

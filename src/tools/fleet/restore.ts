@@ -7,7 +7,15 @@ import { UNCHANGED } from "../host/procedure/procedure.ts";
 import { apply, type Driver, healthSteps, relay, withDriver } from "./driver.ts";
 import type { Answer, Host } from "./host.ts";
 import { readinessProblem } from "./readiness.ts";
-import { type Node, nodesOf, printCopies, type Restoring, requireWholeCluster } from "./restore-hosts.ts";
+import {
+  isRestoredFrom,
+  type Node,
+  nodesOf,
+  printCopies,
+  type Restoring,
+  requireWholeCluster,
+  restoredElsewhere,
+} from "./restore-hosts.ts";
 import { consentFlags, firstLoss, laterLoss, ownRevision } from "./restore-loss.ts";
 import { Stops } from "./stops.ts";
 
@@ -33,23 +41,32 @@ async function sourceOn(
 
 async function restore(driver: Driver, nodes: readonly [Node, ...Node[]], source: Words): Promise<void> {
   const { print, acceptsLoss, invocation } = driver;
-  const [first, ...rest] = nodes;
+  const { host } = nodes[0];
   // Its copies and its plan become part of the driver's.
   const dryRun = (...more: Words) =>
-    first.host.ask<Restoring>([...source, ...more, "--evidence"], relay(first.host, print, "note"));
-  const stops = new Stops(driver, first);
+    host.ask<Restoring>([...source, ...more, "--evidence"], relay(host, print, "note"));
+  const stops = new Stops(driver, nodes[0]);
   let [planned] = await Promise.all([dryRun(), stops.plan(nodes)]);
   if (acceptsLoss && !planned.restored && planned.error !== null) planned = await dryRun("--accept-loss");
   // The order of the hosts must not turn a repeated command into a second restore.
-  const done = rest.find(
-    ({ restoredFrom }) => restoredFrom !== undefined && restoredFrom === planned.sourceId,
-  );
-  if (done !== undefined && first.restoredFrom !== planned.sourceId && !invocation.flags.bool("again"))
-    return await restore(
-      driver,
-      [done, ...nodes.filter((node) => node !== done)],
-      await sourceOn(driver, done.host),
-    );
+  const isDecided = planned.restored === true || invocation.flags.bool("again");
+  const done = isDecided ? undefined : restoredElsewhere(nodes, planned);
+  if (done !== undefined)
+    return await restore(driver, beginningWith(done, nodes), await sourceOn(driver, done.host));
+  const leader = isDecided
+    ? undefined
+    : nodes.find((node) => stops.isLeader(node) && isRestoredFrom(node, planned));
+  const [first, ...rest] = beginningWith(leader ?? nodes[0], nodes);
+  if (leader !== undefined) {
+    const others = rest.map(({ member }) => member);
+    planned = {
+      ...planned,
+      restored: true,
+      writtenSince: true,
+      restoredClusterId: leader.clusterId!,
+      others,
+    };
+  }
   if (planned.restored)
     print(
       `${first.name} is restored from this source already, so only the rest is done. --again restores once more.`,
@@ -65,6 +82,10 @@ async function restore(driver: Driver, nodes: readonly [Node, ...Node[]], source
   const join = argv`cairn member join --endpoints=${first.member.endpoint ?? ""} ${first.host.userFlag}`;
   const next = (): Next[] => gone.map((name) => commandOn(`${name} or its replacement`, join));
   await runPlan({ ...plan, steps: [...plan.steps, ...healthSteps(driver)], next }, driver);
+}
+
+function beginningWith(first: Node, nodes: readonly Node[]): [Node, ...Node[]] {
+  return [first, ...nodes.filter((node) => node !== first)];
 }
 
 type Run = {
@@ -105,6 +126,31 @@ function firstPlan(run: Run): Omit<Plan, "next"> {
       ...joinSteps(run, () => consentFlags(acceptsLoss, oldRevision())),
     ],
     ...firstLoss(driver, planned, rest),
+    ...betterOrder(run),
+  };
+}
+
+/** Without a leader, no member is catching up. So the one that is ahead has writes which only its own restore keeps. */
+function betterOrder({ driver, first, rest, stops }: Run): Partial<Plan> {
+  const nodes = [first, ...rest];
+  if (!driver.invocation.flags.bool("from-member") || nodes.some((node) => stops.isLeader(node))) return {};
+  const isIntact = ({ copies, member }: Node): boolean =>
+    copies.some(({ path, intact }) => path === member.dataDirectory && intact);
+  const [best] = rest
+    .filter(
+      (node) =>
+        node.clusterId === first.clusterId && isIntact(node) && ownRevision(node) > ownRevision(first),
+    )
+    .sort((a, b) => ownRevision(b) - ownRevision(a));
+  if (best === undefined) return {};
+  const reordered = driver.again(
+    argv`--ssh=${beginningWith(best, nodes)
+      .map(({ name }) => name)
+      .join(",")}`,
+  );
+  return {
+    alternative: [`${best.name} has the newest data. To keep it, name that host first.`],
+    insteadOfApply: [reordered],
   };
 }
 
@@ -127,7 +173,7 @@ async function continuedPlan(run: Run): Promise<Omit<Plan, "next">> {
   return {
     steps: [
       ...stopSteps,
-      ...(writtenSince ? [] : [restoreStep(run, () => [])]),
+      ...(isServing ? [] : [restoreStep(run, () => [])]),
       ...joinSteps(run, () => consent),
     ],
     ...loss,
@@ -137,7 +183,7 @@ async function continuedPlan(run: Run): Promise<Omit<Plan, "next">> {
 function restoreStep(run: Run, consent: () => Words): Step {
   const { driver, first, source, planned, stops } = run;
   return {
-    text: `On ${first.name}: restore ${first.member.name} as a cluster of one.`,
+    text: `On ${first.name}: ${planned.restored ? "finish restoring" : "restore"} ${first.member.name} as a cluster of one.`,
     details: planned.plan,
     changesNothing: true,
     // If the connection fails, the restore may go on, and the old cluster must not come back beside it.

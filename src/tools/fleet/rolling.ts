@@ -1,5 +1,5 @@
 // `--ssh` for a command that each node runs in turn: `member restart`, `member switch` and `cert renew`.
-import { argv, textOf, type Words, withFlags } from "../host/command.ts";
+import { argv, commandOn, textOf, type Words, withFlags } from "../host/command.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import {
   apply,
@@ -40,7 +40,9 @@ export async function roll(driver: Driver, additions?: Additions): Promise<void>
   ];
   const added = await Promise.all(nodes.map(({ host }) => additions?.planning(host) ?? []));
   const plans = await Promise.all(
-    nodes.map((node, at) => node.host.ask(wordsOn(node, added[at]), relay(node.host, print))),
+    nodes.map((node, at) =>
+      node.host.ask<{ reason: string }>(wordsOn(node, added[at]), relay(node.host, print)),
+    ),
   );
   // The others refuse while a member is down, and are asked again when their turn has come.
   const isRepair = path[0] === "member" && !nodes[0]!.isHealthy;
@@ -48,12 +50,16 @@ export async function roll(driver: Driver, additions?: Additions): Promise<void>
   let left: Next[] = [];
   const steps = nodes.map((node, at): Step => {
     const { host, name } = node;
-    const { plan, error } = plans[at]!;
+    const { plan, error, reason } = plans[at]!;
     const words = wordsOn(node, [...added[at]!, ...(additions?.applying(host, plans[at]!) ?? [])]);
     return {
       text: `On ${host.name}: cairn ${textOf(wordsOn(node))}`,
       details:
-        error !== null ? [`Not possible yet: ${error}`] : plan.length > 0 ? plan : ["Nothing is left to do."],
+        error !== null
+          ? [`Not possible yet: ${error}`]
+          : plan.length > 0
+            ? plan
+            : [reason ?? "Nothing is left to do."],
       // The command's own result says whether it has changed something.
       changesNothing: true,
       async run(report) {
@@ -74,11 +80,16 @@ export async function roll(driver: Driver, additions?: Additions): Promise<void>
     plans
       .flatMap((plan, at) => (plan[kind] === null ? [] : `On ${nodes[at]!.host.name}: ${plan[kind]}`))
       .join(" ") || undefined;
+  // Every host has done its part by then, so repeating the command would not help.
+  const doctor = commandOn(
+    driver.again().on,
+    argv`cairn doctor --ssh=${nodes.map(({ host }) => host.name).join(",")} ${nodes[0]!.host.userFlag}`,
+  );
   const withLeft = ({ run, ...step }: Step): Step => ({
     ...step,
     run: (report) =>
       run(report).catch((error: unknown) => {
-        throw error instanceof Refusal && left.length > 0 ? new Refusal(error.message, ...left) : error;
+        throw error instanceof Refusal ? new Refusal(error.message, ...left, doctor) : error;
       }),
   });
   await runPlan(

@@ -1,6 +1,6 @@
 // Stops the members of several hosts at once, for a restore, and starts them again if that does not begin.
 import { argv, type Words } from "../host/command.ts";
-import type { Print, Step } from "../host/procedure/plan.ts";
+import { type Print, Refusal, type Step } from "../host/procedure/plan.ts";
 import { apply, type Driver } from "./driver.ts";
 import type { Answer } from "./host.ts";
 import type { Node } from "./restore-hosts.ts";
@@ -36,6 +36,10 @@ export class Stops {
     return this.#plans.get(node)!.error === null;
   }
 
+  isLeader(node: Node): boolean {
+    return this.#plans.get(node)!.isLeader === true;
+  }
+
   isRunning(node: Node): boolean {
     return this.#plans.get(node)!.isRunning !== false;
   }
@@ -53,19 +57,28 @@ export class Stops {
     const details = nodes.flatMap((node) =>
       node.host.require(this.#plans.get(node)!).plan.map((line) => `${node.name}: ${line}`),
     );
-    const isLeader = (node: Node): boolean => this.#plans.get(node)!.isLeader === true;
     const run: Step["run"] = async (report) => {
       // etcd's leader would wait for seconds to hand over to a member that is stopping too.
       await this.#all(
-        nodes.filter((node) => !isLeader(node)),
+        nodes.filter((node) => !this.isLeader(node)),
         (node) => this.#stop(node, report),
       );
-      await this.#all(nodes.filter(isLeader), (node) => this.#stop(node, report));
+      await this.#all(
+        nodes.filter((node) => this.isLeader(node)),
+        (node) => this.#stop(node, report),
+      );
     };
+    const explained: Step["run"] = (report) =>
+      run(report).catch((error: unknown) => {
+        if (!(error instanceof Refusal)) throw error;
+        const way =
+          "If members stay stopped, the cluster may not serve. To give up the restore, run cairn member start --apply on their hosts";
+        throw new Refusal(`${error.message}. ${way}`, ...error.next);
+      });
     const text = `On ${nodes.map(({ name }) => name).join(", ")}: stop the member.`;
     return nodes.length === 0
       ? []
-      : [{ text, details, changesNothing: true, run, undo: (report) => this.undo(report) }];
+      : [{ text, details, changesNothing: true, run: explained, undo: (report) => this.undo(report) }];
   }
 
   /** Each start has its own checks, and refuses where it could form a second cluster. */

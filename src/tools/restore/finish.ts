@@ -220,6 +220,7 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
   if (isDryRun && stopped.length > 0)
     print(
       "\nEach join below is a dry run. It compares that member's data with the restored data, and prints the next command.",
+      "next",
     );
   const flags = isDryRun ? [] : ["--apply"];
   return [

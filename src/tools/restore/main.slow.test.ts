@@ -82,7 +82,7 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   const repeated = await member.restore(...apply);
   assert.match(repeated.text, /already restored .* has been written to since.*--again/);
   assert.deepEqual([repeated.code, (await member.facts()).revision], [1, revision]);
-  cpSync(file, `${file}.fetched`);
+  writeFileSync(`${file}.fetched`, gzipSync(readFileSync(file)));
   assert.match(
     (await member.restore(`${file}.fetched`, "--accept-loss", "--apply")).text,
     /already restored/,

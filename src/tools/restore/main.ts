@@ -130,12 +130,12 @@ async function run(invocation: Invocation): Promise<void> {
     const [file] = files;
     const other = flags.changed("store") ? backupSource(procedure.invocation, wish) : OWN_DATA;
     const source =
-      file === undefined ? other : fileSource(file, flags.bool("skip-hash-check"), procedure.local);
+      file === undefined ? other : await fileSource(file, flags.bool("skip-hash-check"), procedure.local);
     // The file's own state is another source than the file with the WAL, and so no repetition of that restore.
     const chosen = flags.bool(NO_REPLAY.name)
       ? { ...source, id: `${source.id} unreplayed`, storedId: undefined }
       : source;
-    if (flags.bool(EVIDENCE.name) && chosen !== OWN_DATA) procedure.record({ sourceId: chosen.id });
+    if (flags.bool(EVIDENCE.name)) procedure.record({ sourceId: chosen.id });
     await restoreCluster(procedure, chosen).catch((error: unknown) => {
       throw error instanceof BackupError ? new Refusal(error.message) : error;
     });

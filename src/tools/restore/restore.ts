@@ -318,7 +318,7 @@ class Restore {
     const tables = readTables(file);
     printUserChanges(tables, this.#facts.users ?? [], print);
     if (invocation.flags.bool(EVIDENCE.name))
-      record({ bytes, admins: await adminsOf(this.#procedure, tables) });
+      record({ bytes, sourceRevision: revision, admins: await adminsOf(this.#procedure, tables) });
     requireRoom(local, roomForMember(bytes, this.#facts.format));
     await requireQuotaForFile(this.#procedure, this.#facts, file, this.#work);
     return revision;

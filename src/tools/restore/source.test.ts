@@ -131,13 +131,14 @@ test("a point of a backup comes with what follows it, and damage after it does n
   assert.match(await open("--revision=3"), /^0 Point +revision 3,.*loss true$/s);
 });
 
-test("a file is another source once it has changed, unless the restore itself replaces it", () => {
+test("a file is another source once it has changed, unless the restore itself replaces it", async () => {
   const dataDirectory = temporaryDirectory({ "member/db": "1", db: "1" });
-  const idOf = (name: string) => fileSource(`${dataDirectory}/${name}`, false, { dataDirectory } as never).id;
+  const idOf = async (name: string) =>
+    (await fileSource(`${dataDirectory}/${name}`, false, { dataDirectory } as never)).id;
   for (const name of ["db", "member/db"]) {
-    const before = idOf(name);
+    const before = await idOf(name);
     writeFileSync(`${dataDirectory}/${name}`, "12");
-    assert.equal(idOf(name) === before, name === "member/db");
+    assert.equal((await idOf(name)) === before, name === "member/db");
   }
 });
 

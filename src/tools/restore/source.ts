@@ -26,7 +26,7 @@ import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import type { WalFacts } from "../host/procedure/loss.ts";
 import { Refusal } from "../host/procedure/plan.ts";
-import { fileIds } from "./file-id.ts";
+import { contentId, fileIds } from "./file-id.ts";
 
 /** A snapshot file, or a point in a backup. */
 export type Snapshot = {
@@ -71,18 +71,30 @@ export const OWN_DATA: Source = {
   open: (use) => use(undefined),
 };
 
-export function fileSource(typed: string, skipsHashCheck: boolean, { dataDirectory }: LocalMember): Source {
+export async function fileSource(
+  typed: string,
+  skipsHashCheck: boolean,
+  { dataDirectory }: LocalMember,
+): Promise<Source> {
   const path = resolve(typed);
+  const open: Source["open"] = (use) => withSnapshotFile(path, skipsHashCheck, use);
   // The restore itself replaces a file in the member's directory, such as member/snap/db.
-  const [id, storedId] = isWithin(`${dataDirectory}/member`, path)
-    ? [`file ${path} undefined undefined`]
-    : fileIds(path);
+  if (isWithin(`${dataDirectory}/member`, path))
+    return { name: path, id: `file ${path} undefined undefined`, open };
+  const [id, storedId] = fileIds(path);
+  const packed = await unpacked(path);
   return {
     name: path,
-    id,
+    id: packed ? await withDatabase(packed, ({ source }) => contentId(source)) : id,
     storedId,
-    open: (use) => withSnapshotFile(path, skipsHashCheck, use),
+    open,
   };
+}
+
+function unpacked(path: string): ReturnType<typeof openPacked> {
+  return openPacked(path).catch((error: unknown) => {
+    throw error instanceof ExitError ? new Refusal(error.message) : error;
+  });
 }
 
 /** Rejects with a Refusal if the file is damaged. */
@@ -91,9 +103,7 @@ export async function withSnapshotFile(
   skipsHashCheck: boolean,
   use: (snapshot: Snapshot) => Promise<void>,
 ): Promise<void> {
-  const packed = await openPacked(path).catch((error: unknown) => {
-    throw error instanceof ExitError ? new Refusal(error.message) : error;
-  });
+  const packed = await unpacked(path);
   if (packed === undefined) verifyPlain(path, skipsHashCheck);
   await withDatabase(packed ?? (await openDatabase(path, "shared", 0, Exit.Error)), ({ file, source }) => {
     if (packed !== undefined && !skipsHashCheck && !hasSoundChecksum(source))

@@ -14,7 +14,7 @@ const OPTIONS = [
 ];
 const AS_ROOT = '[ "$(id -u)" = 0 ] && exec sh -c "$1"; exec sudo -n sh -c "$1"';
 /** Neither sshd nor sudo reads the profile that would add to PATH. A release without an agent can still name itself. */
-const START = `PATH=$PATH:/usr/local/bin:/opt/cairn/bin; cairn member ${AGENT} || cairn version --output=json`;
+const START = `PATH=$PATH:/usr/local/bin:/opt/cairn/bin; cairn member ${AGENT} || exec cairn version --output=json 2>/dev/null`;
 
 export function ssh(destination: string): ChildProcessWithoutNullStreams {
   const command = sh`sh -c ${AS_ROOT} sh ${START}`;
