@@ -209,6 +209,8 @@ wait`);
       node.client = new ServiceClient({
         endpoints: [node.url],
         tls: this.tls,
+        // As the library's users do, it logs in again after a timeout: a member waits for the index in a token from before a restore.
+        plainErrors: true,
         username: "root",
         password: PASSWORD,
       });

@@ -66,7 +66,7 @@ test("a change of the conditions selects their cases, and one of a document the 
 
 test("--changed adds up the paths, leaves the nodes to be run by hand, and gives an unknown path every stage", () => {
   const both = plan("src/tools/etcdctl/main.ts", "src/tools/cert/main.ts");
-  assert.deepEqual(both.stages, ["check", "slow", "conformance"]);
+  assert.deepEqual(both.stages, ["check", "slow", "procedures", "conformance"]);
   for (const file of ["clients/etcdctl", "certificates/cert-command"])
     assert.ok(both.files.includes(file), file);
   assert.deepEqual(both.byHand, ["npm run interop -- kubernetes/first-year"]);
