@@ -1,10 +1,12 @@
 // Goal: root never starts a program that another user can replace, and says so. Method: folders of different owners in
 // a PATH.
+
 import assert from "node:assert/strict";
 import { chmodSync, chownSync } from "node:fs";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { isRoot } from "./guarded/user.ts";
-import { locateProgram, onDistrust, spawnSync } from "./programs.ts";
+import { execFile, locateProgram, onDistrust, spawnSync } from "./programs.ts";
 import { readText } from "./read-text.ts";
 import { temporaryDirectory } from "./testing/temporary-directory.ts";
 
@@ -54,4 +56,8 @@ test("a group may write the folder only if it is known to have no other members"
     return locateProgram("tool", { PATH: a }).state;
   });
   assert.deepEqual(states, ["found", "distrusted", "distrusted"]);
+});
+
+test("execFile can be promisified like Node's", async () => {
+  assert.deepEqual(await promisify(execFile)("echo", ["a"]), { stdout: "a\n", stderr: "" });
 });

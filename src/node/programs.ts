@@ -4,6 +4,7 @@
 import * as childProcess from "node:child_process";
 import { statSync } from "node:fs";
 import { delimiter, dirname, resolve } from "node:path";
+import { promisify } from "node:util";
 import { printable } from "../base/printable.ts";
 import { isRoot } from "./guarded/user.ts";
 import { operators, otherWriters, type Writer, writerText } from "./host/file-trust.ts";
@@ -121,6 +122,8 @@ function trusting<Start extends (...all: never[]) => unknown>(method: () => Star
 export const spawn: typeof childProcess.spawn = trusting(() => childProcess.spawn);
 export const spawnSync: typeof childProcess.spawnSync = trusting(() => childProcess.spawnSync);
 export const execFile: typeof childProcess.execFile = trusting(() => childProcess.execFile);
+// Without this, `promisify` would give the output alone, although its type promises an object.
+Object.assign(execFile, { [promisify.custom]: trusting(() => promisify(childProcess.execFile)) });
 export const execFileSync: typeof childProcess.execFileSync = trusting(() => childProcess.execFileSync);
 
 /** The last line of a program's error output, without anything that could be a secret. */
