@@ -88,34 +88,49 @@ export function signalInside(parent: ChildProcess, signal: NodeJS.Signals): void
   }
 }
 
+/** Runs the first process of new namespaces, which must print a line. They last until `close`. */
+export async function holdNamespaces(
+  flags: readonly string[],
+  argv: readonly string[],
+): Promise<{ readonly pid: number; close(): Promise<void> }> {
+  const always = ["--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
+  const holder = spawn("unshare", [...flags, ...always, ...argv], { stdio: ["pipe", "pipe", "inherit"] });
+  killOnExit(holder);
+  await once(holder.stdout, "readable");
+  check(holder.stdout.read() !== null, "cannot create the namespaces of a machine");
+  holder.stdout.resume();
+  return {
+    pid: childOf(holder)!,
+    async close() {
+      const exited = holder.exitCode ?? holder.signalCode ?? once(holder, "exit");
+      holder.stdin.end();
+      await exited;
+    },
+  };
+}
+
+export type Holder = Awaited<ReturnType<typeof holdNamespaces>>;
+
 export class Namespaces {
   /** The machine's root directory. An absolute symbolic link below it would lead to the host's files. */
   readonly root: string;
   /** The command prefix that runs a program on the machine. */
   readonly enter: readonly string[];
-  readonly #holder: ChildProcess;
+  readonly #holder: Holder;
 
-  private constructor(holder: ChildProcess, pid: number) {
-    this.root = `/proc/${pid}/root`;
+  private constructor(holder: Holder) {
+    this.root = `/proc/${holder.pid}/root`;
     this.#holder = holder;
-    this.enter = ["nsenter", `--target=${pid}`, "--mount", "--net", "--uts", "--pid"];
+    this.enter = ["nsenter", `--target=${holder.pid}`, "--mount", "--net", "--uts", "--pid"];
   }
 
   /** /var/lib and /mnt are kept in `directory`. */
   static async boot(directory: string, hostname: string, lan: Lan, host: number): Promise<Namespaces> {
-    const flags = ["--mount", "--net", "--uts", "--pid", "--fork", "--mount-proc", "--kill-child"];
-    const holder = spawn("unshare", [...flags, "sh", "-ec", BOOT, "boot", directory, hostname], {
-      stdio: ["pipe", "pipe", "inherit"],
-    });
-    killOnExit(holder);
-    await once(holder.stdout, "readable");
-    check(holder.stdout.read() !== null, "cannot create the namespaces of a machine");
-    holder.stdout.resume();
-    const pid = childOf(holder)!;
-    const machine = new Namespaces(holder, pid);
+    const holder = await holdNamespaces(["--net", "--uts"], ["sh", "-ec", BOOT, "boot", directory, hostname]);
+    const machine = new Namespaces(holder);
     await ip(
       lan.enter,
-      `link add ${lan.bridge}-${host} up master ${lan.bridge} type veth peer name eth0 netns ${pid}`,
+      `link add ${lan.bridge}-${host} up master ${lan.bridge} type veth peer name eth0 netns ${holder.pid}`,
     );
     await machine.ip("link set lo up", "link set eth0 up", `address add ${lan.address(host)}/24 dev eth0`);
     return machine;
@@ -150,9 +165,7 @@ export class Namespaces {
     else fs.writeFileSync(this.root + path, text, { mode });
   }
 
-  async close(): Promise<void> {
-    const exited = this.#holder.exitCode ?? this.#holder.signalCode ?? once(this.#holder, "exit");
-    this.#holder.stdin!.end();
-    await exited;
+  close(): Promise<void> {
+    return this.#holder.close();
   }
 }

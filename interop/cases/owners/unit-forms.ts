@@ -193,7 +193,8 @@ export function unitForm(random: SeededRandom, id: string): Form {
     `ExecStart=${command()}`,
     ...some(random, 3, setting),
   ]);
-  if (isInstance) files[`${UNITS}/multi-user.target.wants/${unit}`] = "";
+  // A disabled unit that is not understood would be left out without a word.
+  files[`${UNITS}/multi-user.target.wants/${unit}`] = "";
   for (const _ of some(random, 2, () => 0)) {
     const folder = `${random.pick([UNITS, UNITS, "/run/systemd/system", "/lib/systemd/system"])}/${random.pick([unit, unit.replace("@a-b", "@")])}.d`;
     const lines = [...(random.once(10) ? [] : ["[Service]"]), ...some(random, 2, setting)];

@@ -74,8 +74,8 @@ export class ControlPlane {
   async startApiServer(machine: Machine): Promise<void> {
     this.#apiMachine = machine;
     const { nodes, site } = this.cluster;
-    rmSync(join(site.directory, "kubectl"));
-    symlinkSync(await kubectl(), join(site.directory, "kubectl"));
+    rmSync(join(site.directory, "bin", "kubectl"));
+    symlinkSync(await kubectl(), join(site.directory, "bin", "kubectl"));
     site.variables["HOME"] = "/run/home";
     for (const { box } of nodes) {
       box.write(`${PKI}/ca.crt`, this.ca.pem);

@@ -1,8 +1,10 @@
-// A node on loopback: a member under a systemd unit, and a shell in which that unit is the machine's only one.
+// A node on loopback: a member under a systemd unit, and a shell that sees no other unit and no other node's processes.
 // systemd itself is the only thing that is imitated.
+
 import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { type Holder, holdNamespaces } from "../namespaces.ts";
 import { until } from "../until.ts";
 import { type GatewayResponse, request, type View, viewOf } from "./gateway.ts";
 import { Systemd, withControl } from "./installation/supervisors.ts";
@@ -13,6 +15,7 @@ import { serviceOf, unitText } from "./unit-file.ts";
 /** These paths are those of the node's shell. The test finds them below the node's home. */
 const UNIT_FILE = "/etc/systemd/system/etcd.service";
 const FLAGS_FILE = "/etc/systemd/etcd.env";
+const IS_ROOT = process.getuid?.() === 0;
 
 export class LoopbackMachine implements Machine {
   readonly name: string;
@@ -22,17 +25,38 @@ export class LoopbackMachine implements Machine {
   readonly #ports: readonly number[];
   readonly #shared: Shared;
   readonly #systemd: Systemd;
+  readonly #holder: Holder;
 
-  constructor(name: string, home: string, ports: readonly number[], shared: Shared) {
+  static async boot(name: string, home: string, ports: readonly number[], shared: Shared) {
+    const holder = await holdNamespaces(IS_ROOT ? [] : ["--map-root-user"], [
+      "sh",
+      "-c",
+      "echo up; exec cat",
+    ]);
+    return new LoopbackMachine(name, home, ports, shared, holder);
+  }
+
+  private constructor(name: string, home: string, ports: readonly number[], shared: Shared, holder: Holder) {
     this.name = name;
     this.home = home;
     this.#ports = ports;
     this.#shared = shared;
-    this.#systemd = new Systemd(home, name, ([program, ...args], variables, uid) => {
-      const user = shared.hasUsers ? { uid, gid: uid } : {};
-      const child = spawn(program!, args, { env: { ...shared.variables, ...variables }, cwd: home, ...user });
-      return track(shared, child, `${name}: ${program}`);
+    this.#holder = holder;
+    this.#systemd = new Systemd(home, name, (argv, variables, uid) => {
+      const user = shared.hasUsers ? [`--setuid=${uid}`, `--setgid=${uid}`] : [];
+      return this.#spawn([...user, ...argv], variables, argv[0]!);
     });
+  }
+
+  #spawn(args: readonly string[], variables: Readonly<Record<string, string>>, what: string): Run {
+    const user = IS_ROOT ? [] : ["--user", "--preserve-credentials"];
+    const enter = [`--target=${this.#holder.pid}`, "--mount", "--pid", `--wdns=${this.home}`, ...user];
+    const child = spawn("nsenter", [...enter, ...args], { env: { ...this.#shared.variables, ...variables } });
+    return track(this.#shared, child, `${this.name}: ${what}`);
+  }
+
+  close(): Promise<void> {
+    return this.#holder.close();
   }
 
   get url(): string {
@@ -74,19 +98,14 @@ export class LoopbackMachine implements Machine {
   }
 
   run({ command, isUnprivileged, killAt }: Omit<Step, "on">): Promise<Run> {
-    const { hasUsers, variables } = this.#shared;
+    const { hasUsers } = this.#shared;
     const id = USERS.unprivileged;
     const user = isUnprivileged && hasUsers ? `setpriv --reuid=${id} --regid=${id} --clear-groups ` : "";
     const script = `mount -n --bind etc/systemd /etc/systemd && mount -n --bind run /run && exec ${user}${command} 2>&1`;
-    const args = [process.getuid?.() === 0 ? "-m" : "-rm", "sh", "-c", script];
     const watched = ["wal", "data", "data/member", "etc/systemd"].map((path) => join(this.home, path));
     return withControl(this.#systemd, "127.0.0.1", (control) => {
-      const child = spawn("unshare", args, { env: { ...variables, ...control }, cwd: this.home });
-      return finish(
-        track(this.#shared, child, `${this.name}: ${user && "(not root) "}${command}`),
-        killAt,
-        watched,
-      );
+      const what = `${user && "(not root) "}${command}`;
+      return finish(this.#spawn(["unshare", "--mount", "sh", "-c", script], control, what), killAt, watched);
     });
   }
 

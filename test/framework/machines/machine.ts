@@ -1,7 +1,9 @@
 // One node of a cluster, as accidents and the judge see it, and the processes that a trial has started.
+
 import type { ChildProcess } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { signalInside } from "../namespaces.ts";
 import { killOnExit } from "../process/children.ts";
 import { until } from "../until.ts";
 import type { GatewayResponse, View } from "./gateway.ts";
@@ -68,13 +70,8 @@ export type Shared = {
   readonly hasUsers: boolean;
 };
 
-/** Records a process and its output. `send` delivers a signal, if `child` is only the parent of the real process. */
-export function track(
-  { runs }: Shared,
-  child: ChildProcess,
-  what: string,
-  send: Run["kill"] = (signal) => void child.kill(signal),
-): Run {
+/** Records a process that nsenter has started on a machine, and its output. */
+export function track({ runs }: Shared, child: ChildProcess, what: string): Run {
   killOnExit(child);
   let isKilled = false;
   const closed = new Promise<void>((resolve) => {
@@ -85,7 +82,9 @@ export function track(
   });
   const kill: Run["kill"] = (signal) => {
     isKilled ||= child.exitCode === null;
-    send(signal);
+    signalInside(child, signal);
+    // nsenter suspends itself together with its child. systemd also sends SIGCONT after its signal.
+    if (signal !== "SIGSTOP") child.kill("SIGCONT");
   };
   const run: Run = { child, closed, what, kill, output: "" };
   runs.push(run);

@@ -60,7 +60,7 @@ const SEARCHED_BYTES = 256 << 10;
 /** Runs `body` on a running cluster on loopback. */
 export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<T>): Promise<T> {
   const site = await newSite(layout);
-  return await closing(site, async () => {
+  const live = async (): Promise<T> => {
     await Promise.all(site.machines.map((machine) => machine.start()));
     // The cluster is bootstrapped at once, which is faster than joining. Its flags matter only after a loss of data.
     for (const [at, machine] of layout.hasKubeadmFlags ? site.machines.entries() : [])
@@ -69,7 +69,12 @@ export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<
         "initial-cluster-state": at === 0 ? "new" : "existing",
       });
     return await body(site);
-  });
+  };
+  try {
+    return await closing(site, live);
+  } finally {
+    await Promise.all(site.machines.map((machine) => machine.close()));
+  }
 }
 
 /** Runs `body`, and then removes the site. A failure shows every command with the end of its output. */
@@ -107,18 +112,23 @@ export function initialCluster(machines: readonly Machine[]): string {
   return machines.flatMap(({ name, peerUrl }) => peerUrl.split(",").map((url) => `${name}=${url}`)).join();
 }
 
-/** What all sites have. Programs in its directory come first on the PATH. */
+/** What all sites have. Programs in its folder `bin` come first on the PATH. */
 export async function emptySite(): Promise<Omit<Site, "machines">> {
   const directory = makeRunDir("machines");
   const programs = { etcd: await realPeer("etcd"), cairn: ownProgram("etcd") };
   const hasUsers = canChangeUser([programs.etcd, programs.cairn, process.execPath]);
   const variables: Record<string, string> = {
-    PATH: [directory, dirname(programs.cairn), dirname(process.execPath), process.env["PATH"]].join(":"),
+    PATH: [
+      join(directory, "bin"),
+      dirname(programs.cairn),
+      dirname(process.execPath),
+      process.env["PATH"],
+    ].join(":"),
     TMPDIR: join(directory, "tmp"),
     // A run starts a dozen processes. Node then compiles their code only once.
     NODE_COMPILE_CACHE: join(directory, "tmp"),
   };
-  fs.mkdirSync(join(directory, "tmp"));
+  for (const name of ["bin", "tmp"]) fs.mkdirSync(join(directory, name));
   for (const path of [directory, join(directory, "tmp")]) fs.chmodSync(path, 0o1777);
   const values = new Map([
     ["/backup", join(directory, "store")],
@@ -139,14 +149,23 @@ export async function emptySite(): Promise<Omit<Site, "machines">> {
   };
 }
 
-async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
+async function newSite({
+  size,
+  hasWal,
+  beginsOnEtcd,
+}: Layout): Promise<Omit<Site, "machines"> & { machines: LoopbackMachine[] }> {
   const site = await emptySite();
   const { directory, programs, hasUsers } = site;
-  fs.writeFileSync(join(directory, "systemctl"), CONTROL, { mode: 0o755 });
+  fs.writeFileSync(join(directory, "bin", "systemctl"), CONTROL, { mode: 0o755 });
   const machines: LoopbackMachine[] = [];
   for (let n = 1; n <= size; n++)
     machines.push(
-      new LoopbackMachine(`cp${n}`, join(directory, `cp${n}`), [await freePort(), await freePort()], site),
+      await LoopbackMachine.boot(
+        `cp${n}`,
+        join(directory, `cp${n}`),
+        [await freePort(), await freePort()],
+        site,
+      ),
     );
   for (const machine of machines) {
     const { name, home, url, peerUrl } = machine;

@@ -52,10 +52,10 @@ export async function withInstallation<T>(
   const around = { shared, layout, urls, lan, authority, programs };
   const live = async (): Promise<T> => {
     for (const name of ["systemctl", "crictl", "kubectl"])
-      fs.writeFileSync(join(site.directory, name), CONTROL, { mode: 0o755 });
+      fs.writeFileSync(join(site.directory, "bin", name), CONTROL, { mode: 0o755 });
     // The host's kernel log says nothing about these machines.
     for (const name of ["journalctl", "dmesg"])
-      fs.writeFileSync(join(site.directory, name), JOURNALCTL, { mode: 0o755 });
+      fs.writeFileSync(join(site.directory, "bin", name), JOURNALCTL, { mode: 0o755 });
     for (let at = 0; at < size; at++) {
       const { host } = layout.names(at);
       nodes.push(new Node(at, await Namespaces.boot(join(site.directory, host), host, lan, at + 1), around));

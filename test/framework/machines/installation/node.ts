@@ -2,7 +2,7 @@
 // only from those files, and never from what Cairn makes of them.
 import * as fs from "node:fs";
 import { createInterface } from "node:readline";
-import { type Lan, type Namespaces, RUNNER, signalInside } from "../../namespaces.ts";
+import { type Lan, type Namespaces, RUNNER } from "../../namespaces.ts";
 import { until } from "../../until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
 import type { Step } from "../machine.ts";
@@ -169,11 +169,7 @@ export class Node implements Machine {
       shared.hasUsers ? uid : 0,
       cgroup,
     );
-    return track(shared, child, `${this.name}: ${what}`, (signal) => {
-      signalInside(child, signal);
-      // nsenter suspends itself together with its child. systemd also sends SIGCONT after its signal.
-      if (signal !== "SIGSTOP") child.kill("SIGCONT");
-    });
+    return track(shared, child, `${this.name}: ${what}`);
   }
 
   async start(): Promise<void> {
