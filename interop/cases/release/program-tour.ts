@@ -8,6 +8,7 @@ import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server as Listener } from "node:net";
 import { join } from "node:path";
 import { WebSocket } from "ws";
+import { shellWords } from "../../../src/base/shell.ts";
 import { Client } from "../../../src/client/client.ts";
 import { caller } from "../../../src/tools/dashboard/testing/caller.ts";
 import { storedObject } from "../../../src/tools/dashboard/testing/objects.ts";
@@ -47,6 +48,11 @@ async function commands(program: Programs): Promise<void> {
     match(await mustRun(program("cairn", command, "--help")), new RegExp(`cairn ${command}`), command);
   match(await mustRun(program("cairn", "__complete", "lab", "start", "q")), /^quorum-lost\t/m, "completion");
   await prints(program("cairn", "member", "list", "--endpoints=a..invalid:1"), /a\.\.invalid: no such host/);
+  match(
+    await mustRun(program("cairn", "member", "agent"), { input: "" }),
+    /"hasKubectl"/,
+    "the end of --ssh",
+  );
   // The driver refuses this name before it runs ssh.
   for (const command of ["doctor", "restore a.db", "member restart", "cert renew"])
     await prints(program("cairn", ...command.split(" "), "--ssh=-x"), /--ssh needs hosts/);
@@ -213,6 +219,18 @@ const ETCDCTL_LINES: readonly (readonly [line: string, output: RegExp])[] = [
   ["get a --discovery-srv=a..invalid", /error querying DNS SRV/],
 ];
 
+/** Without --apply, none of them changes anything. */
+const MEMBER_LINES: readonly (readonly [line: string, output: RegExp])[] = [
+  ["join", /no other member is known/],
+  ["remove none", /has no member none/],
+  ["set-address a..b", /not the IP address or host name/],
+  ["stop", /there would be no quorum/],
+  ["start", /dry run/],
+  ["switch cairn", /^Member /],
+  ["repair-directory", /owner|dry run/],
+  ["clean", /has no old copies/],
+];
+
 /** Runs the doctor as on a k3s node, where the member has a configuration file, and then with a kubeconfig. */
 async function doctor(program: Programs, server: Server, root: string): Promise<void> {
   const k3s = join(root, "var/lib/rancher/k3s/server/db/etcd");
@@ -251,6 +269,14 @@ async function tools(program: Programs): Promise<void> {
     process.kill(server.pid, "SIGUSR1");
     for (const [line, output] of ETCDCTL_LINES)
       await prints(program("etcdctl", ...server.clientFlags, ...LONG_TIMEOUTS, ...line.split(" ")), output);
+    for (const [line, output] of MEMBER_LINES)
+      await prints(
+        program("cairn", "member", ...line.split(" "), `--data-dir=${server.options.dataDir}`),
+        output,
+      );
+    // Only a terminal is asked for a password.
+    const asking = shellWords(program("etcdctl", ...server.clientFlags, "user", "add", "a"));
+    await prints(["script", "--quiet", "--command", asking, "/dev/null"], /Password of a/);
     const dashboard = (address: string) =>
       program("cairn", "dashboard", ...server.clientFlags, `--listen=${address}`);
     await withDashboard(dashboard("127.0.0.1:0"), async ({ origin, host }) => {

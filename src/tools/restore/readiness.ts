@@ -1,5 +1,6 @@
 // What a host shows the driver of `cairn restore --ssh`, so that a join which would fail is found before the first stop.
 // The result has no key and no hash of a password.
+import { compare } from "bcryptjs";
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { readText } from "../../node/read-text.ts";
 import { pemBlocks } from "../../node/x509/pem.ts";
@@ -41,6 +42,5 @@ export async function adminsOf(
   const names = admins.map(({ name }) => utf8FromBytes(name));
   const hash = admins[names.indexOf(username ?? "")]?.password;
   if (hash === undefined) return { names };
-  const { compare } = await import("bcryptjs");
   return { names, isWrongPassword: !(await compare(password, utf8FromBytes(hash)).catch(() => false)) };
 }
