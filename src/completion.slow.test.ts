@@ -10,7 +10,7 @@ import { FLAGS } from "./config/flag-table.ts";
 import { parseConfig } from "./config/parse.ts";
 import { linuxOnly } from "./node/testing/other-systems.ts";
 import { builtFile } from "./node/testing/project-files.ts";
-import { allFindings } from "./tools/doctor/findings/all.ts";
+import { allFindings } from "./tools/doctor/rules/findings/all.ts";
 import { LESSONS } from "./tools/lab/lessons/all.ts";
 
 const BIN = builtFile("bin");

@@ -2,11 +2,11 @@
 // what `collect` writes, with the inspections of the machine, which an archive leaves out.
 import { readFileSync, writeFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { parseArchive } from "../../src/tools/doctor/archive.ts";
-import { takeLooks, USUAL_LOOKS } from "../../src/tools/doctor/collect/looks.ts";
-import { diagnose } from "../../src/tools/doctor/diagnose.ts";
-import { allFindings } from "../../src/tools/doctor/findings/all.ts";
+import { diagnose } from "../../src/tools/doctor/causes/diagnose.ts";
 import { main } from "../../src/tools/doctor/main.ts";
+import { parseArchive } from "../../src/tools/doctor/observe/archive.ts";
+import { takeLooks, USUAL_LOOKS } from "../../src/tools/doctor/observe/collect/looks.ts";
+import { allFindings } from "../../src/tools/doctor/rules/findings/all.ts";
 
 const path = process.argv[2]!;
 await main(["doctor", "collect", `${path}.gz`, "--keep-text"]);

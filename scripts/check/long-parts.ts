@@ -87,7 +87,12 @@ export const CAMPAIGNS: readonly Campaign[] = [
   },
   {
     schedule: "weekly/doctor",
-    covers: ["src/tools/lab/", "src/tools/lab-state/", "src/tools/doctor/planner/", "src/tools/host/copies/"],
+    covers: [
+      "src/tools/lab/",
+      "src/tools/lab-state/",
+      "src/tools/doctor/advice/planner/",
+      "src/tools/host/copies/",
+    ],
     steps: ["bin/cairn lab run --all", `FUZZ_SEED=$SEED FUZZ_RUNS=2000 node ${TEST} planner/lives`],
     sample: "bin/cairn lab run disk-slow",
   },

@@ -1,11 +1,12 @@
 // `npm run generate:docs`: writes docs/errors.md from the doctor's error table, with the first sample of each row. With
 // --check nothing is written, and the exit code says whether the file is up to date.
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packageRoot } from "../../src/node/process/package-root.ts";
-import { HOP_LABELS, HOPS } from "../../src/tools/doctor/errors/row.ts";
-import { type KnownError, lookUpError } from "../../src/tools/doctor/errors/table.ts";
-import { sentence } from "../../src/tools/doctor/report/text.ts";
+import { sentence } from "../../src/tools/doctor/model/sentence.ts";
+import { HOP_LABELS, HOPS } from "../../src/tools/doctor/rules/errors/row.ts";
+import { type KnownError, lookUpError } from "../../src/tools/doctor/rules/errors/table.ts";
 import { ERROR_SAMPLES } from "../../src/tools/doctor/testing/error-samples.ts";
 
 const PAGE = join(packageRoot(), "docs/errors.md");

@@ -10,17 +10,17 @@ import { fileURLToPath } from "node:url";
 import { packageRoot } from "../../src/node/process/package-root.ts";
 import { fuzzRuns } from "../../src/node/testing/fuzz-runs.ts";
 import { withPremises } from "../../src/tools/doctor/advice/premises.ts";
-import { type Finding, type Occurrence, SEVERITIES } from "../../src/tools/doctor/finding.ts";
-import { allFindings } from "../../src/tools/doctor/findings/all.ts";
-import type { MetricsView, Observation } from "../../src/tools/doctor/observation.ts";
-import { sentence, warningOf } from "../../src/tools/doctor/report/text.ts";
+import { type Finding, type Occurrence, SEVERITIES } from "../../src/tools/doctor/model/finding.ts";
+import type { MetricsView, Observation } from "../../src/tools/doctor/model/observation.ts";
+import { sentence, warningOf } from "../../src/tools/doctor/model/sentence.ts";
+import { allFindings } from "../../src/tools/doctor/rules/findings/all.ts";
 import { checkReports } from "../../src/tools/doctor/testing/attempts.ts";
 import type { Examples, PrintedCommand } from "../../src/tools/doctor/testing/examples.ts";
 import { hostileReports } from "../../src/tools/doctor/testing/hostile-reports.ts";
 import { asRealMembers, claimsWithLessEvidence } from "../../src/tools/doctor/testing/less-evidence.ts";
 
 const RUNBOOK = join(packageRoot(), "docs/runbook.md");
-const FINDINGS = new URL("../../src/tools/doctor/findings/", import.meta.url);
+const FINDINGS = new URL("../../src/tools/doctor/rules/findings/", import.meta.url);
 
 const AREAS: readonly (readonly [title: string, areas: readonly string[]])[] = [
   ["Your own request", ["request"]],

@@ -39,10 +39,10 @@ import { ImageWriter, readImageChunks, readImageHead } from "../../src/storage/l
 import { BACKUP_FORMAT } from "../../src/tools/backup/format/packing.ts";
 import { Rig } from "../../src/tools/backup/testing/rig.ts";
 import { exportSnapshot } from "../../src/tools/datafile/export.ts";
-import { parseArchive } from "../../src/tools/doctor/archive.ts";
-import { directoryView } from "../../src/tools/doctor/collect/directory.ts";
-import { exitsOf } from "../../src/tools/doctor/logs/exits.ts";
-import { OBSERVATION_FORMAT } from "../../src/tools/doctor/observation.ts";
+import { exitsOf } from "../../src/tools/doctor/facts/logs/exits.ts";
+import { OBSERVATION_FORMAT } from "../../src/tools/doctor/model/observation.ts";
+import { parseArchive } from "../../src/tools/doctor/observe/archive.ts";
+import { directoryView } from "../../src/tools/doctor/observe/collect/directory.ts";
 import { REPORT_FORMAT } from "../../src/tools/doctor/report/json.ts";
 import { findingOf } from "../../src/tools/doctor/testing/finding-cases.ts";
 import { healthy, withDown, withNode } from "../../src/tools/doctor/testing/observe.ts";

@@ -40,6 +40,9 @@ const RANKS: readonly (readonly string[])[] = [
   ["tools/etcdctl", "tools/etcdutl", "tools/backup", "tools/lab"],
   ["tools/journal", "tools/restore"],
   ["tools/inspect", "tools/export", "tools/restore-keys"],
+  ...["model", "facts", "observe", "advice", "rules", "causes", "report"].map((layer) => [
+    `tools/doctor/${layer}`,
+  ]),
   ["tools/doctor"],
   ["tools/audit", "tools/dashboard", "tools/cert", "tools/version"],
   ["tools/member"],
@@ -157,8 +160,8 @@ const folderOf = (path: string): string => path.split("/")[1]!;
 const ROOMS: ReadonlySet<string> = new Set(RANKS.flat());
 /** The directory's name in RANKS: `src/core/raft/step.ts` → `core/raft`. */
 function roomOf(path: string): string {
-  const [, top, next] = path.split("/");
-  return ROOMS.has(`${top}/${next}`) ? `${top}/${next}` : top!;
+  const parts = path.split("/").slice(1);
+  return [3, 2].map((depth) => parts.slice(0, depth).join("/")).find((room) => ROOMS.has(room)) ?? parts[0]!;
 }
 const rankOf = (room: string): number => RANKS.findIndex((row) => row.includes(room));
 const isIn = (zone: ReadonlySet<string>, path: string): boolean =>
@@ -364,7 +367,8 @@ test("only src/node reads /proc, /sys and /dev", () => {
 
 test("tools believe a process only on the kernel's evidence", () => {
   // The doctor's list of the busiest processes only shows their names.
-  const allowed = /^src\/(node\/host\/processes|tools\/(host\/settings\/trust|doctor\/collect\/looks))\.ts$/;
+  const allowed =
+    /^src\/(node\/host\/processes|tools\/(host\/settings\/trust|doctor\/observe\/collect\/looks))\.ts$/;
   const wrong = product
     .filter(
       ({ path, text }) =>

@@ -8,10 +8,13 @@ import type { AddressInfo } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { Deadline } from "../../../src/tools/doctor/collect/deadline.ts";
-import { ApiConnection } from "../../../src/tools/doctor/collect/kubernetes/api-connection.ts";
-import { findKubeconfig, readKubeconfig } from "../../../src/tools/doctor/collect/kubernetes/kubeconfig.ts";
-import { logIn } from "../../../src/tools/doctor/collect/kubernetes/kubernetes.ts";
+import { Deadline } from "../../../src/tools/doctor/observe/collect/deadline.ts";
+import { ApiConnection } from "../../../src/tools/doctor/observe/collect/kubernetes/api-connection.ts";
+import {
+  findKubeconfig,
+  readKubeconfig,
+} from "../../../src/tools/doctor/observe/collect/kubernetes/kubeconfig.ts";
+import { logIn } from "../../../src/tools/doctor/observe/collect/kubernetes/kubernetes.ts";
 import { type Case, check, equal, type Settings, type Suite, say } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { makeRunDir } from "../../../test/framework/paths.ts";
@@ -113,7 +116,10 @@ async function compare({ seed, quick }: Settings): Promise<void> {
   );
 }
 
-export const suite: Suite = { schedule: "weekly/doctor", covers: ["src/tools/doctor/collect/kubernetes/"] };
+export const suite: Suite = {
+  schedule: "weekly/doctor",
+  covers: ["src/tools/doctor/observe/collect/kubernetes/"],
+};
 export const cases: readonly Case[] = [
   {
     name: "kubeconfig: the doctor logs in as kubectl does, or refuses with file and line",

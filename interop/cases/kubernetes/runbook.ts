@@ -496,7 +496,7 @@ const GROUPS: readonly Group[] = [
 
 export const suite: Suite = {
   schedule: "weekly/runbook-cairn",
-  covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/", "src/tools/doctor/planner/"],
+  covers: ["src/tools/host/", "src/tools/member/", "src/tools/restore/", "src/tools/doctor/advice/planner/"],
 };
 export const cases: readonly Case[] = [
   nodeCase({

@@ -2,8 +2,8 @@
 // log must show that all of them arrived, and only as dry runs.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ALLOWED, parseCommand } from "../../../src/tools/doctor/attempt/command-line.ts";
-import { tryCommand } from "../../../src/tools/doctor/attempt/run.ts";
+import { ALLOWED, parseCommand } from "../../../src/tools/doctor/observe/attempt/command-line.ts";
+import { tryCommand } from "../../../src/tools/doctor/observe/attempt/run.ts";
 import { type Case, check, equal, match, type Suite } from "../../../test/framework/case.ts";
 import { makeCertificates } from "../../../test/framework/certificates.ts";
 import { withCluster } from "../../../test/framework/cluster-case.ts";

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { lookUpError } from "../../../src/tools/doctor/errors/table.ts";
+import { lookUpError } from "../../../src/tools/doctor/rules/errors/table.ts";
 import { type Case, equal, type Suite, withServer } from "../../../test/framework/case.ts";
 import { kubectl, peer } from "../../../test/framework/peers/go-programs.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";

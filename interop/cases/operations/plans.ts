@@ -2,15 +2,15 @@
 // voter, and serve every key that any intact copy contained.
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { Deadline } from "../../../src/tools/doctor/collect/deadline.ts";
-import { directoryView } from "../../../src/tools/doctor/collect/directory.ts";
-import { collectMembers } from "../../../src/tools/doctor/collect/members.ts";
+import { recoverySteps } from "../../../src/tools/doctor/advice/planner/recovery-steps.ts";
 import {
   type NodeView,
   OBSERVATION_FORMAT,
   type Observation,
-} from "../../../src/tools/doctor/observation.ts";
-import { recoverySteps } from "../../../src/tools/doctor/planner/recovery-steps.ts";
+} from "../../../src/tools/doctor/model/observation.ts";
+import { Deadline } from "../../../src/tools/doctor/observe/collect/deadline.ts";
+import { directoryView } from "../../../src/tools/doctor/observe/collect/directory.ts";
+import { collectMembers } from "../../../src/tools/doctor/observe/collect/members.ts";
 import { searchCopies } from "../../../src/tools/host/copies/inventory.ts";
 import type { SnapshotFile } from "../../../src/tools/host/copies/search.ts";
 import { followLines } from "../../../src/tools/lab/follower.ts";

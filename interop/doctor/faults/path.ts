@@ -1,6 +1,6 @@
 // A fault for each hop of a request, as scripts for a real node. This table is the judge's answer key: it follows from
 // what is injected, and must never be adapted to what the doctor reports.
-import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
+import { HOPS, type Hop } from "../../../src/tools/doctor/rules/errors/row.ts";
 import { API_NAME, BALANCER_PORT, VIRTUAL_ADDRESS } from "../../../test/framework/nodes/balancer.ts";
 import { INSTALLATIONS, type Installation } from "../../../test/framework/nodes/installations.ts";
 import { K3S_DATA, K3S_KUBECONFIG, K3S_SETTINGS } from "../../../test/framework/nodes/k3s.ts";

@@ -7,7 +7,7 @@ import { shellWords } from "../../base/shell.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { RequestLine } from "../../service/audit/line.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
-import { unitStore } from "../doctor/collect/backup-store.ts";
+import { unitStore } from "../doctor/observe/collect/backup-store.ts";
 import { USUAL_PLACES } from "../host/copies/search.ts";
 import { clientFilesOf, endpointOf } from "../host/settings/client-access.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";

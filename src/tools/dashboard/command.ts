@@ -17,7 +17,7 @@ import { commandContainment, containServer } from "../../node/net/containment.ts
 import { TlsAcceptor } from "../../node/tls/acceptor.ts";
 import { plainPem } from "../../node/x509/pem.ts";
 import { askedTarget } from "../doctor/command.ts";
-import { type Asked, type Found, findOnMachine, findTarget } from "../doctor/target.ts";
+import { type Asked, type Found, findOnMachine, findTarget } from "../doctor/observe/target.ts";
 import { Dashboard } from "./server/dashboard.ts";
 import { remoteSource } from "./server/source.ts";
 

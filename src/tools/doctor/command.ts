@@ -9,32 +9,33 @@ import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { withWatchdog } from "../../node/process/watchdog.ts";
-import { checkArchivePath, writeArchive } from "./archive.ts";
-import { type Request, readRequest } from "./attempt/request.ts";
-import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
-import { readBackupStore } from "./collect/backup-store.ts";
-import { Cutoff } from "./collect/deadline.ts";
-import { eksNamed } from "./collect/kubernetes/eks-cluster.ts";
-import { takeLooks, USUAL_LOOKS } from "./collect/looks.ts";
-import { ownClock } from "./collect/own-delay.ts";
-import { type Diagnosis, diagnose } from "./diagnose.ts";
-import { knownErrorOf } from "./errors/table.ts";
-import { DoctorExit } from "./exit.ts";
-import { explainText, listText } from "./explain.ts";
+import { machinesOf } from "./advice/planner/situation.ts";
+import { type Diagnosis, diagnose } from "./causes/diagnose.ts";
 import { nodesOf } from "./facts/node-facts.ts";
-import { allFindings } from "./findings/all.ts";
-import { withKnownError, withKnownText } from "./known-text.ts";
-import { type LookOptions, look, withAttempt } from "./look.ts";
-import type { Look, Observation } from "./observation.ts";
-import { machinesOf } from "./planner/situation.ts";
+import { DoctorExit } from "./model/exit.ts";
+import type { Look, Observation } from "./model/observation.ts";
+import { withoutSecrets } from "./model/secrets.ts";
+import { checkArchivePath, writeArchive } from "./observe/archive.ts";
+import { type Request, readRequest } from "./observe/attempt/request.ts";
+import { notRun, tryCommand, tryDefault } from "./observe/attempt/run.ts";
+import { readBackupStore } from "./observe/collect/backup-store.ts";
+import { Cutoff } from "./observe/collect/deadline.ts";
+import { eksNamed } from "./observe/collect/kubernetes/eks-cluster.ts";
+import { takeLooks, USUAL_LOOKS } from "./observe/collect/looks.ts";
+import { ownClock } from "./observe/collect/own-delay.ts";
+import { type LookOptions, look, withAttempt } from "./observe/look.ts";
+import { readSaved } from "./observe/saved/read.ts";
+import { type Asked, findOnMachine } from "./observe/target.ts";
+import { explainText, listText } from "./report/explain.ts";
 import { FORMATS } from "./report/formats.ts";
 import { jsonReport } from "./report/json.ts";
+import { withKnownError, withKnownText } from "./report/known-text.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
-import { readSaved } from "./saved/read.ts";
-import { withoutSecrets } from "./secrets.ts";
-import { type Asked, findOnMachine } from "./target.ts";
-import { changesText } from "./watch.ts";
+import { changesText } from "./report/watch.ts";
+import { needsKeys, needsLoad } from "./rules/details.ts";
+import { knownErrorOf } from "./rules/errors/table.ts";
+import { allFindings } from "./rules/findings/all.ts";
 
 type Flags = Invocation["flags"];
 type Collector = (cutoff: Cutoff) => Promise<Observation>;
@@ -76,7 +77,7 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
     pasted ??
     (line && notRun(line, isOverSsh ? "--ssh runs no command of yours" : "--from only reads files"));
   const observation = isOverSsh
-    ? await withAttempt(untried, (await import("./over-ssh.ts")).observeHosts(flags))
+    ? await withAttempt(untried, (await import("./observe/over-ssh.ts")).observeHosts(flags))
     : from.length === 0
       ? await collectObservation(flags, request)
       : await withStore(withAttempt(untried, readSaved(from)), flags, false);
@@ -210,7 +211,7 @@ async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
     const attempt = attemptOf(request, options, target.auth.password);
     return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }
-  const { findNamedEks, lookAtEks } = await import("./look-eks.ts");
+  const { findNamedEks, lookAtEks } = await import("./observe/look-eks.ts");
   const { aws, kubernetes, timeoutMillis } = options;
   return async () => {
     const named = { ...eks, ...aws, region: aws.region || eks.region };
@@ -267,6 +268,8 @@ function optionsOf(flags: Flags, { line }: Request): LookOptions {
     },
     prometheus: flags.string("prometheus"),
     keys: flags.bool("count-keys"),
+    needsLoad,
+    needsKeys,
     kubernetes: {
       kubeconfig: flags.string("kubeconfig") || (process.env["CAIRN_LAB_KUBECONFIG"] ?? ""),
       context: flags.string("context"),

@@ -14,10 +14,10 @@ import { findMembers, merged } from "../host/settings/discovery.ts";
 import { MachineFiles } from "../host/settings/machine-files.ts";
 import { findPrograms } from "../host/settings/programs.ts";
 import { editFile } from "../member/configuration.ts";
-import { runExecPlugin } from "./collect/kubernetes/exec-plugin.ts";
-import { readKubeconfig } from "./collect/kubernetes/kubeconfig.ts";
-import { type LocalMember, skippedProcesses } from "./collect/local-members.ts";
-import { type Asked, findOnMachine } from "./target.ts";
+import { runExecPlugin } from "./observe/collect/kubernetes/exec-plugin.ts";
+import { readKubeconfig } from "./observe/collect/kubernetes/kubeconfig.ts";
+import { type LocalMember, skippedProcesses } from "./observe/collect/local-members.ts";
+import { type Asked, findOnMachine } from "./observe/target.ts";
 import { asking } from "./testing/defaults.ts";
 
 const test = testWith(linuxOnly("finding the member of a host"));

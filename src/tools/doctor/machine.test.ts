@@ -8,10 +8,10 @@ import { temporaryDirectory, writeFiles } from "../../node/testing/temporary-dir
 import { clientUrlFlags, startTestServer } from "../../server/embed/testing/test-server.ts";
 import { KUBEADM_MANIFEST } from "../host/settings/static-pods.ts";
 import { makeCa, writeCertificates } from "../lab-state/certificates.ts";
-import { logLines } from "./collect/process-logs.ts";
-import { look } from "./look.ts";
-import type { Observation } from "./observation.ts";
-import { type Found, findOnMachine } from "./target.ts";
+import type { Observation } from "./model/observation.ts";
+import { logLines } from "./observe/collect/process-logs.ts";
+import { look } from "./observe/look.ts";
+import { type Found, findOnMachine } from "./observe/target.ts";
 import { asking, lookOptions } from "./testing/defaults.ts";
 
 const PKI = "/etc/kubernetes/pki/etcd";

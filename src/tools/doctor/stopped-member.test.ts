@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { findMembers } from "../host/settings/discovery.ts";
 import { startBlockersOf } from "../host/settings/hazards.ts";
-import { localMembers } from "./collect/local-members.ts";
-import { exitsOf } from "./logs/exits.ts";
-import { logView } from "./logs/log-view.ts";
+import { exitsOf } from "./facts/logs/exits.ts";
+import { logView } from "./facts/logs/log-view.ts";
+import { localMembers } from "./observe/collect/local-members.ts";
 import { findingOf } from "./testing/finding-cases.ts";
 import { healthy, withDown, withNode } from "./testing/observe.ts";
 

@@ -2,8 +2,8 @@
 // backup, and the dashboard never gets the store's credentials or key. Never rejects: an unresponsive backup is
 // reported in the result.
 import { httpGet } from "../../../client/transport/http-get.ts";
-import { baseOf } from "../../doctor/collect/member-pages.ts";
 import { parseMetrics } from "../../doctor/facts/metrics-view.ts";
+import { baseOf } from "../../doctor/observe/collect/member-pages.ts";
 import type { Backup, Figure } from "../page/api.ts";
 import { PROBE_MILLIS } from "./source.ts";
 

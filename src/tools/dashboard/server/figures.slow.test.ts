@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Client } from "../../../client/client.ts";
 import { keptSeries } from "../../doctor/facts/metrics-view.ts";
-import type { MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
 import { sourceAt } from "../testing/source.ts";
 import { pointOf, sampleOf } from "./figures.ts";
 import { Viewer } from "./viewers.ts";

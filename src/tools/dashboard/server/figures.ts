@@ -3,12 +3,12 @@
 
 import { countsForQuorumWith } from "../../../member/health/conditions.ts";
 import { durabilityOf, troubleOf } from "../../doctor/facts/journal-facts.ts";
+import { cairnReleaseOf, isCairn } from "../../doctor/facts/judge.ts";
 import { writeRate } from "../../doctor/facts/load-facts.ts";
 import type { Metric } from "../../doctor/facts/metric-catalog.ts";
 import { gauge, quantile, rate } from "../../doctor/facts/metrics-view.ts";
 import { slowTimes } from "../../doctor/facts/slow-times.ts";
-import { cairnReleaseOf, isCairn } from "../../doctor/judge.ts";
-import type { MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
 import { conditionsIn, describeCondition, describeTolerance } from "../../host/cluster/health.ts";
 import { appliedOf, countingMembers, roleOf } from "../../host/cluster/readings.ts";
 import {

@@ -6,7 +6,7 @@ import type { Client } from "../../../client/client.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { busiestRows, type LoadReport, type LoadRow, requestsOf } from "../../../wire/load.ts";
 import { growthIn, loadViewOf, writtenBytes } from "../../doctor/facts/load-facts.ts";
-import type { LoadView } from "../../doctor/observation.ts";
+import type { LoadView } from "../../doctor/model/observation.ts";
 import { keyText } from "../key-text.ts";
 import { LOAD_ROWS, type Load, type MemberRow } from "../page/api.ts";
 import { failureOf } from "./failure.ts";

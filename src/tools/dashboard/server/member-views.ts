@@ -1,7 +1,7 @@
 // Finds the endpoint at which each member of a cluster responds, and reads it there. The response of another member or
 // cluster must never be shown as that member's.
-import { withoutScheme } from "../../doctor/addresses.ts";
-import type { MemberView } from "../../doctor/observation.ts";
+import { withoutScheme } from "../../doctor/model/addresses.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
 import type { Listed } from "../../host/cluster/peer.ts";
 import { probe } from "./probe.ts";
 import type { Roster, Source } from "./source.ts";

@@ -2,9 +2,9 @@
 import { errorText } from "../../../base/error-text.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
-import { alarmsIn, statusView } from "../../doctor/collect/member-calls.ts";
 import { keptSeries } from "../../doctor/facts/metrics-view.ts";
-import type { MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
+import { alarmsIn, statusView } from "../../doctor/observe/collect/member-calls.ts";
 import type { Source } from "./source.ts";
 
 /** Other errors, such as a rejected certificate, show that the member is running. */

@@ -1,6 +1,6 @@
 // Keeps the recent readings of the members' metrics, from which rates and percentiles are computed. A reading must never
 // be compared with one of another process, because a restart resets the counters.
-import type { MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
 
 /** The window for rates and percentiles. It is extended if necessary, so that it includes the previous reading. */
 const SPAN_MILLIS = 15_000;

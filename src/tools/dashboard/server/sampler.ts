@@ -1,7 +1,7 @@
 // The overview of one cluster. All browsers share one sample. While no page is open, a timer reads only the metrics, so
 // that the plots have the last hour. A sample never holds keys, values or anything else that depends on a user's roles.
 
-import type { MemberView, Target } from "../../doctor/observation.ts";
+import type { MemberView, Target } from "../../doctor/model/observation.ts";
 import type { Overview, Point, Sample } from "../page/api.ts";
 import { backupAt } from "./backup.ts";
 import { pointOf, sampleOf } from "./figures.ts";

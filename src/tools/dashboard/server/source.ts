@@ -5,10 +5,10 @@ import { httpGet } from "../../../client/transport/http-get.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { MemberListResponse, StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
-import { baseOf } from "../../doctor/collect/member-pages.ts";
-import { connectionOf } from "../../doctor/look.ts";
-import type { Target } from "../../doctor/observation.ts";
-import type { Found } from "../../doctor/target.ts";
+import type { Target } from "../../doctor/model/observation.ts";
+import { baseOf } from "../../doctor/observe/collect/member-pages.ts";
+import { connectionOf } from "../../doctor/observe/look.ts";
+import type { Found } from "../../doctor/observe/target.ts";
 import type { Listed } from "../../host/cluster/peer.ts";
 import { listed } from "../../host/cluster/peer.ts";
 

@@ -1,17 +1,17 @@
 // The doctor's verdict on a sample.
 
 import type { Problem } from "../../doctor/causes/chains.ts";
-import { diagnose } from "../../doctor/diagnose.ts";
-import { allFindings } from "../../doctor/findings/all.ts";
+import { diagnose } from "../../doctor/causes/diagnose.ts";
 import {
   type LoadView,
   type MemberView,
   OBSERVATION_FORMAT,
   type Observation,
   type Target,
-} from "../../doctor/observation.ts";
+} from "../../doctor/model/observation.ts";
 import { charts } from "../../doctor/report/bars.ts";
 import { effectsText } from "../../doctor/report/text.ts";
+import { allFindings } from "../../doctor/rules/findings/all.ts";
 import type { Verdict } from "../page/api.ts";
 
 export function verdictOf(target: Target, members: readonly MemberView[], load: LoadView): Verdict {

@@ -5,7 +5,7 @@ import { type ClientOptions, transportOptions } from "../../../client/options.ts
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { currentTls } from "../../../client/transport/secure-context.ts";
 import { leafInPem } from "../../../node/x509/certificate.ts";
-import type { MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/model/observation.ts";
 import type { Overview } from "../page/api.ts";
 import { Failure, failureOf } from "./failure.ts";
 import { sampleOf } from "./figures.ts";

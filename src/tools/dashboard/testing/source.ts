@@ -1,5 +1,5 @@
 // A cluster named "c", which is reached without credentials.
-import { findTarget } from "../../doctor/target.ts";
+import { findTarget } from "../../doctor/observe/target.ts";
 import { remoteSource, type Source } from "../server/source.ts";
 
 export function sourceAt(endpoints: readonly string[], backupUrl = ""): Source {

@@ -17,8 +17,8 @@ import { startsMember, type Unmet, unmetFor, type Way } from "../../host/procedu
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
-import type { Occurrence, Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import type { Occurrence, Step } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { cairnCommand, lostFilesError, saveBeforeStopStep } from "./member-commands.ts";
 
 export function withCheckedSteps(observation: Observation, occurrence: Occurrence): Occurrence {

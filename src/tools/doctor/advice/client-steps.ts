@@ -1,16 +1,16 @@
 // Names the client behind a load on the API server or on etcd, and the steps that find and throttle it. The metrics
 // never name a client, so when no other source did, the texts say so.
 import { type Shell, sh } from "../../../base/shell.ts";
-import { portOf } from "../addresses.ts";
-import { evidence } from "../evidence.ts";
 import { clientsOf } from "../facts/api-load.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { eksAnswers } from "../facts/eks-facts.ts";
+import { clientWrites } from "../facts/member-time.ts";
 import { nodeOf } from "../facts/node-facts.ts";
-import type { Evidence, Step } from "../finding.ts";
-import type { ApiClient, MemberView, Observation } from "../observation.ts";
-import { clientWrites } from "../symptoms/member-time.ts";
+import { portOf } from "../model/addresses.ts";
+import { evidence } from "../model/evidence.ts";
+import type { Evidence, Step } from "../model/finding.ts";
+import type { ApiClient, MemberView, Observation } from "../model/observation.ts";
 import { doctorStep } from "./member-commands.ts";
 
 export type Culprit = {

@@ -3,8 +3,8 @@
 import { type Shell, sh } from "../../../base/shell.ts";
 import { KUBELET_CLIENT, KUBELET_CONF } from "../../host/settings/key-files.ts";
 import { localApiServer } from "../facts/route-facts.ts";
-import type { Occurrence, Step } from "../finding.ts";
-import type { Observation, ProcessView } from "../observation.ts";
+import type { Occurrence, Step } from "../model/finding.ts";
+import type { Observation, ProcessView } from "../model/observation.ts";
 
 export function onControlPlane(text: string, command: Shell): Step {
   return { text, command, onControlPlane: true };

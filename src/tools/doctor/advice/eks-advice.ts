@@ -2,8 +2,6 @@
 // case with the evidence, or save data before the cluster is created again. The doctor writes the support
 // case and its command, but never submits it.
 import { type Shell, sh } from "../../../base/shell.ts";
-
-import { percentText } from "../evidence.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { globalRegion } from "../facts/aws-services.ts";
 import {
@@ -15,8 +13,9 @@ import {
   isUnreachable,
   tierLimits,
 } from "../facts/eks-facts.ts";
-import type { Occurrence, Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import { percentText } from "../model/evidence.ts";
+import type { Occurrence, Step } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 
 const SEVERITY_CODES = ["low", "normal", "high", "urgent", "critical"] as const;
 const CONSOLE = "https://console.aws.amazon.com/support/home#/case/create";

@@ -3,8 +3,8 @@
 import { troublesOf } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import { answers } from "../facts/path-facts.ts";
-import type { Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import type { Step } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { disarmSteps, startStep, stopStep } from "./member-commands.ts";
 
 export const RECOVER_STEPS: readonly Step[] = [

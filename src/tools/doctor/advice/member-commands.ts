@@ -10,11 +10,10 @@ import type { MemberFlagName } from "../../host/settings/member-settings.ts";
 import { clientCommand, cluster, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
-import { nodeOf } from "../facts/node-facts.ts";
-import type { Step } from "../finding.ts";
-import type { MemberView, NodeView, Observation } from "../observation.ts";
+import { nodeOf, POD_LOG } from "../facts/node-facts.ts";
+import type { Step } from "../model/finding.ts";
+import type { MemberView, NodeView, Observation } from "../model/observation.ts";
 
-export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;
 const BY_HAND = "It has no supervisor, so do that yourself once this command has found it safe.";
 
 type Verb = "start" | "stop" | "restart";

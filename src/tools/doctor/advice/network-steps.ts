@@ -1,11 +1,11 @@
 // Commands that test the network. Each prints something different for a good and a bad path, and needs no ping.
 
 import { type Shell, sh } from "../../../base/shell.ts";
-import { hostOf, portOf } from "../addresses.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { peerUrlOf } from "../facts/network-facts.ts";
-import type { Step } from "../finding.ts";
-import type { MemberView, Observation } from "../observation.ts";
+import { hostOf, portOf } from "../model/addresses.ts";
+import type { Step } from "../model/finding.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { curlFiles } from "./member-commands.ts";
 
 /** Only opens a TCP connection, so the result does not depend on certificates. */

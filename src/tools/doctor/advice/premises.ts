@@ -1,13 +1,13 @@
 // Decides whether the premises of a step were observed. A step must never be printed as if a premise held that is false
 // or unknown: the report has the check that would decide, or the way to meet it.
 import { sh } from "../../../base/shell.ts";
-import { bytesText } from "../evidence.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { freeBytesOf, isUnknown, linesOf } from "../facts/observed.ts";
 import { historyOf, liveBytesOf } from "../facts/space-facts.ts";
-import type { Occurrence, Premise, Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import { bytesText } from "../model/evidence.ts";
+import type { Occurrence, Premise, Step } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { apiServerSettings, onControlPlane } from "./control-plane-steps.ts";
 
 type Ruling = {

@@ -2,8 +2,8 @@
 // printed command must be safe to run in order.
 import { type Shell, sh } from "../../../base/shell.ts";
 import { kubectl } from "../facts/api-view.ts";
-import type { Step } from "../finding.ts";
-import type { Observation, WebhookView } from "../observation.ts";
+import type { Step } from "../model/finding.ts";
+import type { Observation, WebhookView } from "../model/observation.ts";
 
 /** `service` is namespace/name. */
 export function serviceStep(observation: Observation, service: string | undefined): Step {

@@ -5,12 +5,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
-import { diagnose } from "../diagnose.ts";
-import { allFindings } from "../findings/all.ts";
-import { logView } from "../logs/log-view.ts";
-import type { NodeView, Observation } from "../observation.ts";
-
+import { logView } from "../facts/logs/log-view.ts";
+import type { NodeView, Observation } from "../model/observation.ts";
 import { selectFindings } from "../report/selection.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import { ATTEMPTS, checkReport } from "../testing/attempts.ts";
 import { reportOf } from "../testing/finding-cases.ts";
 import {
@@ -25,6 +23,7 @@ import {
   withStatus,
   withTimes,
 } from "../testing/observe.ts";
+import { diagnose } from "./diagnose.ts";
 
 const FINDINGS = allFindings();
 const WELL = withNode(withKubernetes(healthy()));

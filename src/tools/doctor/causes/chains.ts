@@ -4,10 +4,10 @@
 import { recordedWords } from "../../../base/shell.ts";
 import type { FindingId } from "../../host/finding-ids.ts";
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
-import { type Effect, type Found, SEVERITIES, STAGES, type Stage } from "../finding.ts";
-import { API_SERVER } from "../symptoms/api-symptoms.ts";
-import { type Delay, fitsComplaint, isOut, type Scene } from "../symptoms/effects.ts";
-import type { Aspect, Symptom } from "../symptoms/symptom.ts";
+import { type Effect, type Found, SEVERITIES, STAGES, type Stage } from "../model/finding.ts";
+import type { Aspect, Symptom } from "../model/symptom.ts";
+import { API_SERVER } from "../rules/symptoms/api-symptoms.ts";
+import { type Delay, fitsComplaint, isOut, type Scene } from "../rules/symptoms/effects.ts";
 import { covers, explains, isCertain, isFault, type Link, linksOf, shareMember } from "./links.ts";
 import { ROLES, type Role, STOPS_WRITES } from "./roles.ts";
 import { isShownBy } from "./user-errors.ts";

@@ -3,11 +3,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diagnose } from "../diagnose.ts";
-import type { Finding } from "../finding.ts";
-import { allFindings } from "../findings/all.ts";
-import { logView } from "../logs/log-view.ts";
-import type { Observation, Timed } from "../observation.ts";
+import { logView } from "../facts/logs/log-view.ts";
+import type { Finding } from "../model/finding.ts";
+import type { Observation, Timed } from "../model/observation.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import { reportOf } from "../testing/finding-cases.ts";
 import {
   healthy,
@@ -20,6 +19,7 @@ import {
   withStatus,
   withTimes,
 } from "../testing/observe.ts";
+import { diagnose } from "./diagnose.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 const MIB = 1024 ** 2;

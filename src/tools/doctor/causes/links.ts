@@ -1,9 +1,16 @@
 // One link of a chain: an occurrence with its role, what it causes in this observation, and which other occurrences
 // that explains.
 import { namesIn } from "../facts/cluster-facts.ts";
-import type { Effect, Found, Occurrence } from "../finding.ts";
-import { API_SERVER } from "../symptoms/api-symptoms.ts";
-import { type Delay, delaysBy, isEtcdDown, isOut, makesTimeOut, type Scene } from "../symptoms/effects.ts";
+import type { Effect, Found, Occurrence } from "../model/finding.ts";
+import { API_SERVER } from "../rules/symptoms/api-symptoms.ts";
+import {
+  type Delay,
+  delaysBy,
+  isEtcdDown,
+  isOut,
+  makesTimeOut,
+  type Scene,
+} from "../rules/symptoms/effects.ts";
 import { LEADS_TO, OF_ONE_MEMBER, ROLES, type Role } from "./roles.ts";
 
 export type Link = Found & {

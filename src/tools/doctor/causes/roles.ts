@@ -2,8 +2,8 @@
 // chains.ts decides what holds in one observation. A finding without a role is a risk, which explains nothing.
 
 import type { FindingId } from "../../host/finding-ids.ts";
-import type { Causality, Effect } from "../finding.ts";
-import type { Part } from "../symptoms/symptom.ts";
+import type { Causality, Effect } from "../model/finding.ts";
+import type { Part } from "../model/symptom.ts";
 
 export type Role = Causality & {
   /** An occurrence has the first role that lists its id and accepts its severity. */

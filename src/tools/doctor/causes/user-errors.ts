@@ -1,7 +1,8 @@
 // The effects that the error of the user's request shows. The patterns match the errors of other programs, never a
 // sentence of the doctor.
-import type { Complaint } from "../complaint.ts";
-import type { Effect, Occurrence } from "../finding.ts";
+
+import type { Effect, Occurrence } from "../model/finding.ts";
+import type { Complaint } from "../rules/complaint.ts";
 
 const UNANSWERED =
   /no leader|leader changed|time.{0,2}out(?!=)|deadline|refused|unavailable|unable to handle|EOF|reset by|no route|unreachable|server stopped|not ready/i;

@@ -1,6 +1,6 @@
 // Finds the resources that load the API server and etcd: those that are listed or written in a loop, and those that
 // fill the database. The limits count work and not time, because a slow etcd makes a few small requests take long too.
-import type { ApiClient } from "../observation.ts";
+import type { ApiClient } from "../model/observation.ts";
 import { growthBy, highestBy, type Replicas, secondsOf } from "./api-view.ts";
 
 export const WRITES = /^(POST|PUT|PATCH|APPLY|DELETE)$/;

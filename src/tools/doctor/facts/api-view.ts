@@ -1,7 +1,7 @@
 // Functions for findings about the Kubernetes API server: its metrics over all replicas, and kubectl commands.
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 
-import type { KubernetesView, MetricsView, Observation } from "../observation.ts";
+import type { KubernetesView, MetricsView, Observation } from "../model/observation.ts";
 import { type ApiMetric, type KEPT, type KEPT_BUCKETS, labelOf } from "./api-metrics.ts";
 import { type Labels, quantile } from "./metrics-view.ts";
 

@@ -4,9 +4,9 @@
 import { isIP } from "node:net";
 import { joinHostPort } from "../../../base/host-port.ts";
 import { type Shell, sh } from "../../../base/shell.ts";
-import { hostOf, portOf } from "../addresses.ts";
-import { hoursText } from "../evidence.ts";
-import type { CertificateView, MemberView, Observation } from "../observation.ts";
+import { hostOf, portOf } from "../model/addresses.ts";
+import { hoursText } from "../model/evidence.ts";
+import type { CertificateView, MemberView, Observation } from "../model/observation.ts";
 
 const DAY_MILLIS = 86_400_000;
 

@@ -9,7 +9,7 @@ import { conditionsIn, faultTolerance } from "../../host/cluster/health.ts";
 import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { countingMembers, roleOf } from "../../host/cluster/readings.ts";
 import { votersOf } from "../../host/cluster/rules.ts";
-import type { MemberView, Observation } from "../observation.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { nodesOf } from "./node-facts.ts";
 
 export type ClusterFacts = {

@@ -4,9 +4,9 @@
 import { countOf } from "../../../base/count-of.ts";
 import { sh } from "../../../base/shell.ts";
 import { type GrownRow, standingOut } from "../../../wire/load.ts";
-import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
-import type { Evidence, Step } from "../finding.ts";
-import type { KeysView, Observation } from "../observation.ts";
+import { bytesText, evidence, percentText, secondsText } from "../model/evidence.ts";
+import type { Evidence, Step } from "../model/finding.ts";
+import type { KeysView, Observation } from "../model/observation.ts";
 import { storedResources } from "./api-load.ts";
 import { apiMetrics } from "./api-view.ts";
 import { etcdctl } from "./cluster-facts.ts";

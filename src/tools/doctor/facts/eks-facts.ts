@@ -1,10 +1,10 @@
 // Types of AWS's responses about an EKS cluster, as far as findings use them, and shared functions: limits of
 // the tier, recent metrics, and `aws` commands.
 import { type Shell, sh } from "../../../base/shell.ts";
-import type { Finding, Occurrence } from "../finding.ts";
-import { judged } from "../judge.ts";
-import type { Observation } from "../observation.ts";
+import type { Finding, Occurrence } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { type Measure, type Results, sum } from "./api-view.ts";
+import { judged } from "./judge.ts";
 
 /** Times are ISO 8601. Every field may be missing: AWS adds and removes some. */
 export type EksCluster = {

@@ -2,7 +2,7 @@
 
 import type { Candidate } from "../../host/copies/choice.ts";
 import { type Emptied, emptiedOf, emptiedText, isNewStore } from "../../host/copies/emptied.ts";
-import type { MemberView, Observation } from "../observation.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import { candidatesOf, nodesOf } from "./node-facts.ts";
 import { isUnknown, ofMember } from "./observed.ts";

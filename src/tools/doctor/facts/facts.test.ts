@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sh } from "../../../base/shell.ts";
-import type { MemberView, MetricsView, Observation } from "../observation.ts";
+import type { MemberView, MetricsView, Observation } from "../model/observation.ts";
 import { ApiMetrics } from "./api-metrics.ts";
 import { growthBy, highestBy } from "./api-view.ts";
 import { globalRegion } from "./aws-services.ts";

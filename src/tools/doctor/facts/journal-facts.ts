@@ -4,7 +4,7 @@
 import { JOURNAL_FAILURES } from "../../../ports/journal.ts";
 import { roleOf } from "../../host/cluster/readings.ts";
 import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
-import type { MemberView, Observation } from "../observation.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import type { Metric } from "./metric-catalog.ts";
 import { gauge } from "./metrics-view.ts";

@@ -1,7 +1,7 @@
 // How much is written, and by which client. The doctor and the dashboard both take these values from here, so that they
 // never contradict each other.
 import type { Growth, LoadReport, LoadRow } from "../../../wire/load.ts";
-import type { LoadShare, LoadView, MemberView } from "../observation.ts";
+import type { LoadShare, LoadView, MemberView } from "../model/observation.ts";
 import { gauge, rate } from "./metrics-view.ts";
 
 /**
@@ -62,3 +62,6 @@ export function largest(rows: Amounts, { total = 0, shareMin = 0 } = {}): LoadSh
   const share = amount / Math.max(total, seen);
   return share > shareMin ? { name: name!, share } : undefined;
 }
+
+export const WRITTEN = "etcd_disk_wal_write_bytes_total";
+export const SENT = "etcd_network_client_grpc_sent_bytes_total";

@@ -1,6 +1,6 @@
 // Computes gauges, rates and quantiles from two readings of /metrics. A missing series gives undefined, never
 // 0.
-import type { HistoryView, MetricsView } from "../observation.ts";
+import type { HistoryView, MetricsView } from "../model/observation.ts";
 import { labelOf } from "./api-metrics.ts";
 import { entryOf, type HistoryMetric, type Metric, type SeriesName } from "./metric-catalog.ts";
 

@@ -1,7 +1,7 @@
 // What the doctor's probes and the kernel say about the network to each member, and which machine is at fault.
 import type { Peer } from "../../host/cluster/peer.ts";
-import { hostOf } from "../addresses.ts";
-import type { MemberView, Observation, PeerConnections } from "../observation.ts";
+import { hostOf } from "../model/addresses.ts";
+import type { MemberView, Observation, PeerConnections } from "../model/observation.ts";
 import { cluster, failureAt, nameOf } from "./cluster-facts.ts";
 import { nodesOf } from "./node-facts.ts";
 

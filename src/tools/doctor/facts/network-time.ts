@@ -1,5 +1,5 @@
 // The time that the network adds to a request to a member.
-import type { MemberView, Observation } from "../observation.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { cluster, nameOf } from "./cluster-facts.ts";
 import { lossSuspects, lossTo, ownName, suspects } from "./network-facts.ts";
 import { roundTrip } from "./peer-links.ts";

@@ -1,7 +1,8 @@
 // The machines of members that the doctor has looked at: usually one, in a lab all.
+import { sh } from "../../../base/shell.ts";
 import type { Candidate } from "../../host/copies/choice.ts";
 import { NEW_ENTRIES_MAX } from "../../host/copies/emptied.ts";
-import type { MemberView, NodeView, Observation } from "../observation.ts";
+import type { MemberView, NodeView, Observation } from "../model/observation.ts";
 
 export function nodesOf({ node, otherNodes = [] }: Observation): readonly NodeView[] {
   return node === undefined ? [] : [node, ...otherNodes];
@@ -37,3 +38,5 @@ export function isKilledByProbe({ container, log, isRunning }: NodeView): boolea
   const wasStopped = exit === undefined ? isRunning === true : ["stopped", "killed", "probe"].includes(exit);
   return restarts > 0 && wasStopped && misdirected.some(({ kind }) => kind !== "readiness");
 }
+
+export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;

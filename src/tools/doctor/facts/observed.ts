@@ -2,9 +2,9 @@
 // that `?? 0` and a plain comparison do not compile.
 
 import { roleOf } from "../../host/cluster/readings.ts";
-import { isCairn } from "../judge.ts";
-import type { Look, MemberView, Observation } from "../observation.ts";
+import type { Look, MemberView, Observation } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
+import { isCairn } from "./judge.ts";
 import { nodeOf } from "./node-facts.ts";
 
 export type Unknown = { readonly unknown: string };

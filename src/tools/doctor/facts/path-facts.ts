@@ -1,8 +1,8 @@
 // What the probed paths say: where one ends, and what to do about that layer.
-import { hostOf, portOf } from "../addresses.ts";
-import { evidence } from "../evidence.ts";
-import type { Evidence } from "../finding.ts";
-import type { MemberView, Observation, PathFailure, PathView } from "../observation.ts";
+import { hostOf, portOf } from "../model/addresses.ts";
+import { evidence } from "../model/evidence.ts";
+import type { Evidence } from "../model/finding.ts";
+import type { MemberView, Observation, PathFailure, PathView } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import { lossTo } from "./network-facts.ts";
 

@@ -1,9 +1,9 @@
 // The connections between reachable members, according to their metrics: which are down, from which side, and
 // their latency.
 
-import { isCairn } from "../judge.ts";
-import type { MemberView, MetricsView, Observation } from "../observation.ts";
+import type { MemberView, MetricsView, Observation } from "../model/observation.ts";
 import { cluster, nameOf } from "./cluster-facts.ts";
+import { isCairn } from "./judge.ts";
 import { gauge, gaugeBefore, increase, rate, valuesOfLabel } from "./metrics-view.ts";
 import { connectionsWith, kernelRoundTrip, localMember, lossTo } from "./network-facts.ts";
 import { slowTimes } from "./slow-times.ts";

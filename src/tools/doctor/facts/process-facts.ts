@@ -1,8 +1,8 @@
 // Decides what is wrong with a program on a request's path, and whether that is its own fault. An API server also exits
 // when its datastore is down, and a static pod cannot run without the kubelet.
 
-import { secondsText } from "../evidence.ts";
-import type { Exit, Observation, ProcessView } from "../observation.ts";
+import { secondsText } from "../model/evidence.ts";
+import type { Exit, Observation, ProcessView } from "../model/observation.ts";
 import { daysLeft, daysText } from "./certificate-facts.ts";
 import { isApiReached, localResponse } from "./route-facts.ts";
 

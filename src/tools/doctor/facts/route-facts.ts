@@ -1,6 +1,12 @@
 // What the comparisons of a request's first hops show: the user's kubeconfig against the administrator's, the shared
 // address against each API server, and several connections against each other.
-import type { ApiServerView, DirectView, KubeconfigView, Observation, ProcessView } from "../observation.ts";
+import type {
+  ApiServerView,
+  DirectView,
+  KubeconfigView,
+  Observation,
+  ProcessView,
+} from "../model/observation.ts";
 
 /** The resolver waits at least this long for a name server before it asks the next. */
 export const SLOW_LOOKUP_MILLIS = 1000;
@@ -122,4 +128,12 @@ export function hopOfOwn(
     ({ server }) => server && new URL(server).hostname,
   );
   return own.failedAt === "tcp" && host !== adminHost ? "address" : "kubeconfig";
+}
+
+export const ADMIN_GROUP = "kubeadm:cluster-admins";
+
+/** The authenticated user that an error of authorization names. */
+export function deniedUser(error = ""): string | undefined {
+  const user = /User \\?"([^"\\]{1,300})\\?" cannot/.exec(error)?.[1];
+  return user === "system:anonymous" ? undefined : user;
 }

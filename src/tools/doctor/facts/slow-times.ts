@@ -2,9 +2,9 @@
 // values, otherwise by p90. Values from before the first reading are marked as such.
 
 import { countOf } from "../../../base/count-of.ts";
-import type { Severity } from "../finding.ts";
-import { grade, type Limits } from "../judge.ts";
-import type { MetricsView } from "../observation.ts";
+import type { Severity } from "../model/finding.ts";
+import type { MetricsView } from "../model/observation.ts";
+import { grade, type Limits } from "./judge.ts";
 import type { Metric } from "./metric-catalog.ts";
 import { meanOf, quantile } from "./metrics-view.ts";
 

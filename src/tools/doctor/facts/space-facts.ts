@@ -2,10 +2,10 @@
 // that free space, for etcd and for Cairn.
 
 import { type Shell, sh } from "../../../base/shell.ts";
-import type { Step } from "../finding.ts";
-import { isCairn } from "../judge.ts";
-import type { MemberView, Observation } from "../observation.ts";
+import type { Step } from "../model/finding.ts";
+import type { MemberView, Observation } from "../model/observation.ts";
 import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
+import { isCairn } from "./judge.ts";
 import { gauge } from "./metrics-view.ts";
 import type { Observed } from "./observed.ts";
 

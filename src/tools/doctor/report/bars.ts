@@ -1,35 +1,16 @@
 // The parts of a slow request as rows of a bar chart, for the terminal, Markdown and the dashboard.
 
 import type { Problem } from "../causes/chains.ts";
-import { secondsText } from "../evidence.ts";
-import { type Part, type Portion, type Symptom, totalSeconds } from "../symptoms/symptom.ts";
+import { secondsText } from "../model/evidence.ts";
+import { portionLabel, type Symptom, totalSeconds } from "../model/symptom.ts";
 
 type Judged = { readonly symptoms: readonly Symptom[]; readonly problems: readonly Problem[] };
 export type Bar = { readonly label: string; readonly time: string; readonly share: number };
 
-const LABELS: Readonly<Record<Part, readonly [alone: string, beforeSubject: string]>> = {
-  kubeconfig: ["your kubeconfig", "kubeconfig"],
-  lookup: ["name lookup", "name lookup of"],
-  address: ["connecting", "connecting to"],
-  authentication: ["authentication", "waiting for"],
-  queue: ["API server queue", "API server queue"],
-  admission: ["admission", "webhook"],
-  apiserver: ["API server", "API server"],
-  etcd: ["etcd", "on the way to etcd on"],
-  waiting: ["waiting in etcd", "waiting in etcd on"],
-  network: ["network", "network of"],
-  fsync: ["fsync", "fsync on"],
-  apply: ["apply", "apply on"],
-  cpu: ["waiting for CPU", "waiting for CPU on"],
-};
 const SHARE_MIN = 0.01;
 const BAR_COLUMNS = 30;
 /** A cluster that is slow everywhere has nearly the same bars for each member and each kind of request. */
 const CHARTS_MAX = 4;
-
-export function portionLabel({ part, subject }: Portion): string {
-  return subject === undefined ? LABELS[part][0] : `${LABELS[part][1]} ${subject}`;
-}
 
 /** Each symptom with its bars, the longest first. Each member has one chart: that of the verdict, or its slowest. */
 export function charts({ symptoms, problems }: Judged): { summary: string; bars: Bar[] }[] {

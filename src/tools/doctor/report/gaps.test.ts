@@ -2,7 +2,7 @@
 // Method: the gaps that the collectors produce for a user without permissions.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { refusal } from "../collect/kubernetes/refusal.ts";
+import { refusal } from "../observe/collect/kubernetes/refusal.ts";
 import { onePerReason } from "./gaps.ts";
 
 test("refusals by RBAC are one reason, and so are timeouts of any length", () => {

@@ -1,5 +1,5 @@
 // Shortens the list of what the doctor could not read, because one fault usually fails many requests in the same way.
-import type { Gap } from "../observation.ts";
+import type { Gap } from "../model/observation.ts";
 
 const NAMED_MAX = 2;
 

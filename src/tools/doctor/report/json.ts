@@ -2,10 +2,10 @@
 // only added.
 import { nameOf } from "../../host/cluster/peer.ts";
 import type { Problem } from "../causes/chains.ts";
-import type { Diagnosis } from "../diagnose.ts";
-import type { Found } from "../finding.ts";
-import { releaseOf } from "../judge.ts";
-import type { Observation } from "../observation.ts";
+import type { Diagnosis } from "../causes/diagnose.ts";
+import { releaseOf } from "../facts/judge.ts";
+import type { Found } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { selectFindings } from "./selection.ts";
 
 export const REPORT_FORMAT = 2;

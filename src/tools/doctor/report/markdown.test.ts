@@ -1,8 +1,8 @@
 // Goal: a user's text stays text in the Markdown report. Method: a key and a member name that are markup.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diagnose } from "../diagnose.ts";
-import { allFindings } from "../findings/all.ts";
+import { diagnose } from "../causes/diagnose.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import { healthy, withDown, withListed } from "../testing/observe.ts";
 import { markdownReport } from "./markdown.ts";
 

@@ -2,11 +2,12 @@
 // the diagnosis may quote a user, so none may reach the output unescaped.
 
 import type { Problem } from "../causes/chains.ts";
-import type { Diagnosis } from "../diagnose.ts";
-import type { Observation } from "../observation.ts";
+import type { Diagnosis } from "../causes/diagnose.ts";
+import type { Observation } from "../model/observation.ts";
+import { sentence, warningOf } from "../model/sentence.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { effectsText, escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
+import { effectsText, escaped, headingOf, machineOf } from "./text.ts";
 
 /** What begins markup anywhere in a line of CommonMark or GitHub's Markdown. An underscore inside a word does not. */
 const INLINE = /[\\`*[\]<>|&~$]|(?<![\p{L}\p{N}])_|_(?![\p{L}\p{N}])/gu;

@@ -1,9 +1,9 @@
 // Chooses the findings of the default report. The choice does not depend on the terminal, so JSON can state it.
 
 import type { Problem } from "../causes/chains.ts";
+import type { Diagnosis } from "../causes/diagnose.ts";
 import { isFault } from "../causes/links.ts";
-import type { Diagnosis } from "../diagnose.ts";
-import type { Step } from "../finding.ts";
+import type { Step } from "../model/finding.ts";
 
 /** With the first finding, a list of this length leaves room for a repair of several steps. */
 const LISTED_MAX = { afterFirst: 5, alone: 8 } as const;

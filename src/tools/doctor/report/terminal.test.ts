@@ -5,9 +5,9 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { sh } from "../../../base/shell.ts";
 import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
-import { diagnose } from "../diagnose.ts";
-import { SEVERITIES, worstFirst } from "../finding.ts";
-import { allFindings } from "../findings/all.ts";
+import { diagnose } from "../causes/diagnose.ts";
+import { SEVERITIES, worstFirst } from "../model/finding.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import { checkReport } from "../testing/attempts.ts";
 import { healthy, withDown } from "../testing/observe.ts";
 

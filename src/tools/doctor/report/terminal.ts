@@ -1,18 +1,20 @@
 // The diagnosis for a terminal: the verdict, the evidence and the steps of the first fault, and one line for each
 // further one. A report that is too long gives up context first and its last steps last. It must never show a part of
 // a step, or a step without those before it. Only uses colours if the caller enables them.
+
 import { countOf } from "../../../base/count-of.ts";
 import { replaceWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
 import { wrapText } from "../../../base/wrap-text.ts";
 import type { Problem } from "../causes/chains.ts";
+import type { Diagnosis } from "../causes/diagnose.ts";
 import { isFault } from "../causes/links.ts";
-import type { Diagnosis } from "../diagnose.ts";
-import type { Severity } from "../finding.ts";
-import type { Gap, Target } from "../observation.ts";
+import type { Severity } from "../model/finding.ts";
+import type { Gap, Target } from "../model/observation.ts";
+import { sentence, warningOf } from "../model/sentence.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
 import { presentSteps, type Selection, selectFindings } from "./selection.ts";
-import { effectsText, escaped, headingOf, machineOf, sentence, warningOf } from "./text.ts";
+import { effectsText, escaped, headingOf, machineOf } from "./text.ts";
 
 export type Look = {
   readonly width: number;

@@ -1,12 +1,12 @@
 // Ways in which the user's request can end, and a check of the reports that they give together with other incidents.
 
 import { TRAITS } from "../../host/finding-ids.ts";
-import type { Attempt } from "../attempt.ts";
-import { type Diagnosis, diagnose } from "../diagnose.ts";
-import { allFindings } from "../findings/all.ts";
-import type { Observation } from "../observation.ts";
+import { type Diagnosis, diagnose } from "../causes/diagnose.ts";
+import type { Attempt } from "../model/attempt.ts";
+import type { Observation } from "../model/observation.ts";
 import { jsonReport } from "../report/json.ts";
 import { terminalReport } from "../report/terminal.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import type { Examples } from "./examples.ts";
 import { brokenLayout, brokenRules } from "./report-rules.ts";
 

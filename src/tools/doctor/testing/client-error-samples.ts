@@ -1,6 +1,6 @@
 // Samples of the errors that arise in the client: the hop, a part of the meaning, and the text.
 import { errors } from "../../../base/errors.ts";
-import type { Hop } from "../errors/row.ts";
+import type { Hop } from "../rules/errors/row.ts";
 
 /** What etcdctl prints if its connection fails. */
 function grpc(reason: string): string {

@@ -1,5 +1,5 @@
 // The doctor's options when no flag is given.
-import type { Asked } from "../target.ts";
+import type { Asked } from "../observe/target.ts";
 
 export function asking(endpoints: readonly string[], auth: Asked["auth"] = {}): Asked {
   const files = { cacert: "", cert: "", key: "" };

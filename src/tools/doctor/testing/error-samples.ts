@@ -1,5 +1,5 @@
 // At least one sample for every row of the error table, as the client prints it.
-import type { Hop } from "../errors/row.ts";
+import type { Hop } from "../rules/errors/row.ts";
 import { CLIENT_SAMPLES } from "./client-error-samples.ts";
 import { SERVER_SAMPLES } from "./server-error-samples.ts";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { moduleUrl } from "../../../node/process/module-url.ts";
-import type { Step } from "../finding.ts";
+import type { Step } from "../model/finding.ts";
 
 /** A step or a verification (with an empty text), and the id of its finding. */
 export type PrintedCommand = Step & { readonly id: string; readonly command: string };

@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diagnose } from "../diagnose.ts";
-import type { Finding, Occurrence, Severity } from "../finding.ts";
-import { allFindings } from "../findings/all.ts";
-import type { Observation } from "../observation.ts";
+import { diagnose } from "../causes/diagnose.ts";
+import type { Finding, Occurrence, Severity } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { type Look, terminalReport } from "../report/terminal.ts";
+import { allFindings } from "../rules/findings/all.ts";
 
 export type FindingCase = readonly [
   when: string,

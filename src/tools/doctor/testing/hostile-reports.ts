@@ -1,11 +1,11 @@
 // Puts hostile text into each string of some incidents, and collects what the doctor then prints.
 import { HOSTILE, stringsIn, UNESCAPED, withHostile } from "../../../cli/testing/hostile-text.ts";
-import { diagnose } from "../diagnose.ts";
-import type { Occurrence } from "../finding.ts";
-import { allFindings } from "../findings/all.ts";
-import type { Observation } from "../observation.ts";
+import { diagnose } from "../causes/diagnose.ts";
+import type { Occurrence } from "../model/finding.ts";
+import type { Observation } from "../model/observation.ts";
 import { markdownReport } from "../report/markdown.ts";
 import { terminalReport } from "../report/terminal.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import type { Examples } from "./examples.ts";
 
 function commandsOf({ fix, verify }: Occurrence): string[] {

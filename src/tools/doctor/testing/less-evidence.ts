@@ -6,13 +6,13 @@ import { SeededRandom } from "../../../sim/random.ts";
 import type { Peer } from "../../host/cluster/peer.ts";
 import { type FindingId, TRAITS } from "../../host/finding-ids.ts";
 import type { Problem } from "../causes/chains.ts";
+import { diagnose } from "../causes/diagnose.ts";
 import { isFault } from "../causes/links.ts";
-import { known } from "../collect/known.ts";
-import { diagnose } from "../diagnose.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
-import { allFindings } from "../findings/all.ts";
-import type { ApiServerView, MemberView, NodeView, Observation } from "../observation.ts";
+import type { ApiServerView, MemberView, NodeView, Observation } from "../model/observation.ts";
+import { known } from "../observe/collect/known.ts";
+import { allFindings } from "../rules/findings/all.ts";
 
 type Failed = { readonly kind: "login" | "silent" | "reset"; readonly text: string };
 type Loss = { readonly name: string; readonly of: (whole: Observation, failure: Failed) => Observation };

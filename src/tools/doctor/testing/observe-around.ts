@@ -1,6 +1,6 @@
 // Test data for the surroundings of healthy members: the machine of member a, and a Kubernetes API server.
 // Used by observe.ts.
-import type { KubernetesView, NodeView } from "../observation.ts";
+import type { KubernetesView, NodeView } from "../model/observation.ts";
 
 const GIGABYTE = 1024 ** 3;
 

@@ -2,7 +2,7 @@
 //
 //   withEks(healthyEks(), { DescribeCluster: { ...cluster, status: "FAILED" } })
 import type { EksAnswers, EksSeries } from "../facts/eks-facts.ts";
-import { OBSERVATION_FORMAT, type Observation } from "../observation.ts";
+import { OBSERVATION_FORMAT, type Observation } from "../model/observation.ts";
 
 const MINUTE = 60_000;
 const DAY = 1440 * MINUTE;

@@ -11,7 +11,6 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { projectFile } from "../../../node/testing/project-files.ts";
 import type { Listed } from "../../host/cluster/peer.ts";
-import { known } from "../collect/known.ts";
 import { entryOf, type MemberMetric } from "../facts/metric-catalog.ts";
 import {
   type KubernetesView,
@@ -21,7 +20,8 @@ import {
   OBSERVATION_FORMAT,
   type Observation,
   type StatusView,
-} from "../observation.ts";
+} from "../model/observation.ts";
+import { known } from "../observe/collect/known.ts";
 import { healthyKubernetes, healthyNode } from "./observe-around.ts";
 
 export type Kind = "etcd" | "cairn";
@@ -275,7 +275,7 @@ export function withNode(
   return { ...observation, node: replaced(observation.node ?? healthyNode(), changes) };
 }
 
-/** Adds texts to the log of the member on this machine, by their ids in logs/signatures.ts. */
+/** Adds texts to the log of the member on this machine, by their ids in model/signatures.ts. */
 export function withLog(
   observation: Observation,
   counts: Readonly<Record<string, number>>,

@@ -1,10 +1,10 @@
 // Runs the whole doctor on a machine whose files are in a directory.
 
 import type { Problem } from "../causes/chains.ts";
-import { diagnose } from "../diagnose.ts";
-import { allFindings } from "../findings/all.ts";
-import { look } from "../look.ts";
-import { findOnMachine } from "../target.ts";
+import { diagnose } from "../causes/diagnose.ts";
+import { look } from "../observe/look.ts";
+import { findOnMachine } from "../observe/target.ts";
+import { allFindings } from "../rules/findings/all.ts";
 import { asking, lookOptions } from "./defaults.ts";
 
 /** Nothing listens here. No process of a test may advertise it either, because the doctor sees the host's processes. */
