@@ -339,6 +339,18 @@ test("only test files cast to never", () => {
   none(wrong);
 });
 
+test("no rule of the doctor takes an unknown value for zero", () => {
+  const wrong = product
+    .filter(
+      ({ path, text }) => path.startsWith("src/tools/doctor/rules/") && /\?\? 0(?![\d.])/.test(bare(text)),
+    )
+    .map(
+      ({ path }) =>
+        `${path}: report what is missing, or use facts/observed.ts or a counter of metrics-view.ts`,
+    );
+  none(wrong);
+});
+
 test("no type is called Place", () => {
   const vague = /\b(?:type|interface|class) (\w*Places?)\b/;
   const wrong = code

@@ -126,7 +126,8 @@ test("the doctor warns of the files that another tool will overwrite", async () 
 
 test("a command selects its member among several, but confirms no directory that a user chose", () => {
   const commandBy = (selectedBy: "data-dir" | "name") =>
-    cairnCommand(withNode(healthy(), { selectedBy, memberName: "a", dataDirectory: "/d" }), "a", sh`restore`);
+    cairnCommand(withNode(healthy(), { selectedBy, memberName: "a", dataDirectory: "/d" }), "a", ["restore"])
+      .command;
   assert.equal(commandBy("data-dir"), "cairn restore --data-dir=/d");
   assert.equal(commandBy("name"), "cairn restore --name=a");
 });

@@ -2,7 +2,7 @@
 // tests a command after an earlier step may have changed the state.
 
 import { clusterOf } from "../../host/cluster/rules.ts";
-import { type Command, commandOn, textOf } from "../../host/command.ts";
+import { type Command, commandOn } from "../../host/command.ts";
 import { type Caller, isLocal } from "../../host/procedure/caller.ts";
 import {
   checkNoSplit,
@@ -33,7 +33,7 @@ export function withCheckedSteps(observation: Observation, occurrence: Occurrenc
     if (instead !== undefined) return instead;
     const unmet =
       unmetOnNode(observation, on, verb) ??
-      (all.slice(0, at).every(({ savesData }) => savesData) && !step.command?.includes(" --accept-outage")
+      (all.slice(0, at).every(({ savesData }) => savesData) && !step.words?.includes("--accept-outage")
         ? unmetInCluster(observation, on, step)
         : undefined);
     if (unmet?.instead !== undefined)
@@ -80,9 +80,7 @@ export function switchSteps(observation: Observation, on: string, { preparation,
     ...(preparation === undefined ? [] : [{ text: `${preparation}.`, on }]),
     {
       text: `let ${on} start with Cairn. Its data stays as it is.`,
-      command: cairnCommand(observation, on, textOf(words)),
-      verb: "switch",
-      on,
+      ...cairnCommand(observation, on, words),
     },
   ];
 }

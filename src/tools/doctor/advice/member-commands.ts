@@ -4,7 +4,7 @@ import { RESCUE_DIRECTORY, rescueFile, saveCommand } from "../../../base/rescue-
 import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 import { EFFECTS } from "../../../member/health/conditions.ts";
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
-import { textOf } from "../../host/command.ts";
+import { argv, textOf, verbOf, type Words } from "../../host/command.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
 import type { MemberFlagName } from "../../host/settings/member-settings.ts";
 import { clientCommand, cluster, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
@@ -31,7 +31,7 @@ function superviseStep(
   verb: Verb,
   on: string,
   text: string,
-  flags: Shell = sh``,
+  flags: Words = [],
 ): Step {
   const node = nodeOf(observation, on);
   const { own } = node?.supervisor ?? observation.target.supervisor;
@@ -40,25 +40,32 @@ function superviseStep(
     const commands = own[verb].split(" && ", 2).map(recordedWords);
     return { text, command: commands.reduce((first, then) => sh`${[first]} && ${[then]}`), on };
   }
-  const words = sh`member ${verb}${[flags]}`;
+  const words = argv`member ${verb} ${flags}`;
   const isBeside = observation.node?.neighbours?.some(({ name }) => name === on);
   if (verb === "stop" || !isBareNode(node ?? (isBeside ? observation.node : undefined)))
-    return { text, command: cairnCommand(observation, on, sh`${[words]} --apply`), on, verb };
+    return { text, ...cairnCommand(observation, on, argv`${words} --apply`) };
   // No command can start a member that has no supervisor, but a dry run still checks that a start is safe.
-  const command = cairnCommand(observation, on, words);
-  return { text: `${text} ${BY_HAND}`, command, on, verb, isDryRun: true };
+  return { text: `${text} ${BY_HAND}`, ...cairnCommand(observation, on, words), isDryRun: true };
 }
 
-/** Returns the --gone flag with a leading space, or "" if no member is gone. */
-export function goneFlag(gone: readonly string[] = []): Shell {
-  return gone.length === 0 ? sh`` : sh` --gone=${gone.join(",")}`;
+export function goneFlag(gone: readonly string[] = []): Words {
+  return gone.length === 0 ? [] : argv`--gone=${gone.join(",")}`;
 }
+
+/** The fields of a step that follow from its words. */
+export type CairnCommand = Required<Pick<Step, "command" | "words" | "verb" | "on">>;
 
 /**
  * A command of `cairn member` or `cairn restore` for a member's own node. It finds the member and its certificates by
  * itself, unless the member has a bare configuration. `endpoint` is the client URL of another member.
  */
-export function cairnCommand(observation: Observation, name: string, words: Shell, endpoint?: string): Shell {
+export function cairnCommand(
+  observation: Observation,
+  name: string,
+  args: Words,
+  endpoint?: string,
+): CairnCommand {
+  const words = argv`cairn ${args}`;
   const node = nodeOf(observation, name);
   const isBare = node !== undefined && isBareNode(node);
   const selecting =
@@ -72,12 +79,13 @@ export function cairnCommand(observation: Observation, name: string, words: Shel
   const variables = Object.fromEntries(
     Object.keys(observation.target.variables ?? {}).map((key) => [key, ""]),
   );
-  return clientCommand(
+  const command = clientCommand(
     { ...observation, target: { ...observation.target, etcdctlFlags, variables } },
-    sh`${[sh`cairn`, words, ...(isBare ? describingFlags(node) : selecting.map((word) => textOf([word])))]}`,
+    sh`${[textOf(words), ...(isBare ? describingFlags(node) : selecting.map((word) => textOf([word])))]}`,
     endpoint === undefined ? [] : [endpoint],
     sh``,
   );
+  return { command, words, verb: verbOf(words)!, on: name };
 }
 
 /** True if the member is started by hand, in which case its machine may run several members. */
@@ -155,12 +163,7 @@ export function startStep(
 
 /** Root's own chown, mkdir or touch would follow the links of the member's user. */
 export function repairDirectoryStep(observation: Observation, name: string, text: string): Step {
-  return {
-    text,
-    command: cairnCommand(observation, name, sh`member repair-directory --apply`),
-    on: name,
-    verb: "repair-directory",
-  };
+  return { text, ...cairnCommand(observation, name, argv`member repair-directory --apply`) };
 }
 
 /** `isOutage` is true if the step may end a quorum, which it always does in a cluster of one or two voters. */
@@ -170,7 +173,7 @@ export function stopStep(
   text = `stop ${name}.`,
   isOutage = isNeeded(observation, name),
 ): Step {
-  const flags = isOutage ? sh` --accept-outage` : sh``;
+  const flags = isOutage ? ["--accept-outage"] : [];
   return { ...superviseStep(observation, "stop", name, text, flags), destructive: true };
 }
 

@@ -1,17 +1,21 @@
 // The codes with which EKS reports a cluster's health: their meaning, their fix, and who can apply it.
 import { type Shell, sh } from "../../../base/shell.ts";
 
+type Subject = { readonly name: string; readonly region: string; readonly resource: string };
+
 export type HealthCode = {
   readonly meaning: string;
   readonly fix: string;
-  /** Follows `aws `. {name}, {region} and {resource} are replaced. */
-  readonly command?: Shell;
+  /** Follows `aws `. */
+  readonly command?: (subject: Subject) => Shell;
   /** "aws": a support case. "lost": the cluster cannot be repaired. Absent if the account's owner can apply the fix. */
   readonly remedy?: "aws" | "lost";
 };
 
-const SUBNETS = sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config subnetIds=SUBNET1,SUBNET2`;
-const SHOW_ROLE = sh`eks describe-cluster --name {name} --region {region} --query cluster.roleArn`;
+const SUBNETS = ({ name, region }: Subject) =>
+  sh`eks update-cluster-config --name ${name} --region ${region} --resources-vpc-config subnetIds=SUBNET1,SUBNET2`;
+const SHOW_ROLE = ({ name, region }: Subject) =>
+  sh`eks describe-cluster --name ${name} --region ${region} --query cluster.roleArn`;
 
 export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   AccessDenied: {
@@ -32,7 +36,8 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   Ec2SecurityGroupNotFound: {
     meaning: "a security group of the cluster was deleted",
     fix: "give the cluster security groups that exist",
-    command: sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config securityGroupIds=GROUP`,
+    command: ({ name, region }) =>
+      sh`eks update-cluster-config --name ${name} --region ${region} --resources-vpc-config securityGroupIds=GROUP`,
   },
   InsufficientFreeAddresses: {
     meaning: "the cluster's subnets have too few free addresses: 6 are needed in each, 16 are better",
@@ -47,22 +52,23 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   Ec2ServiceNotSubscribed: {
     meaning: "the account is not subscribed to EC2",
     fix: "finish the account's registration, and see that its bills are paid",
-    command: sh`ec2 describe-account-attributes --region {region}`,
+    command: ({ region }) => sh`ec2 describe-account-attributes --region ${region}`,
   },
   StsRegionalEndpointDisabled: {
     meaning: "STS is switched off in the cluster's region",
     fix: "switch on the region's STS endpoint in the IAM console, under account settings",
-    command: sh`sts get-caller-identity --region {region}`,
+    command: ({ region }) => sh`sts get-caller-identity --region ${region}`,
   },
   KmsKeyDisabled: {
     meaning: "the key that encrypts the Secrets is disabled: they cannot be read",
     fix: "enable the key now",
-    command: sh`kms enable-key --region {region} --key-id {resource}`,
+    command: ({ region, resource }) => sh`kms enable-key --region ${region} --key-id ${resource}`,
   },
   KmsKeyMarkedForDeletion: {
     meaning: "the key that encrypts the Secrets will be deleted, and the cluster is lost with it",
     fix: "cancel the deletion today: later it is final",
-    command: sh`kms cancel-key-deletion --region {region} --key-id {resource} && aws kms enable-key --region {region} --key-id {resource}`,
+    command: ({ region, resource }) =>
+      sh`kms cancel-key-deletion --region ${region} --key-id ${resource} && aws kms enable-key --region ${region} --key-id ${resource}`,
   },
   KmsKeyNotFound: {
     meaning: "the key that encrypts the Secrets was deleted, which cannot be undone",
@@ -85,7 +91,7 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   ResourceLimitExceeded: {
     meaning: "a quota of the account is used up",
     fix: "ask for a higher quota, or delete what is not needed",
-    command: sh`service-quotas list-service-quotas --service-code eks --region {region}`,
+    command: ({ region }) => sh`service-quotas list-service-quotas --service-code eks --region ${region}`,
   },
   ResourceNotFound: {
     meaning: "something that the cluster needs was deleted",
@@ -94,7 +100,8 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   UnsupportedVersion: {
     meaning: "this version of Kubernetes is no longer supported",
     fix: "upgrade by one minor version at a time",
-    command: sh`eks update-cluster-version --name {name} --region {region} --kubernetes-version VERSION`,
+    command: ({ name, region }) =>
+      sh`eks update-cluster-version --name ${name} --region ${region} --kubernetes-version VERSION`,
   },
   InternalFailure: {
     meaning: "a fault inside AWS",

@@ -188,3 +188,12 @@ function interpolate(cumulative: readonly (readonly [number, number])[], rank: n
   }
   return lower;
 }
+
+/**
+ * What counters have counted between the readings, per second of that time, and since the start. A counter has no series
+ * before its first count, so these give 0 for it. They also give 0 without metrics, which must therefore prove nothing.
+ */
+export const counted: Reader = (...series) => increase(...series) ?? 0;
+export const perSecond: Reader = (...series) => rate(...series) ?? 0;
+export const countedEver: Reader = (...series) => gauge(...series) ?? 0;
+type Reader = (...series: Parameters<typeof gauge>) => number;

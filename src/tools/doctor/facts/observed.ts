@@ -14,6 +14,21 @@ export function isUnknown<T>(fact: Observed<T>): fact is Unknown {
   return typeof fact === "object" && fact !== null && "unknown" in fact;
 }
 
+/** False for a value that was not read. So "does not exceed" proves nothing. */
+export function exceeds(value: number | undefined, limit: number): boolean {
+  return value !== undefined && value > limit;
+}
+
+/** The largest of the values that were read, and at least 0. */
+export function highestOf(...values: readonly (number | undefined)[]): number {
+  return Math.max(0, ...values.filter((value) => value !== undefined));
+}
+
+/** The count of one key in a table that has only the keys which were counted. */
+export function countIn<Key>(counts: ReadonlyMap<Key, number>, key: Key): number {
+  return counts.get(key) ?? 0;
+}
+
 /** A field of a member. The reason is the error of the call, if the collector has recorded one. */
 export function ofMember<Field extends "status" | "metrics" | "store">(
   { gaps }: Observation,

@@ -2,6 +2,7 @@
 // id names its file or folder below rules/findings/.
 
 import type { Shell } from "../../../base/shell.ts";
+import type { Words } from "../../host/command.ts";
 import type { FindingId } from "../../host/finding-ids.ts";
 import type { Look, Observation } from "./observation.ts";
 import type { Part } from "./symptom.ts";
@@ -134,6 +135,8 @@ export type Step = {
   readonly command?: Shell;
   /** Name of the member on whose machine the command must run. Absent if it runs anywhere. */
   readonly on?: string;
+  /** The words of a `cairn` command, without the flags that select and reach its member. */
+  readonly words?: Words;
   /** The subcommand of `cairn member` that `command` runs, or "restore". */
   readonly verb?: string;
   /** The command changes nothing, and prints the one that does. */

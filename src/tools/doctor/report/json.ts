@@ -19,7 +19,7 @@ export function jsonReport(
   const plain = (one: Problem): unknown => {
     const { finding, stage, isCause, isEffect, delay } = one;
     const { role: _role, isHeavy: _isHeavy, basis = "measurement", ...rest } = one.occurrence;
-    const occurrence = { ...rest, fix: rest.fix.map(({ premises: _, ...step }) => step) };
+    const occurrence = { ...rest, fix: rest.fix.map(({ premises: _, words: _words, ...step }) => step) };
     const { id, title, cause } = finding;
     const isShown = one === first || listed.includes(one);
     const share = delay && Math.round(100 * delay.share) / 100;

@@ -2,8 +2,9 @@
 // steps are planned for the whole cluster.
 
 import { countOf } from "../../../../base/count-of.ts";
-import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
+import { recordedWords, sh } from "../../../../base/shell.ts";
 import { reportedSalvageCommand } from "../../../../member/membership/advice.ts";
+import { argv } from "../../../host/command.ts";
 import { chooseCopy } from "../../../host/copies/choice.ts";
 import { copyTable } from "../../../host/copies/copy-table.ts";
 import { isNewStore } from "../../../host/copies/emptied.ts";
@@ -17,7 +18,7 @@ import { isBlocked, isCertificateFault, pathsOf } from "../../facts/path-facts.t
 import type { Step } from "../../model/finding.ts";
 import type { MemberView, Observation } from "../../model/observation.ts";
 import { rebuildSteps } from "../journal-steps.ts";
-import { cairnCommand, disarmSteps, stopStep } from "../member-commands.ts";
+import { type CairnCommand, cairnCommand, disarmSteps, stopStep } from "../member-commands.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
 import { FIND_BACKUP, fileOf, NOT_PROPOSED, render, tableOf } from "./render.ts";
 import { machinesOf, situationOf } from "./situation.ts";
@@ -92,8 +93,8 @@ export function emptiedSteps(observation: Observation, emptied: EmptiedCluster):
     stopStep(observation, name, `if you restore, stop ${name} first: the restore runs on ${on} alone.`, true),
   );
   const text = `${restore} This dry run is for ${backup.path}. The restore ends with the commands for the other nodes.`;
-  const command = cairnCommand(observation, on, sh`restore ${file}`);
-  return [...first, ...steps, ...stops, { ...dryRun(on, text, command), items }];
+  const command = cairnCommand(observation, on, argv`restore ${file}`);
+  return [...first, ...steps, ...stops, { ...dryRun(text, command), items }];
 }
 
 /** The emptied cluster whose store the actions would give to further members, unless the operator has chosen it. */
@@ -189,12 +190,12 @@ function unnamedStep(observation: Observation): Step {
   if (directory?.salvage === undefined) return WITHOUT_MEMBERSHIP;
   const text =
     "if there is no other member, salvage this one. This dry run asks for its name and peer URL, which are lost.";
-  return dryRun(on, text, cairnCommand(observation, on, sh`restore --from-member`));
+  return dryRun(text, cairnCommand(observation, on, argv`restore --from-member`));
 }
 
 /** The dry run of a restore gets the same warning as the restore to which it leads. */
-function dryRun(on: string, text: string, command: Shell): Step {
-  return { text, command, verb: "restore", isDryRun: true, on, destructive: true, losesData: true };
+function dryRun(text: string, command: CairnCommand): Step {
+  return { text, ...command, isDryRun: true, destructive: true, losesData: true };
 }
 
 /** The waiting members have compared all their logs, so the doctor does not need to see the other machines. */
@@ -205,16 +206,13 @@ function agreedSteps(
 ): Step[] {
   const { copies } = situation;
   const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.`;
-  const restore =
-    reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`);
+  const usual = cairnCommand(observation, name, argv`restore --from-member`);
+  const restore = { ...usual, command: reportedSalvageCommand(command) ?? usual.command };
   const items = tableOf(
     situation,
     copies.find((copy) => copy.name === name),
   );
-  return [
-    ...copies.map((copy) => stopStep(observation, copy.name)),
-    { ...dryRun(name, text, restore), items },
-  ];
+  return [...copies.map((copy) => stopStep(observation, copy.name)), { ...dryRun(text, restore), items }];
 }
 
 /** The procedure of a distribution that manages etcd itself. Undefined if our commands work, or none is needed. */

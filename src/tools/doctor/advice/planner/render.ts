@@ -4,7 +4,7 @@ import { countOf } from "../../../../base/count-of.ts";
 import { rescueFile } from "../../../../base/rescue-file.ts";
 import { type Shell, sh } from "../../../../base/shell.ts";
 import { publicUrl, removalName, sharesUrl } from "../../../host/cluster/peer.ts";
-import { textOf } from "../../../host/command.ts";
+import { argv, textOf, type Words } from "../../../host/command.ts";
 import {
   type Candidate,
   chooseCopy,
@@ -98,13 +98,11 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   const { on } = action;
   const machine = (name: string): Machine => machines.find((one) => one.name === name)!;
   const known = situation.copies.find((one) => one.name === on)!;
-  const step = (text: string, words: Shell, loss?: Loss, endpoint?: string): Step => ({
+  const step = (text: string, words: Words, loss?: Loss, endpoint?: string): Step => ({
     text: loss === undefined ? text : `${text} ${loss.text} ${loss.isChosen ? DRY_RUN : MAY_REFUSE}.`,
-    command: cairnCommand(observation, on, loss?.isChosen ? words : sh`${[words]} --apply`, endpoint),
-    verb: action.do,
+    ...cairnCommand(observation, on, loss?.isChosen ? words : argv`${words} --apply`, endpoint),
     ...("gone" in action && action.gone?.length ? { gone: action.gone } : {}),
     ...(loss?.isChosen && { isDryRun: true }),
-    on,
     destructive: true,
     ...(loss !== undefined || action.do === "restore" ? { losesData: true } : {}),
   });
@@ -124,10 +122,10 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const { member } = action;
       const entry = machine(on).view?.memberList?.find((one) => machine(member).listed.includes(one));
       const removes = entry?.name ? removalName(entry) : member;
-      return { ...step(`remove ${member} from the cluster.`, sh`member remove ${removes}`), removes };
+      return { ...step(`remove ${member} from the cluster.`, ["member", "remove", removes]), removes };
     }
     case "join": {
-      const words = sh`member join${[goneFlag(action.gone)]}`;
+      const words = argv`member join ${goneFlag(action.gone)}`;
       const via = urlOf(observation, machine(action.via));
       if (known.state === "serving" && machine(on).view?.status?.isLearner && action.loss === undefined)
         return { ...step(`promote ${on} to a voting member.`, words, undefined, via), destructive: false };
@@ -146,29 +144,32 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
           ? `the data of ${described(known)}`
           : `${backup.path} of ${backup.active ?? backup.modified}${unless}`;
       const file = backup && fileOf(observation, on, backup).file;
-      const wordsFor = (from: Shell): Shell => sh`restore ${[from]}${[goneFlag(action.gone)]}`;
-      const words = wordsFor(file === undefined ? sh`--from-member` : sh`${file}`);
+      const wordsFor = (from: Words): Words => argv`restore ${from} ${goneFlag(action.gone)}`;
+      const words = wordsFor(file === undefined ? argv`--from-member` : argv`${file}`);
       // The plan restores one node, and the others join it.
-      const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
+      const only = isBareNode(machine(on).node) && machines.length > 1 ? ["--only-here"] : [];
       const dryRunOf = (path: string): Shell =>
-        cairnCommand(observation, on, sh`${[wordsFor(sh`${path}`), ...only]}`);
+        cairnCommand(observation, on, argv`${wordsFor(argv`${path}`)} ${only}`).command;
       const { candidates = [] } = situation;
       const items = tableOf(situation, backup ?? known);
-      const dryRun = (text: string, flags: readonly Shell[]): Step => ({
+      const dryRun = (text: string, flags: Words): Step => ({
         ...step(text, words),
         items,
         isDryRun: true,
-        command: cairnCommand(observation, on, sh`${[words, ...flags]}`),
+        ...cairnCommand(observation, on, argv`${words} ${flags}`),
       });
       const [ahead] = backup ? [] : rivalsOfMember(candidates, known);
       const rival = ahead
         ? ` ${ahead.path} may have later writes: if it is of this cluster, restore it instead.`
         : "";
       if (backup === undefined && directory?.salvage !== undefined) {
-        const flags = directory.salvage.needsLaterWrites ? [sh`--keep-later-writes`] : [];
+        const flags = directory.salvage.needsLaterWrites ? ["--keep-later-writes"] : [];
         if (directory.isLogMissing) {
           const text = `salvage ${source} as a new cluster, unless its WAL is only on a volume that is not mounted.${rival} ${DRY_RUN}, which saves the rest. Move ${directory.dataDirectory}/member away while ${on} is stopped, and continue with \`${dryRunOf(SALVAGED_FILE)}\`.`;
-          return { ...dryRun(text, []), command: sh`cairn ${[textOf(salvageWords(directory)), ...flags]}` };
+          {
+            const own = argv`cairn ${salvageWords(directory)} ${flags}`;
+            return { ...dryRun(text, []), words: own, command: textOf(own) };
+          }
         }
         const base = hasWal ? replayBase(situation, known) : undefined;
         const replay = base
@@ -194,7 +195,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       // The doctor has judged the loss without the WAL, which the restore reads.
       const isOpen = hasWal && known.revision === undefined && loss?.isChosen === false;
       const told = isOpen ? `${text} ${MAY_REFUSE}.` : text;
-      return { ...step(told, sh`${[words, ...only]}`, isOpen ? undefined : loss), items };
+      return { ...step(told, argv`${words} ${only}`, isOpen ? undefined : loss), items };
     }
   }
 }

@@ -9,7 +9,9 @@ import { eachMember, grade, type Judgement, judged } from "../../facts/judge.ts"
 import { SENT, WRITTEN, writeRate } from "../../facts/load-facts.ts";
 import { clientWrites, cpuWaitSeconds, isStarved } from "../../facts/member-time.ts";
 import type { SeriesName } from "../../facts/metric-catalog.ts";
-import { increase, rate } from "../../facts/metrics-view.ts";
+import { counted, increase, perSecond, rate } from "../../facts/metrics-view.ts";
+import { nodesOf } from "../../facts/node-facts.ts";
+import { highestOf } from "../../facts/observed.ts";
 import { slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../model/evidence.ts";
 import {
@@ -50,8 +52,8 @@ const cpuStarved: Finding = {
     const names = new Set([...measured.map(nameOf), ...(node === undefined ? [] : [node.memberName])]);
     const occurrences = [...names].flatMap((name) => {
       const member = members.find((one) => nameOf(one) === name);
-      // With several members on this machine, the check runs once for each.
-      if (observation.otherNodes?.some(({ memberName }) => memberName === name)) return [];
+      // The check runs once for each member whose machine was seen.
+      if (nodesOf(observation).some((one) => one !== node && one.memberName === name)) return [];
       const local = node?.memberName === name ? localShortages(node, isMissingHeartbeats(member)) : [];
       const late =
         member !== undefined && measured.includes(member) ? lateResponses(observation, member) : [];
@@ -63,7 +65,9 @@ const cpuStarved: Finding = {
       return found && isMild ? { ...found, measuredSeconds: 2 * cpuWaitSeconds(observation, member) } : found;
     });
     const isKnown = measured.length > 0 || (node?.cgroup ?? node?.pressure ?? node?.cpuSteal) !== undefined;
-    return isKnown ? occurrences : [...occurrences, "no timed requests, and no CPU statistics"];
+    if (!isKnown) return [...occurrences, "no timed requests, and no CPU statistics"];
+    const isUnread = node?.isRunning && node.cgroup === undefined;
+    return isUnread ? [...occurrences, `the CPU limit of ${node.memberName}`] : occurrences;
   }),
 };
 
@@ -102,7 +106,7 @@ function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occu
 
 /** A single delay is counted once for each follower, and does no harm. */
 function isMissingHeartbeats(member: MemberView | undefined): boolean {
-  const count = (metric: SeriesName): number => increase(member?.metrics, metric) ?? 0;
+  const count = (metric: SeriesName): number => counted(member?.metrics, metric);
   return (
     count("etcd_server_heartbeat_send_failures_total") >= 3 ||
     count("etcd_server_leader_changes_seen_total") >= 2
@@ -113,12 +117,11 @@ function localShortages(
   { cgroup, cpu = { running: 0, waiting: 0 }, cpuSteal = 0, pressure }: NodeView,
   isHarmed: boolean,
 ): Shortage[] {
-  const [throttled, waiting] = [cgroup?.cpuThrottled ?? 0, (pressure?.cpu ?? 0) / 100];
-  return [
-    {
-      severity: grade(throttled, { warning: 0.05, critical: 0.25 }),
-      text: `its CPU limit throttles it ${percentText(throttled)} of the time`,
-      evidence: evidence("time throttled by the CPU limit", percentText(throttled), "0 %"),
+  const shortages = [
+    cgroup && {
+      severity: grade(cgroup.cpuThrottled, { warning: 0.05, critical: 0.25 }),
+      text: `its CPU limit throttles it ${percentText(cgroup.cpuThrottled)} of the time`,
+      evidence: evidence("time throttled by the CPU limit", percentText(cgroup.cpuThrottled), "0 %"),
       fix: "remove the member's CPU limit: `resources.limits.cpu` in its manifest, or with `systemctl set-property UNIT CPUQuota=`.",
     },
     {
@@ -136,14 +139,15 @@ function localShortages(
       evidence: evidence("CPU steal", percentText(cpuSteal), "below 5 %"),
       fix: "move this virtual machine to a less busy host, or give it dedicated CPUs.",
     },
-    {
+    pressure && {
       // This covers all programs on the machine, not only the member.
-      severity: grade(waiting, { info: 0.4 }),
-      text: `programs on its machine wait ${percentText(waiting)} of the time`,
-      evidence: evidence("CPU pressure", percentText(waiting), "below 40 %", "last 10 s"),
+      severity: grade(pressure.cpu, { info: 40 }),
+      text: `programs on its machine wait ${percentText(pressure.cpu / 100)} of the time`,
+      evidence: evidence("CPU pressure", percentText(pressure.cpu / 100), "below 40 %", "last 10 s"),
       fix: MOVE_AWAY,
     },
   ];
+  return shortages.filter((one) => one !== undefined);
 }
 
 /** The kernel of a starved member responds at once, but its process does not. This shows from any machine. */
@@ -182,8 +186,7 @@ function stalledButAlive(observation: Observation, member: MemberView): Shortage
   const isPathGood =
     network?.lost === 0 && network.largeLost === undefined && (network.roundTripMillis ?? 99) < 50;
   const received = observation.members.reduce(
-    (sum, { metrics }) =>
-      sum + (increase(metrics, "etcd_network_peer_received_bytes_total", { From: id }) ?? 0),
+    (sum, { metrics }) => sum + counted(metrics, "etcd_network_peer_received_bytes_total", { From: id }),
     0,
   );
   if (!isPathGood || failureOf(error).stalledAt !== "tls" || received === 0) return [];
@@ -212,16 +215,16 @@ const writesFlood: Finding = {
 function flood(observation: Observation, member: MemberView): Judgement {
   const bytes = rate(member.metrics, WRITTEN);
   if (bytes === undefined) return `no ${WRITTEN} of ${nameOf(member)}`;
-  const writes = rate(member.metrics, "etcd_server_proposals_applied_total") ?? 0;
+  const writes = perSecond(member.metrics, "etcd_server_proposals_applied_total");
   // Writes that were lost with a leader wait for seconds, however few they are.
   const { count, seconds } = clientWrites(member, { success: "true" });
   const isLarge = bytes > LARGE_VALUE_BYTES * Math.max(1, writes);
   const isSaturated = count * seconds > CONCURRENT_WRITES * member.metrics!.seconds;
   // Writes that are mostly lease grants, puts and revocations are left to the finding about leases, which has better
   // advice.
-  const isOfLeases = (rate(member.metrics, "etcd_debugging_lease_granted_total") ?? 0) > 0.3 * writes;
+  const isOfLeases = perSecond(member.metrics, "etcd_debugging_lease_granted_total") > 0.3 * writes;
   // A transaction counts as one write, however many keys it puts.
-  const puts = rate(member.metrics, "etcd_mvcc_put_total") ?? 0;
+  const puts = perSecond(member.metrics, "etcd_mvcc_put_total");
   const load = Math.max(
     bytes / FLOOD.writtenBytes,
     puts / FLOOD.puts,
@@ -288,13 +291,13 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   if (sent === undefined || all === undefined) return `no metrics of ${name}`;
   // The doctor's own reads would lower the mean, so they are deducted. Some lie outside the two readings, so at most
   // half are deducted.
-  const own = (requests?.serializable.millis.length ?? 0) + (requests?.linearizable.millis.length ?? 0);
+  const own = requests ? requests.serializable.millis.length + requests.linearizable.millis.length : 0;
   const reads = Math.max(all / 2, all - own);
   // Sent bytes include watch events, so the mean is an upper bound. That is why the limits are high.
-  const events = increase(metrics, "grpc_server_msg_sent_total", { grpc_method: "Watch" }) ?? 0;
+  const events = counted(metrics, "grpc_server_msg_sent_total", { grpc_method: "Watch" });
   const mean = all === 0 ? 0 : sent / (reads + events);
   const log = observation.node?.memberName === name ? observation.node.log : undefined;
-  const logged = log?.largestResponseBytes ?? 0;
+  const logged = highestOf(log?.largestResponseBytes);
   const size = Math.max(mean, logged);
   // A member that has no CPU time left cannot reach the rate in FLOOD, and the doctor's own reads then dominate the mean.
   const isSaturated = mean > MEGABYTE / 2 && isStarved(observation, member);

@@ -12,6 +12,7 @@ import {
   sum,
   worstQuantile,
 } from "../../facts/api-view.ts";
+import { exceeds } from "../../facts/observed.ts";
 import { secondsText } from "../../model/evidence.ts";
 import type { ApiRequest, KubernetesView, Observation } from "../../model/observation.ts";
 import { type Aspect, type Portion, type Symptom, totalSeconds } from "../../model/symptom.ts";
@@ -87,7 +88,7 @@ function ofRequest(request: ApiRequest, api: KubernetesView, replicas: Replicas)
 
 /** The lower median, so that one slow attempt of two does not count. */
 function medianOf(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1] ?? 0;
+  return values.length === 0 ? 0 : values.toSorted((a, b) => a - b)[(values.length - 1) >> 1]!;
 }
 
 function aspectsOf(error: string, portions: readonly Portion[], api: KubernetesView): Aspect[] {
@@ -195,7 +196,7 @@ function slowWrites(replicas: Replicas): Trouble[] {
   const all = meanOf(replicas, REQUEST_TIME, { verb: WRITES });
   const verbs = growthBy(replicas, `${REQUEST_TIME}_count`, "verb", { verb: WRITES });
   const isSlow = (verb: string): boolean =>
-    (worstQuantile(replicas, REQUEST_TIME, 0.5, { verb }, 1) ?? 0) >= SLOW_WRITES.median;
+    exceeds(worstQuantile(replicas, REQUEST_TIME, 0.5, { verb }, 1), SLOW_WRITES.median);
   const slowCount = sum([...verbs].map(([verb, count]) => (isSlow(verb) ? count : 0)));
   const isGeneral =
     all.count >= SLOW_WRITES.count && all.mean >= SLOW_WRITES.mean && slowCount >= all.count / 2;

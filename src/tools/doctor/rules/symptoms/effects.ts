@@ -43,7 +43,8 @@ function isLargeEnough({ measuredSeconds = Infinity }: Occurrence, seconds: numb
 
 /** False if the user's request has taken much longer than the fault can explain. */
 export function fitsComplaint(occurrence: Occurrence, { complaint }: Scene): boolean {
-  return isLargeEnough(occurrence, (complaint?.attempt.millis ?? 0) / 1000);
+  const millis = complaint?.attempt.millis;
+  return millis === undefined || isLargeEnough(occurrence, millis / 1000);
 }
 
 /** The slow requests of which `parts` take a notable share, the longest delay first. */

@@ -10,7 +10,7 @@ import {
   quorumPortions,
   typicalSeconds,
 } from "../../facts/member-time.ts";
-import { increase, lasting } from "../../facts/metrics-view.ts";
+import { counted, increase, lasting } from "../../facts/metrics-view.ts";
 import { networkTime } from "../../facts/network-time.ts";
 import { secondsText } from "../../model/evidence.ts";
 import type { MemberView, Observation } from "../../model/observation.ts";
@@ -86,7 +86,7 @@ function failed(member: MemberView, summary: string, more: readonly Aspect[]): S
 function slowWrites(observation: Observation, member: MemberView): Symptom | undefined {
   const writes = clientWrites(member);
   const isTimed = writes.count >= WRITES_MIN;
-  const fsyncs = increase(member.metrics, "etcd_disk_wal_fsync_duration_seconds_count") ?? 0;
+  const fsyncs = counted(member.metrics, "etcd_disk_wal_fsync_duration_seconds_count");
   const awaited = quorumFsync(observation, member)?.seconds ?? fsyncSeconds(observation, member);
   const seconds = isTimed ? writes.seconds : fsyncs >= WRITES_MIN ? awaited : 0;
   if (seconds < SLOW_WRITE_SECONDS) return undefined;

@@ -168,7 +168,9 @@ function certificateSteps(observation: Observation, error: string): Step[] {
 }
 
 function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
-  const asked = api.replicas.filter(({ http }) => [200, 500].includes(http[READY]?.code ?? 0)).length;
+  const asked = api.replicas.filter(
+    ({ http }) => http[READY]?.code === 200 || http[READY]?.code === 500,
+  ).length;
   if (asked === 0) return NO_READY;
   const failed = failedEtcdChecks(api);
   if (failed.length === 0) return undefined;

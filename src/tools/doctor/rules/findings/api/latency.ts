@@ -1,5 +1,6 @@
 // Findings that explain the parts of a slow request to the API server: its queue, admission webhooks, its own work and
 // etcd.
+
 import { type Shell, sh } from "../../../../../base/shell.ts";
 import { showRequestsInFlight } from "../../../advice/client-steps.ts";
 import { EXAMINE_NODE, onControlPlane } from "../../../advice/control-plane-steps.ts";
@@ -21,6 +22,7 @@ import {
   worstQuantile,
 } from "../../../facts/api-view.ts";
 import { grade, judged } from "../../../facts/judge.ts";
+import { countIn, highestOf } from "../../../facts/observed.ts";
 import { hopOfOwn } from "../../../facts/route-facts.ts";
 import { evidence, percentText, secondsText } from "../../../model/evidence.ts";
 import type { Finding, Occurrence, Step } from "../../../model/finding.ts";
@@ -192,7 +194,7 @@ function deadWebhook(observation: Observation, webhook: WebhookView): Occurrence
   const errors = observation.kubernetes?.requests?.flatMap(({ failure }) => failure?.text ?? []);
   const error = errors?.find((text) => text.includes(`failed calling webhook "${name}"`));
   if (hasEndpoints !== false && failed === 0 && error === undefined) return undefined;
-  const delay = webhookDelays(observation).get(name) ?? 0;
+  const delay = countIn(webhookDelays(observation), name);
   const isStrict = failurePolicy !== "Ignore";
   const isWide = catchAll || error !== undefined || failed / secondsOf(replicas) > 1;
   const passes = delay === 0 ? "pass without it" : `wait ${secondsText(delay)} for it before they pass`;
@@ -290,14 +292,14 @@ function slowPart(
 
 /** Finds the verbs whose 99th percentile misses its objective, which the medians do not show. The worst verb is first. */
 function missedObjectives(replicas: Replicas): Slow[] {
-  const storage = worstQuantile(replicas, STORAGE_TIME, 0.99) ?? 0;
+  const storage = highestOf(worstQuantile(replicas, STORAGE_TIME, 0.99));
   // If few requests are slow, quantiles hide that these waited for etcd, but the sums of the times show it.
   const bySums = growth(replicas, `${STORAGE_TIME}_sum`) / (growth(replicas, `${REQUEST_TIME}_sum`) || 1);
   return Object.entries(OBJECTIVES)
     .map(([verb, limit]) => ({
       verb,
       limit,
-      seconds: worstQuantile(replicas, REQUEST_TIME, 0.99, { verb }) ?? 0,
+      seconds: highestOf(worstQuantile(replicas, REQUEST_TIME, 0.99, { verb })),
     }))
     .filter(({ seconds, limit }) => seconds > limit)
     .sort((a, b) => b.seconds / b.limit - a.seconds / a.limit)

@@ -24,7 +24,8 @@ import {
 import { etcdctl } from "../../../facts/cluster-facts.ts";
 import { databaseUse } from "../../../facts/eks-facts.ts";
 import { type Judgement, judged } from "../../../facts/judge.ts";
-import { gauge, increase, quantile } from "../../../facts/metrics-view.ts";
+import { counted, countedEver, quantile } from "../../../facts/metrics-view.ts";
+import { countIn, highestOf } from "../../../facts/observed.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../../model/evidence.ts";
 import type { Finding, Occurrence, Step } from "../../../model/finding.ts";
 import type { MetricsView, Observation } from "../../../model/observation.ts";
@@ -139,7 +140,7 @@ export const apiStorageFindings: readonly Finding[] = [
     what: "failed consistency checks",
     // An API server rebuilds a cache that has failed the check, so only a new failure is a present fault.
     measure: ofMetrics((replicas) => ({
-      value: highestBy(replicas, CACHE_CHECKS, "status").get("failure") ?? 0,
+      value: countIn(highestBy(replicas, CACHE_CHECKS, "status"), "failure"),
       span: "since the API server started",
       ...(isCounting(replicas, growth(replicas, CACHE_CHECKS, { status: "failure" }))
         ? {}
@@ -175,7 +176,7 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
   const tested = observation.kubernetes!.testedLists ?? [];
   const counts = highestBy(replicas, DECODE_ERRORS, "resource");
   return [...new Set([...counts.keys(), ...tested.map(({ resource }) => resource)])].flatMap((resource) => {
-    const count = counts.get(resource) ?? 0;
+    const count = countIn(counts, resource);
     const list = tested.find((one) => one.resource === resource);
     if (list === undefined ? count === 0 : list.error === undefined || list.webhook !== undefined) return [];
     // Without the counter, a list may also have failed because etcd is down.
@@ -246,7 +247,7 @@ function hiddenEtcd(replicas: Replicas, observation: Observation): Judgement {
     0,
     ...DATABASE_SIZES.flatMap((name) => [...highestBy(replicas, name, undefined).values()]),
   );
-  const seconds = Math.max(...replicas.map((metrics) => quantile(metrics, STORAGE_TIME, 0.99)?.value ?? 0));
+  const seconds = highestOf(...replicas.map((metrics) => quantile(metrics, STORAGE_TIME, 0.99)?.value));
   const failed = Math.max(...replicas.map(failedShare));
   // eks.db-size knows the real limit.
   const isJudged = observation.eks !== undefined && typeof databaseUse(observation) !== "string";
@@ -274,8 +275,8 @@ function hiddenEtcd(replicas: Replicas, observation: Observation): Judgement {
 }
 
 function failedShare(metrics: MetricsView): number {
-  const count = metrics.isSaved ? gauge : increase;
-  const errors = count(metrics, "etcd_request_errors_total") ?? 0;
-  const all = count(metrics, "etcd_requests_total") ?? 0;
+  const count = metrics.isSaved ? countedEver : counted;
+  const errors = count(metrics, "etcd_request_errors_total");
+  const all = count(metrics, "etcd_requests_total");
   return errors < ERRORS.countMin || all === 0 ? 0 : errors / all;
 }

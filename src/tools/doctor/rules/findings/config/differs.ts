@@ -8,6 +8,7 @@ import { KUBEADM_MANIFEST } from "../../../../host/settings/static-pods.ts";
 import { restartComponentStep } from "../../../advice/control-plane-steps.ts";
 import { etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { releaseOf, uptimeSeconds, verdictOf } from "../../../facts/judge.ts";
+import { exceeds, highestOf } from "../../../facts/observed.ts";
 import { answers } from "../../../facts/path-facts.ts";
 import { quotaOf, spaceOf } from "../../../facts/space-facts.ts";
 import { bytesText, evidence } from "../../../model/evidence.ts";
@@ -60,7 +61,7 @@ const PROPERTIES: readonly Property[] = [
       (all.every((one) => !one.status || releaseOf(one)) ? releaseOf(member) : member.status.version),
     judge: (members, observation) => {
       const minors = new Set(members.map(({ status }) => parseVersion(status!.version)?.minor));
-      const isOver = members.every((one) => (uptimeSeconds(observation, one) ?? 0) > UPGRADE_SECONDS);
+      const isOver = members.every((one) => exceeds(uptimeSeconds(observation, one), UPGRADE_SECONDS));
       return { severity: isOver && minors.size > 1 ? "warning" : "info" };
     },
     fix: "finish the upgrade, one member at a time and the leader last.",
@@ -76,7 +77,7 @@ const PROPERTIES: readonly Property[] = [
     title: "A member needs much more space than the others",
     of: ({ status }, all) => {
       const smallest = Math.min(...all.flatMap((one) => one.status?.dbSize ?? []));
-      const isLarge = (status?.dbSize ?? 0) > Math.max(FILE_BYTES_MIN, 2 * smallest);
+      const isLarge = exceeds(status?.dbSize, Math.max(FILE_BYTES_MIN, 2 * smallest));
       return status && (isLarge ? bytesText(status.dbSize) : `about ${bytesText(smallest)}`);
     },
     fix: "defragment the members with the larger file, one at a time.",
@@ -143,7 +144,7 @@ function compare(
 
 function lagOf({ status }: MemberView, all: readonly MemberView[]): number {
   const same = all.filter((one) => one.status?.clusterId === status?.clusterId);
-  return Math.max(...same.map((one) => one.status?.raftAppliedIndex ?? 0)) - (status?.raftAppliedIndex ?? 0);
+  return status ? highestOf(...same.map((one) => one.status?.raftAppliedIndex)) - status.raftAppliedIndex : 0;
 }
 
 /** Names and client URLs may be published later. The set of members and their voting rights must be equal. */
@@ -163,8 +164,8 @@ function quotas(members: readonly MemberView[], observation: Observation): Judge
   const [small, large] = [quotaOf(sorted[0]!)!, quotaOf(sorted.at(-1)!)!];
   const lower = sorted.filter((member) => quotaOf(member)! < large);
   const isAlarmed = members.some(({ alarms }) => alarms?.some(({ alarm }) => alarm === "NOSPACE"));
-  const used = spaceOf(sorted[0]!)?.used ?? 0;
-  const isCause = isAlarmed && used > 0.9 * small && used < 0.9 * large;
+  const used = spaceOf(sorted[0]!)?.used;
+  const isCause = isAlarmed && used !== undefined && used > 0.9 * small && used < 0.9 * large;
   const effect = isCause ? "has raised the NOSPACE alarm" : "will be full first";
   return {
     severity: isCause ? "critical" : "warning",

@@ -1,5 +1,7 @@
 // Warns of a setting that will replace Cairn by etcd, which cannot read Cairn's files.
+
 import { sh } from "../../../../../base/shell.ts";
+import { argv } from "../../../../host/command.ts";
 import { keepsServer, settingsFor } from "../../../../host/settings/kubeadm-image.ts";
 import { cairnCommand } from "../../../advice/member-commands.ts";
 import { judged } from "../../../facts/judge.ts";
@@ -21,7 +23,7 @@ function unrecordedImage(observation: Observation): Occurrence | undefined {
   const command = cairnCommand(
     observation,
     memberName,
-    sh`member switch cairn --image=${image} --record-image --apply`,
+    argv`member switch cairn --image=${image} --record-image --apply`,
   );
   return {
     severity: "warning",
@@ -33,12 +35,7 @@ function unrecordedImage(observation: Observation): Occurrence | undefined {
         ? {
             text: "copy the image to REPOSITORY/etcd:VERSION, and name that in kubeadm-config and in the manifests.",
           }
-        : {
-            text: "record the image, unless you are going back to etcd.",
-            command,
-            verb: "switch",
-            on: memberName,
-          },
+        : { text: "record the image, unless you are going back to etcd.", ...command },
     ],
     verify: sh`kubectl -n kube-system get configmap kubeadm-config -o yaml`,
   };

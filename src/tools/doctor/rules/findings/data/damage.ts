@@ -5,6 +5,7 @@
 import { countOf } from "../../../../../base/count-of.ts";
 import { rescueFile } from "../../../../../base/rescue-file.ts";
 import { replaceWords, sh } from "../../../../../base/shell.ts";
+import { argv } from "../../../../host/command.ts";
 import {
   cairnCommand,
   doctorStep,
@@ -17,7 +18,7 @@ import {
 import { lostValueStep } from "../../../advice/planner/recovery-steps.ts";
 import { etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { eachMember, isCairn, type Judgement, withMetrics } from "../../../facts/judge.ts";
-import { gauge, increase, lasting } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, increase, lasting } from "../../../facts/metrics-view.ts";
 import { nodeOf } from "../../../facts/node-facts.ts";
 import { isUnknown, ofMember } from "../../../facts/observed.ts";
 import { evidence, overReadings, secondsText } from "../../../model/evidence.ts";
@@ -82,7 +83,7 @@ function repaired(observation: Observation, member: MemberView): Judgement {
   const counted = (what: string, kind: string) =>
     evidence(
       what,
-      `${gauge(member.metrics, REPAIRS, { kind }) ?? 0}`,
+      `${countedEver(member.metrics, REPAIRS, { kind })}`,
       "0",
       "since its start, and in the 24 hours before",
     );
@@ -161,8 +162,8 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
 function newFilesSteps(observation: Observation, on: string, canRewrite: boolean): Step[] {
   const node = nodeOf(observation, on);
   const isAlone = observation.members.length === 1;
-  const words = isAlone ? sh`restore ${rescueFile(observation.takenAt)}` : sh`member join`;
-  const command = cairnCommand(observation, on, words);
+  const words = isAlone ? argv`restore ${rescueFile(observation.takenAt)}` : argv`member join`;
+  const { command } = cairnCommand(observation, on, words);
   const lastly = { text: `only if writes still fail, run \`${command}\`.`, on };
   if (node === undefined) return [doctorStep(on), lastly];
   const { dataDirectory, movedFile, isReplaced } = node;

@@ -20,9 +20,9 @@ import {
   memberHere,
   uptimeSeconds,
 } from "../../../facts/judge.ts";
-import { gauge, historySeries, rate } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, historySeries, perSecond } from "../../../facts/metrics-view.ts";
 import { BUMPED_REVISION, candidatesOf, isNewlyRestored, nodesOf } from "../../../facts/node-facts.ts";
-import { isUnknown, ofMember } from "../../../facts/observed.ts";
+import { exceeds, isUnknown, ofMember } from "../../../facts/observed.ts";
 import { evidence } from "../../../model/evidence.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../../model/finding.ts";
 import type { MemberView, Observation } from "../../../model/observation.ts";
@@ -249,7 +249,7 @@ function loweredRevision(observation: Observation): Judgement {
   const cached = highest([...highestBy(apiMetrics(observation), CACHE_REVISION, undefined).values()]);
   const recorded = historySeries(history, REVISION).flatMap((points) => points.map(([, value]) => value));
   const seen = Math.max(cached, highest(recorded));
-  const growth = highest(members.map(({ metrics }) => rate(metrics, REVISION) ?? 0));
+  const growth = highest(members.map(({ metrics }) => perSecond(metrics, REVISION)));
   if (seen > revision + SLACK_REVISIONS + growth * APART_SECONDS)
     return found(
       "critical",
@@ -264,7 +264,7 @@ function loweredRevision(observation: Observation): Judgement {
   const here = memberHere(observation);
   const own = { memberIds: here?.memberList?.map(({ id }) => id), revision };
   const [ahead] = isNewlyRestored(here) ? rivalsOfMember(node?.spareCopies ?? [], own) : [];
-  if (ahead !== undefined && (uptimeSeconds(observation, here!) ?? 0) <= RECENT_SECONDS)
+  if (ahead !== undefined && !exceeds(uptimeSeconds(observation, here!), RECENT_SECONDS))
     return found(
       "warning",
       `a snapshot was restored, and ${ahead.path} has later writes`,
@@ -277,11 +277,11 @@ function loweredRevision(observation: Observation): Judgement {
     ({ status, metrics }) =>
       status?.raftIndex &&
       metrics !== undefined &&
-      status.revision - (gauge(metrics, "etcd_debugging_mvcc_compact_revision") ?? 0) >
+      status.revision - countedEver(metrics, "etcd_debugging_mvcc_compact_revision") >
         status.raftIndex + RACE_REVISIONS &&
       status.revision < BUMPED_REVISION,
   );
-  if (restored !== undefined && (uptimeSeconds(observation, restored) ?? 0) <= RECENT_SECONDS)
+  if (restored !== undefined && !exceeds(uptimeSeconds(observation, restored), RECENT_SECONDS))
     return found(
       // An API server whose cache is not ahead of etcd has already dropped the history from before the restore.
       cached > 0 && seen <= revision + SLACK_REVISIONS ? "info" : "warning",

@@ -13,7 +13,13 @@ import {
   writesSpan,
 } from "../../../facts/content-facts.ts";
 import { eachMember, isCairn, type Judgement, judged } from "../../../facts/judge.ts";
-import { gauge, gaugeBefore, historySeries, valuesOfLabel } from "../../../facts/metrics-view.ts";
+import {
+  countedEver,
+  gauge,
+  gaugeBefore,
+  historySeries,
+  valuesOfLabel,
+} from "../../../facts/metrics-view.ts";
 import { isEtcd, isUnknown, type Observed } from "../../../facts/observed.ts";
 import {
   COMPACTION_HELD,
@@ -319,7 +325,7 @@ function fullestPrefixes({ members }: Observation) {
   const all = members.flatMap((member) =>
     valuesOfLabel(member.metrics, PREFIX_USED, "prefix").map((prefix) => {
       const quota = gauge(member.metrics, "cairn_prefix_quota_bytes", { prefix }) ?? Infinity;
-      return { member, prefix, value: (gauge(member.metrics, PREFIX_USED, { prefix }) ?? 0) / quota };
+      return { member, prefix, value: gauge(member.metrics, PREFIX_USED, { prefix })! / quota };
     }),
   );
   return [...new Map(all.sort((a, b) => a.value - b.value).map((one) => [one.prefix, one])).values()];
@@ -329,13 +335,15 @@ function judgeShortage(observation: Observation, member: MemberView): Judgement 
   const subject = nameOf(member);
   if (member.metrics === undefined) return `the metrics of ${subject}`;
   if (!isOutOfMemory(member)) return undefined;
-  const limit = gauge(member.metrics, MEMORY_LIMIT) ?? 0;
-  const needed = gauge(member.metrics, MEMORY_NEEDED) ?? 0;
+  const limit = gauge(member.metrics, MEMORY_LIMIT);
+  const needed = gauge(member.metrics, MEMORY_NEEDED)!;
   return {
     severity: "critical",
     subject,
-    summary: `${subject} is out of memory and serves no clients: it has ${bytesText(limit)}, and needs ${bytesText(needed)}`,
-    evidence: [evidence("memory limit", bytesText(limit), `≥ ${bytesText(needed)}`)],
+    summary: `${subject} is out of memory and serves no clients: it ${limit === undefined ? "" : `has ${bytesText(limit)}, and `}needs ${bytesText(needed)}`,
+    evidence: [
+      evidence("memory limit", limit === undefined ? "unknown" : bytesText(limit), `≥ ${bytesText(needed)}`),
+    ],
     fix: [
       {
         text: `restart the member with a memory limit of at least ${Math.ceil(needed / 1024 ** 2)} MiB, best that of the others. Its data is sound, and its log says if it also needs a larger heap.`,
@@ -356,7 +364,7 @@ function judgeMemory(observation: Observation, member: MemberView): Judgement {
   if (limit === undefined) return `the memory limit of ${subject}`;
   const [quota, space] = [quotaOf(member), spaceOf(member)];
   if (quota === undefined || space === undefined) return undefined;
-  const used = gauge(member.metrics, MEMORY_QUOTA_USED) ?? 0;
+  const used = countedEver(member.metrics, MEMORY_QUOTA_USED);
   const perByte = (used * memoryQuotaBytes(limit)) / space.used;
   const needed = memoryForQuota(quota, space.isMemoryBound ? perByte : undefined);
   if (limit >= needed) return undefined;

@@ -6,7 +6,7 @@ import { showMetric } from "../../../advice/member-commands.ts";
 import { etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { isCairn, judged } from "../../../facts/judge.ts";
 import { gauge, quantile } from "../../../facts/metrics-view.ts";
-import { isEtcd } from "../../../facts/observed.ts";
+import { exceeds, highestOf, isEtcd } from "../../../facts/observed.ts";
 import { compactSteps, defragSteps, fullest, historyOf } from "../../../facts/space-facts.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../../model/evidence.ts";
 import type { Finding } from "../../../model/finding.ts";
@@ -35,7 +35,7 @@ export const upkeepFindings: readonly Finding[] = [
       if (kept === undefined || value === undefined) return ["when the database was last compacted"];
       // Fewer old revisions are harmless, whatever their age.
       if (kept < 10_000) return [];
-      const isFilling = (fullest(observation)?.share ?? 0) > 0.5;
+      const isFilling = exceeds(fullest(observation)?.share, 0.5);
       return [{ value, kept, ...(isFilling && { limits: { warning: 900, critical: 3600 } }) }];
     },
     limits: { warning: 900 },
@@ -60,9 +60,9 @@ export const upkeepFindings: readonly Finding[] = [
       const total = quantile(metrics, COMPACTION_TIME, 0.9, {}, 1);
       if (total === undefined) return metrics && null;
       // A compaction runs in batches. A request waits for one batch at most.
-      const pause =
-        quantile(metrics, "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", 0.9, {}, 1)
-          ?.value ?? 0;
+      const pause = highestOf(
+        quantile(metrics, "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", 0.9, {}, 1)?.value,
+      );
       const span = `${total.count} of them ${total.since === "readings" ? "just now" : "since the member started"}`;
       return {
         value: total.value / 1000,

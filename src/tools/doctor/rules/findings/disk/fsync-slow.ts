@@ -1,12 +1,13 @@
 // disk.fsync-slow: fsyncs of a member's log take long, which delays the writes that wait for that member.
-import { sh } from "../../../../../base/shell.ts";
 
+import { sh } from "../../../../../base/shell.ts";
 import { moveDataStep } from "../../../advice/member-commands.ts";
 import { nameOf } from "../../../facts/cluster-facts.ts";
 import { eachMember } from "../../../facts/judge.ts";
 import { cpuWaitSeconds } from "../../../facts/member-time.ts";
 import { gauge } from "../../../facts/metrics-view.ts";
 import { nodeOf } from "../../../facts/node-facts.ts";
+import { exceeds, highestOf } from "../../../facts/observed.ts";
 import { type Slow, slowSeverity, slowTimes } from "../../../facts/slow-times.ts";
 import { evidence, secondsText } from "../../../model/evidence.ts";
 import type { Effect, Finding } from "../../../model/finding.ts";
@@ -35,7 +36,7 @@ export const diskFsyncSlow: Finding = {
     return {
       severity,
       subject: name,
-      measuredSeconds: Math.max(slow.seconds, slow.mean ?? 0),
+      measuredSeconds: highestOf(slow.seconds, slow.mean),
       role: { shows: mayShow(observation, member, slow) },
       summary: `the disk of ${name} takes ${what === "mean" ? "" : "up to "}${time} for an fsync`,
       evidence: [evidence(`WAL fsync (${what})`, time, "< 10 ms", slow.span)],
@@ -77,7 +78,7 @@ function mayShow(
   );
   if (faster.length === 0) return isRare || isCpu ? "slow" : "saturated disks";
   const isStarvedAlone =
-    (nodeOf(observation, nameOf(member))?.cgroup?.cpuThrottled ?? 0) > THROTTLED_SHARE ||
+    exceeds(nodeOf(observation, nameOf(member))?.cgroup?.cpuThrottled, THROTTLED_SHARE) ||
     (isCpu && faster.every((one) => 3 * cpuWaitSeconds(observation, one) < cpu));
   return !isStarvedAlone ? undefined : isRare ? "slow" : "slow disk";
 }

@@ -11,8 +11,9 @@ import {
 } from "../../../advice/member-commands.ts";
 import { cluster, nameOf } from "../../../facts/cluster-facts.ts";
 import { grade, isCairn, judged, logHit, memberHere, verdictOf } from "../../../facts/judge.ts";
-import { gauge, increase } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, increase } from "../../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../../facts/node-facts.ts";
+import { exceeds, highestOf } from "../../../facts/observed.ts";
 import { slowLimits, slowTimes } from "../../../facts/slow-times.ts";
 import { compactSteps, defragSteps, isFullDevice } from "../../../facts/space-facts.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../../model/evidence.ts";
@@ -237,7 +238,7 @@ function commitSteps(observation: Observation, member: MemberView): Step[] {
 
 /** The counter stays when the member has caught up. */
 function refusesSnapshots(observation: Observation, member: MemberView): boolean {
-  const refused = gauge(member.metrics, "cairn_snapshots_without_space_total") ?? 0;
+  const refused = countedEver(member.metrics, "cairn_snapshots_without_space_total");
   return refused > 0 && !cluster(observation).counting.includes(member);
 }
 
@@ -256,7 +257,7 @@ function fullElsewhere(member: MemberView): Occurrence {
 
 function fullHere(observation: Observation, node: NodeView): Occurrence | undefined {
   const { filesystem, memberName: name, dataDirectory, memberBytes } = node;
-  const refused = logHit(observation, "disk-full")?.count ?? 0;
+  const refused = highestOf(logHit(observation, "disk-full")?.count);
   const member = memberHere(observation);
   const isDown = member?.reachable === false;
   // The log keeps the error after the space was freed, so it is a fault only while the member does not serve.
@@ -312,7 +313,10 @@ function stillOpen(at: Look["at"], of: string): Premise {
 }
 
 function snapshotBytes(observation: Observation): number {
-  return cluster(observation).leader?.status?.dbSize ?? 0;
+  return (
+    cluster(observation).leader?.status?.dbSize ??
+    highestOf(...observation.members.map(({ status }) => status?.dbSize))
+  );
 }
 
 /** `snapshot` is the size of one that does not fit, or 0. */
@@ -320,10 +324,9 @@ function roomSteps(observation: Observation, node: NodeView, snapshot: number): 
   const { memberName: on, dataDirectory, filesystem, memberBytes = 0 } = node;
   const { mountPoint: of = dataDirectory, bytes = Infinity, bytesFree = 0 } = filesystem ?? {};
   const member = memberHere(observation);
-  const shrink =
-    (member?.status?.dbSize ?? 0) > NOTABLE_SHARE * bytes
-      ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member, true)]
-      : [];
+  const shrink = exceeds(member?.status?.dbSize, NOTABLE_SHARE * bytes)
+    ? [...compactSteps(observation), ...defragSteps(observation, (one) => one === member, true)]
+    : [];
   // The member keeps its old data until the snapshot is complete, and its log needs room beside both.
   const needed = 2 * snapshot + LOG_BYTES;
   const grow = `enlarge the volume of ${of} until ${bytesText(needed)} are free. ${on} then catches up by itself.`;

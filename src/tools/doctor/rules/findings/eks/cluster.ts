@@ -1,7 +1,7 @@
 // Findings about the state of an EKS cluster, as AWS reports it: status, health issues, updates and events.
 
 import { countOf } from "../../../../../base/count-of.ts";
-import { replaceWords, type Shell, sh } from "../../../../../base/shell.ts";
+import { type Shell, sh } from "../../../../../base/shell.ts";
 import { eksPathSteps, recreateSteps, waitStep, withSupportCase } from "../../../advice/eks-advice.ts";
 import { showReadiness } from "../../../facts/api-view.ts";
 import { globalRegion } from "../../../facts/aws-services.ts";
@@ -21,6 +21,7 @@ import {
 } from "../../../facts/eks-facts.ts";
 import { HEALTH_CODES } from "../../../facts/eks-health-codes.ts";
 import type { Judgement } from "../../../facts/judge.ts";
+import { countIn, exceeds } from "../../../facts/observed.ts";
 import { brokenOwnPath } from "../../../facts/route-facts.ts";
 import { evidence } from "../../../model/evidence.ts";
 import type { Finding, Occurrence, Step } from "../../../model/finding.ts";
@@ -84,7 +85,7 @@ export const eksClusterFindings: readonly Finding[] = [
       if (running.length === 0) return undefined;
       return {
         severity:
-          isUnreachable(observation) || (failedShare(observation, 5) ?? 0) > 0.001 ? "warning" : "info",
+          isUnreachable(observation) || exceeds(failedShare(observation, 5), 0.001) ? "warning" : "info",
         summary: `AWS is working on an update of the cluster: ${running.map(({ type }) => type).join(", ")}`,
         evidence: running.map(({ type = "update", createdAt = "?" }) =>
           evidence(type, "InProgress", undefined, `since ${createdAt}`),
@@ -119,15 +120,7 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
   const known = Object.hasOwn(HEALTH_CODES, code) ? HEALTH_CODES[code] : undefined;
   const said = message.trim() || "no message";
   const text = known?.fix ?? "do what the message of EKS says; if it names nothing, ask AWS";
-  const { name, region } = observation.eks!;
-  const values: Record<string, string> = {
-    "{name}": name,
-    "{region}": region,
-    "{resource}": resourceIds[0] ?? "KEY",
-  };
-  const command =
-    known?.command &&
-    replaceWords(known.command, /\{(?:name|region|resource)\}/g, (word) => sh`${values[word]}`);
+  const command = known?.command?.({ ...observation.eks!, resource: resourceIds[0] ?? "KEY" });
   const found: Occurrence = {
     severity: known === undefined || code === "Other" ? "warning" : "critical",
     subject: code,
@@ -186,7 +179,7 @@ function afterUpdate(updates: readonly EksUpdate[], observation: Observation): J
 function failingSince(total: EksSeries = [], failed: EksSeries = []): number | undefined {
   const failures = new Map(failed);
   const lastGood = total.findLastIndex(
-    ([time, requests]) => !(requests > 0 && (failures.get(time) ?? 0) / requests > 0.01),
+    ([time, requests]) => !(requests > 0 && countIn(failures, time) / requests > 0.01),
   );
   const bad = total.slice(lastGood + 1);
   return lastGood < 0 || bad.length < MINUTES_LASTING ? undefined : bad[0]![0];

@@ -21,6 +21,7 @@ import {
   tierLimits,
 } from "../../../facts/eks-facts.ts";
 import type { Judgement } from "../../../facts/judge.ts";
+import { exceeds } from "../../../facts/observed.ts";
 import { evidence, percentText, secondsText } from "../../../model/evidence.ts";
 import type { Finding } from "../../../model/finding.ts";
 import type { Observation } from "../../../model/observation.ts";
@@ -236,7 +237,7 @@ function metricGap(metrics: EksMetrics, observation: Observation): Judgement {
   const { version = "", createdAt, status } = eksAnswers(observation).DescribeCluster ?? {};
   // A new cluster has no metrics yet.
   const isYoung = (daysUntil(observation, createdAt) ?? -1) > -1 / 24;
-  if (status !== "ACTIVE" || isYoung || (parseTargetVersion(version)?.minor ?? 0) < METRICS_MINOR_MIN)
+  if (status !== "ACTIVE" || isYoung || !exceeds(parseTargetVersion(version)?.minor, METRICS_MINOR_MIN - 1))
     return undefined;
   const times = STEADY_METRICS.flatMap((name) => (metrics[name] ?? []).map(([time]) => time));
   const minutes = (Date.parse(observation.takenAt) / 1000 - Math.max(...times)) / 60;

@@ -1,4 +1,5 @@
 // Findings about replicas on PostgreSQL: a database that fails or is slow, and replicas that are absent or behind.
+
 import { countOf } from "../../../../../base/count-of.ts";
 import { sh } from "../../../../../base/shell.ts";
 import { RECOVER_STEPS } from "../../../advice/journal-steps.ts";
@@ -13,7 +14,7 @@ import {
   troublesOf,
 } from "../../../facts/journal-facts.ts";
 import { judged, verdictOf, withMetrics } from "../../../facts/judge.ts";
-import { gauge, gaugeBefore, lasting, quantile } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, gaugeBefore, lasting, quantile } from "../../../facts/metrics-view.ts";
 import { nodesOf } from "../../../facts/node-facts.ts";
 import { answers } from "../../../facts/path-facts.ts";
 import { bytesText, evidence, secondsText } from "../../../model/evidence.ts";
@@ -135,9 +136,10 @@ export const journalFindings: readonly Finding[] = [
     cause: "It has just started, or lacks CPU time, disk speed or bandwidth.",
     what: "rows not applied",
     measure: ({ metrics }) => {
-      if (metrics === undefined) return undefined;
+      const value = lasting(metrics, LAG);
+      if (metrics === undefined || value === undefined) return undefined;
       const [before = 0, now = 0] = [gaugeBefore(metrics, LAG), gauge(metrics, LAG)];
-      return { value: lasting(metrics, LAG) ?? 0, now, detail: `${before}, then ${now}` };
+      return { value, now, detail: `${before}, then ${now}` };
     },
     // A busy leader appends this many rows in about a second.
     limits: { warning: 1000 },
@@ -196,10 +198,12 @@ export const journalFindings: readonly Finding[] = [
     measure: ({ members }) => {
       const member = members.find(({ metrics }) => gauge(metrics, TABLE_BYTES) !== undefined);
       if (member === undefined) return ["no table sizes from the leader"];
-      const value = gauge(member.metrics, TABLE_BYTES, { table: "log" }) ?? 0;
+      const value = gauge(member.metrics, TABLE_BYTES, { table: "log" });
+      const data = gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes");
+      if (value === undefined || data === undefined) return ["no sizes of the log and the data"];
       // The log holds up to twice the data, and what was deleted since the last vacuum.
-      if (value < 6 * (gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes") ?? 0)) return [];
-      const failures = gauge(member.metrics, "cairn_journal_snapshot_failures_total") ?? 0;
+      if (value < 6 * data) return [];
+      const failures = countedEver(member.metrics, "cairn_journal_snapshot_failures_total");
       const failed = evidence(
         "failed calls for snapshots and trimming",
         String(failures),
@@ -242,8 +246,8 @@ export const journalFindings: readonly Finding[] = [
     isAdvisory: true,
     check: withMetrics((observation, member) => {
       const name = nameOf(member);
-      const rows = gauge(member.metrics, RESTORED_ROWS) ?? 0;
-      const entries = gauge(member.metrics, RESTORED_ENTRIES) ?? 0;
+      const rows = countedEver(member.metrics, RESTORED_ROWS);
+      const entries = countedEver(member.metrics, RESTORED_ENTRIES);
       if (rows === 0) return undefined;
       return {
         severity: entries > 0 ? "warning" : "info",

@@ -1,9 +1,10 @@
 // leader.flapping: the leader changes repeatedly, because something slows it down.
+
 import { sh } from "../../../../../base/shell.ts";
 import { examineStep } from "../../../advice/member-commands.ts";
 import { cluster, etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { logHit, uptimeSeconds } from "../../../facts/judge.ts";
-import { gauge, historySeries, increase } from "../../../facts/metrics-view.ts";
+import { counted, gauge, historySeries } from "../../../facts/metrics-view.ts";
 import { overReadings } from "../../../model/evidence.ts";
 import type { MemberView, Observation } from "../../../model/observation.ts";
 import { threshold } from "../../thresholds.ts";
@@ -19,7 +20,7 @@ export const leaderFlapping = threshold({
   what: "leader changes",
   measure: (observation) => {
     const counts = [
-      ...observation.members.flatMap((member) => counted(observation, member)),
+      ...observation.members.flatMap((member) => changesOf(observation, member)),
       ...logged(observation),
       ...fromHistory(observation),
     ].map(({ count, seconds, span }) => {
@@ -55,14 +56,14 @@ export const leaderFlapping = threshold({
 type Count = { readonly count: number; readonly seconds: number; readonly span: string };
 
 /** The counter of a recently started process has all changes since its start, including the first election. */
-function counted(observation: Observation, member: MemberView): Count[] {
+function changesOf(observation: Observation, member: MemberView): Count[] {
   const total = gauge(member.metrics, CHANGES);
   if (total === undefined) return [];
   const seconds = uptimeSeconds(observation, member) ?? Infinity;
   if (seconds >= WINDOW_SECONDS)
     return [
       {
-        count: increase(member.metrics, CHANGES) ?? 0,
+        count: counted(member.metrics, CHANGES),
         seconds: member.metrics!.seconds,
         span: overReadings(member),
       },

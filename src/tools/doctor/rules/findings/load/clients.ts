@@ -5,7 +5,16 @@ import { sh } from "../../../../../base/shell.ts";
 import { showMetric } from "../../../advice/member-commands.ts";
 import { etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { loggedBy, memberHere } from "../../../facts/judge.ts";
-import { gauge, increase, type Labels, lasting, rate } from "../../../facts/metrics-view.ts";
+import {
+  counted,
+  countedEver,
+  gauge,
+  increase,
+  type Labels,
+  lasting,
+  perSecond,
+  rate,
+} from "../../../facts/metrics-view.ts";
 import { nodeOf } from "../../../facts/node-facts.ts";
 import { portOf } from "../../../model/addresses.ts";
 import { evidence, percentText } from "../../../model/evidence.ts";
@@ -84,7 +93,7 @@ export const clientFindings: readonly Finding[] = [
     measure: ({ metrics }) =>
       gauge(metrics, HANDLED) === undefined
         ? undefined
-        : { value: rate(metrics, HANDLED, { grpc_method: "Authenticate" }) ?? 0 },
+        : { value: perSecond(metrics, HANDLED, { grpc_method: "Authenticate" }) },
     // Three logins per second take a fifth of a CPU. A token lives for five minutes, so 33 per second keep 10,000 in
     // memory.
     limits: { info: 3, warning: 33 },
@@ -143,8 +152,7 @@ export const clientFindings: readonly Finding[] = [
       const granted = rate(metrics, "etcd_debugging_lease_granted_total");
       if (expired === undefined || granted === undefined) return undefined;
       // On a small machine, fewer leases are already a problem if there are hardly any other writes.
-      const isCrowding =
-        expired + granted > 0.3 * (rate(metrics, "etcd_server_proposals_applied_total") ?? 0);
+      const isCrowding = expired + granted > 0.3 * perSecond(metrics, "etcd_server_proposals_applied_total");
       return {
         value: Math.max(expired, granted),
         expired,
@@ -211,7 +219,7 @@ export const clientFindings: readonly Finding[] = [
       const slow = lasting(metrics, SLOW_WATCHERS);
       const all = gauge(metrics, WATCHERS);
       if (slow === undefined || all === undefined) return undefined;
-      const pending = gauge(metrics, "etcd_debugging_mvcc_pending_events_total") ?? 0;
+      const pending = countedEver(metrics, "etcd_debugging_mvcc_pending_events_total");
       const slowMax = Math.floor(all / 10);
       const facts = { slow, all, pending, span: "now" };
       return slow > slowMax
@@ -256,5 +264,5 @@ function watchingClient(
 
 /** Cairn creates a series only with its first request. */
 function handled({ metrics }: MemberView, labels: Labels): number {
-  return increase(metrics, HANDLED, labels) ?? 0;
+  return counted(metrics, HANDLED, labels);
 }

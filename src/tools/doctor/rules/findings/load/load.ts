@@ -8,7 +8,7 @@ import { stopClientSteps } from "../../../advice/client-steps.ts";
 import { examineStep, logStep, showMetric } from "../../../advice/member-commands.ts";
 import { cluster, etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { loggedBy } from "../../../facts/judge.ts";
-import { gauge, increase, valuesOfLabel } from "../../../facts/metrics-view.ts";
+import { counted, gauge, increase, valuesOfLabel } from "../../../facts/metrics-view.ts";
 import { isOutOfMemory } from "../../../facts/space-facts.ts";
 import { evidence, overReadings, percentText } from "../../../model/evidence.ts";
 import type { Finding } from "../../../model/finding.ts";
@@ -69,7 +69,7 @@ export const serviceFindings: readonly Finding[] = [
       const slow = increase(metrics, SLOW_APPLY);
       const applied = increase(metrics, "etcd_server_proposals_applied_total");
       if (slow === undefined || applied === undefined) return undefined;
-      const all = Math.max(slow, applied + (increase(metrics, "etcd_mvcc_range_total") ?? 0));
+      const all = Math.max(slow, applied + counted(metrics, "etcd_mvcc_range_total"));
       return slow < 5 ? null : { value: slow / all, detail: `${slow} of ${all}` };
     },
     limits: { info: 0.01, warning: 0.2 },
@@ -210,7 +210,7 @@ function shedOf({ metrics }: MemberView): { readonly sender: string; readonly co
     .flatMap((client) =>
       valuesOfLabel(metrics, SHED, "flow").map((flow) => ({
         sender: `${client === OTHER ? "clients that its log names" : client} (${flow === OTHER ? "various prefixes" : flow.trim()})`,
-        count: increase(metrics, SHED, { client, flow }) ?? 0,
+        count: counted(metrics, SHED, { client, flow }),
       })),
     )
     .filter(({ count }) => count > 0)

@@ -1,12 +1,14 @@
 // Findings about members whose cluster, id or addresses are not those that the other members know.
+
 import { sh } from "../../../../../base/shell.ts";
 import type { Listed } from "../../../../host/cluster/peer.ts";
+import { argv } from "../../../../host/command.ts";
 import { ownProcedure } from "../../../../host/procedure/distributions.ts";
 import { cairnCommand } from "../../../advice/member-commands.ts";
 import { recoverySteps, SEPARATE_CLUSTERS } from "../../../advice/planner/recovery-steps.ts";
 import { cluster, etcdctl, isSeenRemoved, nameOf, standInOf } from "../../../facts/cluster-facts.ts";
 import { type Judgement, judged, logHit, memberHere, NO_LOG, NO_MEMBER } from "../../../facts/judge.ts";
-import { nodeOf } from "../../../facts/node-facts.ts";
+import { nodeOf, nodesOf } from "../../../facts/node-facts.ts";
 import {
   answers,
   isBlocked,
@@ -178,7 +180,9 @@ function removedMembers(observation: Observation): Judgement[] {
   // The removed member and its former peers all log this text. The member list tells them apart.
   const isListed = (name: string): boolean => listed.some((member) => member.name === name);
   // If the removed member's own machine was seen too, its occurrence has the commands.
-  const isOtherHere = observation.otherNodes?.some(({ memberName }) => !isListed(memberName));
+  const isOtherHere = nodesOf(observation).some(
+    (one) => one !== observation.node && !isListed(one.memberName),
+  );
   // For a member that has exited and is not listed, the log line stays true, however old it is.
   const { isRunning, log } = observation.node!;
   const sample = log!.samples["member-removed"] ?? "";
@@ -265,8 +269,7 @@ function wrongPeerUrl(observation: Observation): Judgement {
       : lacks(advertises)
         ? {
             text: `give ${name} its new address in the membership too.${up.length >= quorum ? "" : " The command names the next node."}`,
-            command: cairnCommand(observation, name, sh`member set-address ${address} --apply`),
-            verb: "set-address",
+            ...cairnCommand(observation, name, argv`member set-address ${address} --apply`),
             destructive: true,
           }
         : {

@@ -1,8 +1,10 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
+
 import { timesText } from "../../../../../base/count-of.ts";
 import { RESCUE_DIRECTORY, rescueFile } from "../../../../../base/rescue-file.ts";
 import { sh } from "../../../../../base/shell.ts";
 import { describeCondition } from "../../../../host/cluster/health.ts";
+import { argv } from "../../../../host/command.ts";
 import { describeProbe, type MisdirectedProbe } from "../../../../host/settings/probes.ts";
 import {
   cairnCommand,
@@ -32,8 +34,9 @@ import {
   NO_MEMBER,
   uptimeSeconds,
 } from "../../../facts/judge.ts";
-import { gauge, increase } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, increase } from "../../../facts/metrics-view.ts";
 import { hasLostData, isKilledByProbe } from "../../../facts/node-facts.ts";
+import { exceeds } from "../../../facts/observed.ts";
 import { isOutOfMemory } from "../../../facts/space-facts.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../../model/evidence.ts";
 import type { Finding, Occurrence, Step } from "../../../model/finding.ts";
@@ -73,7 +76,7 @@ export const machineFindings: readonly Finding[] = [
       const { restarts, livenessPath } = container;
       // If the kubelet has let the member run for this long, its probes reach it in some other way.
       const here = memberHere(observation);
-      const isSpared = here !== undefined && (uptimeSeconds(observation, here) ?? 0) > PROBED_SECONDS;
+      const isSpared = here !== undefined && exceeds(uptimeSeconds(observation, here), PROBED_SECONDS);
       const misdirected =
         container.misdirected?.filter(({ kind }) => !isSpared || kind === "readiness") ?? [];
       if (misdirected.length > 0) return misdirectedProbes(observation, node, misdirected);
@@ -268,7 +271,7 @@ function volumeSteps(observation: Observation, node: NodeView): Step[] {
           command: sh`${[check]} && { mount -w ${mountPoint} 2>/dev/null || mount ${device} ${mountPoint}; }`,
           on,
         };
-  const restore = cairnCommand(observation, on, sh`restore ${rescueFile(observation.takenAt)}`);
+  const restore = cairnCommand(observation, on, argv`restore ${rescueFile(observation.takenAt)}`).command;
   const putBack = canExport ? `run \`${restore}\`` : `put the copy back at ${dataDirectory}`;
   const replace = `only if the disk still fails: keep ${on} stopped, mount a new disk at ${mountPoint}, ${isElsewhere ? "" : `${putBack}, `}and run the doctor again.`;
   const rescue = isElsewhere ? [] : rescueSteps(observation, memberHere(observation));
@@ -367,7 +370,7 @@ function degradation(observation: Observation, member: MemberView): Judgement {
 
 function fsyncStall(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
-  const stalled = gauge(member.metrics, "cairn_disk_stalled_seconds") ?? 0;
+  const stalled = countedEver(member.metrics, "cairn_disk_stalled_seconds");
   // The log of the local member covers more time than the two readings.
   // Cairn also logs a write that has waited for free space as slow.
   const logged = loggedBy(observation, member, "disk-full")

@@ -21,7 +21,7 @@ import {
 import { emptiedCluster } from "../../../facts/emptied-facts.ts";
 import { durabilityOf } from "../../../facts/journal-facts.ts";
 import { inLog, type Judgement, judged, uptimeSeconds } from "../../../facts/judge.ts";
-import { gauge, increase } from "../../../facts/metrics-view.ts";
+import { countedEver, gauge, increase } from "../../../facts/metrics-view.ts";
 import {
   isBehindBadPath,
   isSilentMachine,
@@ -29,7 +29,7 @@ import {
   partitionOrOutage,
 } from "../../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../../facts/node-facts.ts";
-import { hasLeader, isUnknown, ofMember } from "../../../facts/observed.ts";
+import { exceeds, hasLeader, isUnknown, ofMember } from "../../../facts/observed.ts";
 import { evidence } from "../../../model/evidence.ts";
 import type { Finding, Occurrence, Step } from "../../../model/finding.ts";
 import type { MemberView, Observation } from "../../../model/observation.ts";
@@ -203,8 +203,8 @@ export const quorumFindings: readonly Finding[] = [
       if (isUnknown(status)) return status.unknown;
       const index = status.raftIndex;
       if (index >= readyIndex(newest)) return undefined;
-      const refused = gauge(leader?.metrics, "etcd_server_learner_promote_failures") ?? 0;
-      const isLate = refused > 0 || (uptimeSeconds(observation, view) ?? 0) > LEARNER_SECONDS;
+      const refused = countedEver(leader?.metrics, "etcd_server_learner_promote_failures");
+      const isLate = refused > 0 || exceeds(uptimeSeconds(observation, view), LEARNER_SECONDS);
       return {
         severity: isLate ? "warning" : "info",
         subject: nameOf(view),
@@ -228,9 +228,11 @@ export const quorumFindings: readonly Finding[] = [
     cause: "`member promote` was forgotten, or was refused because the learner had not caught up.",
     check: eachLearner((observation, view, { voters, leader }) => {
       const uptime = uptimeSeconds(observation, view);
-      const isOld = (uptime ?? 0) > LEARNER_SECONDS;
+      const isOld = exceeds(uptime, LEARNER_SECONDS);
       const isReady =
-        (view.status?.raftIndex ?? 0) >= readyIndex(leader?.status?.raftIndex ?? Number.POSITIVE_INFINITY);
+        view.status !== undefined &&
+        leader?.status !== undefined &&
+        view.status.raftIndex >= readyIndex(leader.status.raftIndex);
       // With an even number of voters, this vote lets the cluster tolerate one more failure.
       const isNeeded = isReady && voters.length % 2 === 0;
       // A learner serves neither writes nor linearizable reads, and kubeadm's API server has no other member.

@@ -12,7 +12,7 @@ import {
 import { cluster, etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { grade, type Judgement, judged, logHit } from "../../../facts/judge.ts";
 import { writeRate } from "../../../facts/load-facts.ts";
-import { gauge, increase } from "../../../facts/metrics-view.ts";
+import { counted, countedEver, gauge, increase } from "../../../facts/metrics-view.ts";
 import {
   connectionsWith,
   localMember,
@@ -25,6 +25,7 @@ import {
   type Suspect,
 } from "../../../facts/network-facts.ts";
 import { isTunedFor, timersOf } from "../../../facts/network-time.ts";
+import { exceeds, highestOf } from "../../../facts/observed.ts";
 import {
   carriesWrites,
   links,
@@ -156,7 +157,7 @@ const SAME_MTU =
 function blackHole(observation: Observation, suspect: Suspect): Occurrence {
   const { name, isOwn, paths } = suspect;
   const lost = paths.filter(({ network }) => network?.largeLost !== undefined);
-  const bytes = Math.min(...lost.map(({ network }) => network?.packetBytesMax ?? 0));
+  const bytes = Math.min(...lost.map(({ network }) => highestOf(network?.packetBytesMax)));
   const other = isOwn ? paths[0] : observation.members.find((member) => member !== paths[0]);
   const url = other && peerUrlOf(observation, other);
   const text = `until then, lower the MTU of ${name} to ${bytes}, which lasts until the next reboot, and close its peer connections.`;
@@ -209,7 +210,7 @@ function starvedFollowers(observation: Observation): Judgement | Judgement[] {
 /** The follower receives heartbeats but no entries, and fewer bytes than the leader sends. */
 function isStarved(leader: MemberView, { id, metrics }: MemberView): boolean {
   const sent = increase(leader.metrics, "etcd_network_peer_sent_bytes_total", { To: id });
-  const failed = increase(leader.metrics, "etcd_network_peer_sent_failures_total", { To: id }) ?? 0;
+  const failed = counted(leader.metrics, "etcd_network_peer_sent_failures_total", { To: id });
   const received = increase(metrics, "etcd_network_peer_received_bytes_total", { From: leader.id });
   if (sent === undefined || received === undefined) return false;
   return (
@@ -244,7 +245,8 @@ function timerAdvice(observation: Observation, trips: readonly Measured[]): stri
 
 /** The kernel's figure is only a lower bound: two members that are equally far from here may be far apart. */
 function isKnownShort({ a, b, fastestSeconds, source }: Measured): boolean {
-  const detourMillis = (a.network?.roundTripMillis ?? 0) + (b.network?.roundTripMillis ?? 0);
+  const distance = ({ network }: MemberView): number => (network ? (network.roundTripMillis ?? Infinity) : 0);
+  const detourMillis = distance(a) + distance(b);
   return (source === "the kernel" ? detourMillis / 1000 : fastestSeconds) < SLOW_SECONDS;
 }
 
@@ -350,16 +352,16 @@ function snapshotLoops(observation: Observation): Judgement | Judgement[] {
   const slowLog = logHit(observation, "snapshot-slow");
   return observation.members.map((member): Judgement => {
     const [name, to] = [nameOf(member), { To: member.id }];
-    const running = gauge(leader.metrics, "etcd_network_snapshot_send_inflights_total", to) ?? 0;
-    const failures = gauge(leader.metrics, SNAPSHOT_FAILURES, to) ?? 0;
-    const isFailing = (increase(leader.metrics, SNAPSHOT_FAILURES, to) ?? 0) > 0;
+    const running = countedEver(leader.metrics, "etcd_network_snapshot_send_inflights_total", to);
+    const failures = countedEver(leader.metrics, SNAPSHOT_FAILURES, to);
+    const isFailing = counted(leader.metrics, SNAPSHOT_FAILURES, to) > 0;
     // etcd serves no client until it has its snapshot, and the count of failures outlives the member's process.
     const isWaiting = running > 0 || isFailing || (failures > 0 && member.reachable);
     if (!isWaiting || counting.includes(member)) return undefined;
-    const behind = member.status && (leader.status?.raftIndex ?? 0) - member.status.raftAppliedIndex;
+    const behind = member.status && leader.status && leader.status.raftIndex - member.status.raftAppliedIndex;
     // A member that has refused a snapshot has logged why, whereas a slow transfer only needs time.
     const isRefused = (isFailing || failures > 1) && !slowLog?.count;
-    const isBusy = (writeRate(observation.members) ?? 0) > BUSY_WRITES_PER_SECOND;
+    const isBusy = exceeds(writeRate(observation.members), BUSY_WRITES_PER_SECOND);
     return {
       severity: isFailing || failures > 1 ? "critical" : "warning",
       subject: name,
@@ -373,7 +375,7 @@ function snapshotLoops(observation: Observation): Judgement | Judgement[] {
         isRefused
           ? {
               ...examineStep(observation, name),
-              text: `find out on ${name} why: most often its disk has no space for a snapshot of ${bytesText(leader.status?.dbSize ?? 0)}.`,
+              text: `find out on ${name} why: most often its disk has no space for a snapshot${leader.status ? ` of ${bytesText(leader.status.dbSize)}` : ""}.`,
             }
           : { text: `wait until ${name} has received it, and restart no member until then.` },
         ...(isBusy && !isRefused ? OUTRUN_STEPS : []),

@@ -7,6 +7,7 @@ import { showMetric } from "../../../advice/member-commands.ts";
 import { etcdctl, nameOf } from "../../../facts/cluster-facts.ts";
 import { isCairn, judged, withMetrics } from "../../../facts/judge.ts";
 import { gauge, valuesOfLabel } from "../../../facts/metrics-view.ts";
+import { exceeds } from "../../../facts/observed.ts";
 import { evidence } from "../../../model/evidence.ts";
 import type { Finding, Severity } from "../../../model/finding.ts";
 import type { MemberView } from "../../../model/observation.ts";
@@ -28,7 +29,7 @@ export const versionFindings: readonly Finding[] = [
     cause: "A patch release that closes it was not installed.",
     isAdvisory: true,
     check: outdated(({ minor, patch }, members) => {
-      if (patch >= (EXHAUSTS_MEMORY[minor] ?? 0)) return undefined;
+      if (!exceeds(EXHAUSTS_MEMORY[minor], patch)) return undefined;
       const why = "lets every client that can reach its port exhaust its memory (CVE-2026-84304)";
       const severity = members.some(({ wantsUser }) => wantsUser) ? "critical" : "warning";
       return [severity, why, `3.${minor}.${EXHAUSTS_MEMORY[minor]} or later`];
