@@ -1,11 +1,12 @@
 // The observations that `--record` takes, and those that the repository keeps for test/repo/runbook-grid.test.ts. Storing
 // an observation must never change its report, except for the paths of the machine that recorded it.
+
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import { shellWords } from "../../src/base/shell.ts";
 import { diagnose } from "../../src/tools/doctor/causes/diagnose.ts";
+import { viewsOf } from "../../src/tools/doctor/causes/machines.ts";
 import { exitCode } from "../../src/tools/doctor/command.ts";
 import type { Observation } from "../../src/tools/doctor/model/observation.ts";
 import { jsonReport } from "../../src/tools/doctor/report/json.ts";
@@ -24,8 +25,8 @@ export type Recorded = { readonly truth: Truth; readonly observation: Observatio
 const FILE = join(projectRoot, "interop/doctor/testdata/observations.json.br");
 
 /** What `cairn doctor` would have printed into a pipe on that machine, with `--output json` and without. */
-export function reportsOf(observation: Observation): Reading {
-  const diagnosis = diagnose(observation, allFindings());
+export function reportsOf(...machines: readonly Observation[]): Reading {
+  const [diagnosis, observation] = [diagnose(machines, allFindings()), viewsOf(machines)[0]!];
   const { node, target } = observation;
   const look = { width: 100, colours: false, all: false, here: node?.memberName, target };
   return {
@@ -37,9 +38,10 @@ export function reportsOf(observation: Observation): Reading {
 
 /** Takes one observation on the machine, and replays it. */
 export async function observe({ names, run }: Terminal): Promise<Reading & Pick<Recorded, "observation">> {
-  const program = fileURLToPath(new URL("observe.js", import.meta.url));
   const file = join(makeRunDir("observation"), "observation.json");
-  const { code, output } = await run(`${OWN_SESSION} ${shellWords([process.execPath, program, file])}`);
+  const { code, output } = await run(
+    `${OWN_SESSION} cairn doctor collect - --keep-text > ${shellWords([file])}`,
+  );
   check(code === 0, `no observation was taken on ${names[0]}: ${output}`);
   const observation = JSON.parse(readFileSync(file, "utf8"));
   return { ...reportsOf(observation), observation };

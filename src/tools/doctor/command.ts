@@ -11,6 +11,7 @@ import { ExitError } from "../../cli/exit.ts";
 import { withWatchdog } from "../../node/process/watchdog.ts";
 import { machinesOf } from "./advice/planner/situation.ts";
 import { type Diagnosis, diagnose } from "./causes/diagnose.ts";
+import { viewsOf } from "./causes/machines.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { DoctorExit } from "./model/exit.ts";
 import type { Look, Observation } from "./model/observation.ts";
@@ -76,18 +77,23 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   const untried =
     pasted ??
     (line && notRun(line, isOverSsh ? "--ssh runs no command of yours" : "--from only reads files"));
-  const observation = isOverSsh
-    ? await withAttempt(untried, (await import("./observe/over-ssh.ts")).observeHosts(flags))
+  const each = async (
+    all: Promise<Observation[]>,
+    add: (one: Promise<Observation>) => Promise<Observation>,
+  ) => Promise.all((await all).map((one) => add(withAttempt(untried, Promise.resolve(one)))));
+  const machines = isOverSsh
+    ? await each((await import("./observe/over-ssh.ts")).observeHosts(flags), (one) => one)
     : from.length === 0
-      ? await collectObservation(flags, request)
-      : await withStore(withAttempt(untried, readSaved(from)), flags, false);
+      ? [await collectObservation(flags, request)]
+      : await each(readSaved(from), (one) => withStore(one, flags, false));
   const decided = { gone: flags.strings("gone"), keep: flags.string("keep") || undefined };
+  const shown = machines.map((one) => ({ ...forReport(one, flags), decided }));
+  const observation = viewsOf(shown)[0]!;
   const known = machinesOf(observation).map(({ name }) => name);
   for (const name of [...decided.gone, decided.keep ?? []].flat().filter((each) => !known.includes(each)))
     output.err(`Warning: no member is named ${name}. The members are: ${known.join(", ") || "unknown"}.\n`);
-  const shown = forReport(observation, flags);
-  const diagnosis = diagnose({ ...shown, decided }, findings, { isStrict: flags.bool("strict") });
-  show(diagnosis, shown);
+  const diagnosis = diagnose(shown, findings, { isStrict: flags.bool("strict") });
+  show(diagnosis, observation);
   const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
 }
@@ -128,8 +134,10 @@ export function runExplain({ args, output }: Invocation): void {
 export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
   const path = args[0]!;
   if (path !== "-") checkArchivePath(path);
-  const { seen: _, ...observation } = await collectObservation(flags, await readRequest(flags));
-  const kept = flags.bool("keep-text") ? observation : withKnownText(observation);
+  const { seen, ...observation } = await collectObservation(flags, await readRequest(flags));
+  const kept = flags.bool("keep-text")
+    ? { ...observation, ...(seen && { seen }) }
+    : withKnownText(observation);
   if (path === "-") return output.out(`${JSON.stringify(kept)}\n`);
   const bytes = writeArchive(path, kept);
   const reached = observation.members.filter(({ reachable }) => reachable).length;
@@ -167,7 +175,10 @@ async function collectObservation(flags: Flags, request: Request): Promise<Obser
   const isElsewhere =
     log !== "" && observation.node === undefined && !observation.members.some(({ reachable }) => reachable);
   return isElsewhere
-    ? await withAttempt(observation.attempt, readSaved([log])).catch(() => observation)
+    ? await withAttempt(
+        observation.attempt,
+        readSaved([log]).then(([saved]) => saved!),
+      ).catch(() => observation)
     : observation;
 }
 

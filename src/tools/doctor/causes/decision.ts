@@ -1,5 +1,5 @@
 // The first sentences of a report, and the status behind the exit code. A cluster must never count as healthy if it has
-// a symptom, if its members were not seen, or if the user's request fails or was not tried.
+// a symptom, if its members or a needed host, copy or log were not seen, or if the user's request fails or was not tried.
 
 import { TRAITS } from "../../host/finding-ids.ts";
 import { nameOf, namesIn } from "../facts/cluster-facts.ts";
@@ -39,7 +39,8 @@ export function decide({ problems, explanations }: Chains, scene: Scene): Conclu
       : withFault(faults, explanations, scene);
   const { attempt } = observation;
   const { status, verdict } = attempt && !complaint ? withAttempt(conclusion, attempt) : conclusion;
-  const unread = observation.gaps.flatMap(({ what, isNamed }) => (isNamed ? what : [])).join(", ");
+  const needed = observation.gaps.flatMap(({ what, isNeeded }) => (isNeeded ? what : []));
+  const unread = [...needed.slice(0, CAUSES_MAX), ...(needed.length > CAUSES_MAX ? ["more"] : [])].join(", ");
   const caveats = [
     observation.isCutShort && INCOMPLETE,
     unread &&
@@ -161,7 +162,8 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
 function withoutFault(observation: Observation, load: string): Conclusion {
   const { members } = observation;
   const unknown = (text: string): Conclusion => ({ status: "unknown", verdict: text });
-  if (observation.isCutShort) return unknown("No fault was found so far.");
+  if (observation.isCutShort || observation.gaps.some(({ isNeeded }) => isNeeded))
+    return unknown("No fault was found so far.");
   const skipped = observation.gaps.find(({ isSkipped }) => isSkipped);
   const heavy = load && `The cluster keeps up for now, but its load is heavy: ${load}.`;
   const unseen = skipped && `The cluster responds, but ${skipped.what} was not examined.`;

@@ -1,4 +1,4 @@
-// Turns an observation into a diagnosis: runs the findings, links them to the symptoms (causes/),
+// Turns the observations of one or more machines into a diagnosis: runs the findings, links them to the symptoms (causes/),
 // and says what to do. Pure: the same observation gives the same diagnosis, also from an archive.
 
 import { errorText } from "../../../base/error-text.ts";
@@ -10,9 +10,10 @@ import { forThisMachine } from "../advice/control-plane-steps.ts";
 import { withoutControlPlane } from "../advice/eks-advice.ts";
 import { withPremises } from "../advice/premises.ts";
 import { nameOf, namesIn } from "../facts/cluster-facts.ts";
+import { unreadCopies } from "../facts/emptied-facts.ts";
 import { appliesTo } from "../facts/journal-facts.ts";
 import { releaseOf } from "../facts/judge.ts";
-import { nodeOf, nodesOf } from "../facts/node-facts.ts";
+import { nodeOf, nodesHere, nodesOf } from "../facts/node-facts.ts";
 import { isUnknown, linesOf } from "../facts/observed.ts";
 import { evidence, secondsText } from "../model/evidence.ts";
 import { type Finding, type Found, type Occurrence, type Verdict, worstFirst } from "../model/finding.ts";
@@ -22,7 +23,10 @@ import { complaintOf } from "../rules/complaint.ts";
 import { checkWithLogs } from "../rules/log-verdict.ts";
 import { symptomsOf } from "../rules/symptoms/symptoms.ts";
 import { type Chains, chainsOf, type Problem } from "./chains.ts";
+import { withoutContradictions } from "./contradictions.ts";
 import { type Conclusion, decide } from "./decision.ts";
+import { joinedGaps, joinedSymptoms, joinedVerdict } from "./joined.ts";
+import { viewsOf } from "./machines.ts";
 
 export type Diagnosis = Conclusion &
   Chains & {
@@ -49,17 +53,23 @@ export type Diagnosis = Conclusion &
 
 /** `isStrict`: advisories count for the verdict and the status, after all faults. */
 export function diagnose(
-  observation: Observation,
+  machines: Observation | readonly Observation[],
   findings: readonly Finding[],
   { isStrict = false } = {},
 ): Diagnosis {
+  const views = viewsOf([machines].flat());
+  const gaps = joinedGaps(views, (view) => [...unexplainedGaps(view), ...unreadCopies(view)]);
+  const observation = { ...views[0]!, gaps };
   const risks: Found[] = [];
   const found: Found[] = [];
   const undecided: { id: FindingId; missing: readonly string[] }[] = [];
   let healthy = 0;
   for (const finding of findings) {
-    if (!appliesTo(finding.id, observation)) continue;
-    const { occurrences, missing = [] } = judge(finding, observation);
+    const concerned = views.filter((view) => appliesTo(finding.id, view));
+    if (concerned.length === 0) continue;
+    const { occurrences, missing = [] } = joinedVerdict(finding.id, concerned, (view) =>
+      judge(finding, view),
+    );
     if (finding.isAdvisory === true && occurrences.length > 0)
       risks.push({ finding, occurrence: merged(occurrences) });
     else found.push(...occurrences.map((occurrence) => ({ finding, occurrence })));
@@ -67,7 +77,11 @@ export function diagnose(
     if (missing.length > 0) undecided.push({ id: finding.id, missing });
     else healthy++;
   }
-  const scene = { observation, symptoms: symptomsOf(observation), complaint: complaintOf(observation) };
+  const scene = {
+    observation,
+    symptoms: joinedSymptoms(views, symptomsOf),
+    complaint: complaintOf(observation),
+  };
   const [{ problems, explanations }, advisories] = [chainsOf(found, scene), chainsOf(risks, scene).problems];
   const decision = decide({ problems: [...problems, ...(isStrict ? advisories : [])], explanations }, scene);
   if (decision.status === "unknown") healthy = 0;
@@ -76,17 +90,19 @@ export function diagnose(
     symptoms: scene.symptoms,
     explanations,
     problems: problems.map((one, at) => (at === 0 ? withCommonError(observation, one) : one)),
-    standsOut: (observation.seen ?? []).flatMap(({ at, lines }) => {
-      const place = seenHere(observation, at);
-      const isQuoted = problems[0]?.occurrence.evidence.some(({ what }) => what === place);
-      return isQuoted || lines.length === 0 ? [] : `${place}: ${lines.join("; ")}`;
-    }),
+    standsOut: views.flatMap((view) =>
+      (view.seen ?? []).flatMap(({ at, lines }) => {
+        const place = seenHere(view, at);
+        const isQuoted = problems[0]?.occurrence.evidence.some(({ what }) => what === place);
+        return isQuoted || lines.length === 0 ? [] : `${place}: ${lines.join("; ")}`;
+      }),
+    ),
     names: namesIn(observation),
     changes: changesIn(observation),
     releases: releasesIn(observation),
     advisories,
-    gaps: unexplainedGaps(observation),
-    waited: waitedFor(observation),
+    gaps,
+    waited: views.map(waitedFor).find(Boolean),
     undecided,
     healthy,
   };
@@ -115,7 +131,10 @@ function changesIn(observation: Observation): string[] {
 /** Quotes the member's most frequent error, because it often names an address or a file that no finding does. */
 function withCommonError(observation: Observation, problem: Problem): Problem {
   const { occurrence } = problem;
-  const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
+  const { log, memberName } =
+    nodeOf(observation, occurrence.subject ?? "") ??
+    (occurrence.machine === undefined ? observation.node : nodeOf(observation, occurrence.machine)) ??
+    {};
   // The error is evidence only for a fault of the member's process or connections, and not for one of its data or speed.
   const isRelated = TRAITS[problem.finding.id].about === "member";
   if (log?.commonError === undefined || occurrence.severity === "info" || !isRelated) return problem;
@@ -184,7 +203,7 @@ function unexplainedGaps(observation: Observation): Gap[] {
 
 /** A finding checks only one local member. If several run there, each is checked, and equal results are merged. */
 function judge(finding: Finding, observation: Observation): Verdict {
-  const nodes = nodesOf(observation);
+  const nodes = nodesHere(observation);
   const views =
     nodes.length < 2
       ? [observation]
@@ -228,7 +247,10 @@ function checked(finding: Finding, observation: Observation): Verdict {
   try {
     const verdict = checkWithLogs(finding, observation);
     const occurrences = verdict.occurrences.map((found) =>
-      ADVICE_FILTERS.reduce((one, filter) => filter(observation, one), found),
+      ADVICE_FILTERS.reduce(
+        (one, filter) => filter(observation, one),
+        withoutContradictions(finding.id, observation, found),
+      ),
     );
     return { ...verdict, occurrences };
   } catch (error) {

@@ -112,11 +112,16 @@ export function explains(cause: Link, effect: Link): boolean {
   const { shows } = effect.role;
   if (shows === undefined || !cause.reach.has(shows) || cause.role.kind === "sign") return false;
   if (cause.finding.id === effect.finding.id || !isFault(cause) || !isFault(effect)) return false;
+  if (areOnOtherMachines(cause.occurrence, effect.occurrence)) return false;
   if (!OF_ONE_MEMBER.includes(shows)) return true;
   // A fault that was observed directly, such as a blocked port, needs no other explanation.
   if (effect.role.stage === "host" && isCertain(effect)) return false;
   // A load slows down all members, but it does not stop one.
   return shareMember(cause, effect) || (cause.role.kind === "load" && (shows === "slow" || shows === "busy"));
+}
+
+function areOnOtherMachines(a: Occurrence, b: Occurrence): boolean {
+  return a.isOfMachine === true && b.isOfMachine === true && a.machine !== b.machine;
 }
 
 export function covers(whole: Link, part: Link): boolean {

@@ -29,6 +29,13 @@ export const STOPS_WRITES: Readonly<Partial<Record<FindingId, Effect>>> = {
   "data.corrupt-alarm": "corruption",
 };
 
+/** The findings about a machine's own programs, files and paths to others, whose subject does not name that machine. */
+// biome-ignore format: a list
+export const OF_ONE_MACHINE: readonly FindingId[] = [
+  "request.fails", "request.slow", "api.kubeconfig", "api.name-lookup", "api.address", "api.down", "api.authorization",
+  "apiserver.etcd-path", "net.client-path", "tls.client-cert",
+];
+
 /** The effects that stay on one member. All others concern the whole cluster. */
 export const OF_ONE_MEMBER: readonly Effect[] = ["down", "cut off", "behind", "slow", "busy", "slow disk"];
 

@@ -1,10 +1,16 @@
 // The cluster that serves a new store in place of its earlier data, for the finding and for the planner.
 
 import type { Candidate } from "../../host/copies/choice.ts";
-import { type Emptied, emptiedOf, emptiedText, isNewStore } from "../../host/copies/emptied.ts";
-import type { MemberView, Observation } from "../model/observation.ts";
+import {
+  type Emptied,
+  emptiedOf,
+  emptiedText,
+  hasTrustedData,
+  isNewStore,
+} from "../../host/copies/emptied.ts";
+import type { Gap, MemberView, Observation } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
-import { candidatesOf, nodesOf } from "./node-facts.ts";
+import { candidatesOf, nodesHere, nodesOf } from "./node-facts.ts";
 import { isUnknown, ofMember } from "./observed.ts";
 
 export type Placed = Candidate & { readonly on: string };
@@ -56,6 +62,22 @@ export function emptiedCluster(observation: Observation): EmptiedCluster | undef
     return { ...emptied, member, names, summary, copies, hasRival };
   }
   return undefined;
+}
+
+/** The copies on this machine that were not read, while a store is so new that it may have replaced their data. */
+export function unreadCopies(observation: Observation): Gap[] {
+  const isNew = ({ status, store }: MemberView): boolean =>
+    isNewStore(status) && store?.hasKubeadmObjects !== true;
+  if (!observation.members.filter(speaksForCluster).some(isNew)) return [];
+  return nodesHere(observation)
+    .flatMap(candidatesOf)
+    .filter((copy) => copy.revision === undefined && hasTrustedData(copy) && !copy.isSetAside)
+    .map(({ path }) => ({
+      what: path,
+      why: "it is packed or too large to be read here, and the cluster serves a new store",
+      advice: "unpack it in that folder, or move it elsewhere if it is no backup of this cluster",
+      isNeeded: true,
+    }));
 }
 
 /** A follower may still be catching up, and a member that waits for its first leader has no data yet. */

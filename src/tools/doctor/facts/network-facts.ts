@@ -3,7 +3,7 @@ import type { Peer } from "../../host/cluster/peer.ts";
 import { hostOf } from "../model/addresses.ts";
 import type { MemberView, Observation, PeerConnections } from "../model/observation.ts";
 import { cluster, failureAt, nameOf } from "./cluster-facts.ts";
-import { nodesOf } from "./node-facts.ts";
+import { nodesHere } from "./node-facts.ts";
 
 /** A few retransmissions happen on every network. */
 const LOSS = { connects: 3, segments: 8, share: 0.015 } as const;
@@ -12,7 +12,7 @@ const LOSS = { connects: 3, segments: 8, share: 0.015 } as const;
 export function localMember(observation: Observation): MemberView | undefined {
   // The doctor may also see the processes of members in other network namespaces, which do not count as local.
   const near = observation.members.filter(({ network }) => network === undefined);
-  return nodesOf(observation).flatMap(({ memberName }) =>
+  return nodesHere(observation).flatMap(({ memberName }) =>
     near.filter((one) => nameOf(one) === memberName),
   )[0];
 }
@@ -137,7 +137,7 @@ export function shadowedPeers(observation: Observation): Peer[] {
   const { node, ownHosts = [], survey = [], decided } = observation;
   const hostsOf = ({ peerUrls }: Peer): string[] => peerUrls.map(hostOf);
   const here = [
-    ...nodesOf(observation).map(({ memberName }) => memberName),
+    ...nodesHere(observation).map(({ memberName }) => memberName),
     ...(node?.neighbours ?? []).map(({ name }) => name),
   ];
   // Members that share one address are on one machine.

@@ -4,7 +4,12 @@ import type { Candidate } from "../../host/copies/choice.ts";
 import { NEW_ENTRIES_MAX } from "../../host/copies/emptied.ts";
 import type { MemberView, NodeView, Observation } from "../model/observation.ts";
 
-export function nodesOf({ node, otherNodes = [] }: Observation): readonly NodeView[] {
+export function nodesOf(observation: Observation): readonly NodeView[] {
+  return [...nodesHere(observation), ...(observation.elsewhere ?? [])];
+}
+
+/** Those of the machine from which the observation was made. */
+export function nodesHere({ node, otherNodes = [] }: Observation): readonly NodeView[] {
   return node === undefined ? [] : [node, ...otherNodes];
 }
 

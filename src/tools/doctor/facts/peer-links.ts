@@ -24,7 +24,7 @@ export function links(observation: Observation): Link[] {
     .map(identified)
     .filter(({ reachable, metrics, id }) => (reachable || metrics !== undefined) && id !== "");
   const linkOf = (a: MemberView, b: MemberView): Link => {
-    if ([a, b].some((one) => isStarting(observation, one)))
+    if ([a, b].some((one) => isStarting(observation, one) || isReadOnce(one)))
       return { a, b, fromA: "unknown", fromB: "unknown" };
     return isSilent(a, b) || isSilent(b, a) || missEachOther(a, b, up)
       ? { a, b, fromA: "down", fromB: "down" }
@@ -44,6 +44,11 @@ function isStarting({ takenAt }: Observation, { metrics }: MemberView): boolean 
     gaugeBefore(metrics!, "process_start_time_seconds") !== started ||
     !gaugeBefore(metrics!, "etcd_server_leader_changes_seen_total")
   );
+}
+
+/** Two members answer at different moments, so one reading of each may show a link that has just been opened as broken. */
+function isReadOnce({ metrics }: MemberView): boolean {
+  return metrics !== undefined && metrics.seconds <= 0 && !metrics.isSaved;
 }
 
 /** With this many interruptions between the readings, a connection counts as down, even if it is up at times. */

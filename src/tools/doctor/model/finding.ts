@@ -64,6 +64,10 @@ export type Occurrence = {
   readonly severity: Severity;
   /** Name of the member, node or API server. Absent if the whole cluster is affected. */
   readonly subject?: string;
+  /** The machine on which it was seen, if several were observed. */
+  readonly machine?: string;
+  /** It is about that machine alone, so the same finding on another is another fault. */
+  readonly isOfMachine?: boolean;
   /** The members that it is about, if the subject is not the name of the only one. */
   readonly members?: readonly string[];
   /**

@@ -1,6 +1,5 @@
-// The data that the doctor has collected about a cluster, as plain JSON: collectors write it, findings read
-// it, `collect` stores it and `--from` loads it. It must never contain a key's value, a token, a password or
-// a private key.
+// What the doctor has seen from one machine, as plain JSON: collectors write it, findings read it, `collect` stores
+// it and `--from` loads it. It must never contain a key's value, a token, a password or a private key.
 
 import type { CgroupUsage } from "../../../node/host/cgroup.ts";
 import type { StuckConnection } from "../../../node/host/connections.ts";
@@ -59,7 +58,7 @@ export type Look = {
 export type Seen = Required<Look> & { readonly lines: readonly string[] };
 
 export type Observation = {
-  /** The results of the looks that are taken after any fault. Archives do not have them. */
+  /** The results of the looks that are taken after any fault. Archives have them only with --keep-text. */
   readonly seen?: readonly Seen[];
   readonly attempt?: Attempt;
   readonly format: typeof OBSERVATION_FORMAT;
@@ -77,6 +76,8 @@ export type Observation = {
    * Further members on that machine, as in a lab. Findings only use `node` and are run once for each member.
    */
   readonly otherNodes?: readonly NodeView[];
+  /** The members of the other machines that were observed. causes/machines.ts adds them; no archive has them. */
+  readonly elsewhere?: readonly NodeView[];
   /** The connections that were tried from the doctor's machine. */
   readonly paths?: readonly PathView[];
   /** The hosts of peer URLs that lead to the doctor's machine, so that no probe of them reaches another. */
@@ -128,8 +129,8 @@ export type Gap = {
   readonly advice: string;
   /** The doctor has chosen not to examine this. A healthy verdict must say so. */
   readonly isSkipped?: boolean;
-  /** The user has named this file, so the verdict begins with its absence. */
-  readonly isNamed?: boolean;
+  /** A fault may hide there, so the verdict begins with this gap, and the cluster does not count as healthy. */
+  readonly isNeeded?: boolean;
 };
 
 /** How the cluster was found, and how printed commands reach it. */

@@ -1,4 +1,4 @@
-// `cairn doctor --ssh`: one observation from those of all hosts. A host that cannot be asked is a gap in it, and says
+// `cairn doctor --ssh`: the observations of all hosts. A host that cannot be asked is a gap in each, and says
 // nothing about its member.
 
 import { ExitError } from "../../../cli/exit.ts";
@@ -10,16 +10,15 @@ import { argv } from "../../host/command.ts";
 import { typedFlags } from "../../host/procedure/typed-flags.ts";
 import { DoctorExit } from "../model/exit.ts";
 import type { Gap, Observation } from "../model/observation.ts";
-import { merge } from "./saved/merge.ts";
 
 /** These shape the report, or are the driver's. All others select what each host observes. */
 const NOT_FORWARDED = ["ssh", "user", "error", "strict", "all", "gone", "keep", "keep-text", "interval"];
 
-export function observeHosts(flags: FlagSet): Promise<Observation> {
+export function observeHosts(flags: FlagSet): Promise<Observation[]> {
   return withHosts(flags, (hosts) => observeAll(hosts, flags));
 }
 
-async function observeAll(hosts: readonly Host[], flags: FlagSet): Promise<Observation> {
+async function observeAll(hosts: readonly Host[], flags: FlagSet): Promise<Observation[]> {
   const forwarded = typedFlags(flags)((name) => !NOT_FORWARDED.includes(name));
   const observations: Observation[] = [];
   const gaps: Gap[] = [];
@@ -35,11 +34,10 @@ async function observeAll(hosts: readonly Host[], flags: FlagSet): Promise<Obser
   for (const [at, answer] of answers.entries()) {
     const advice = "repair the access, or run cairn doctor on that host";
     if (typeof answer === "string")
-      gaps.push({ what: `the host ${hosts[at]!.name}`, why: answer, advice, isNamed: true });
+      gaps.push({ what: `the host ${hosts[at]!.name}`, why: answer, advice, isNeeded: true });
     else observations.push(answer);
   }
   if (observations.length === 0)
     throw new ExitError(DoctorExit.CouldNotLook, gaps.map(({ why }) => why).join("\n"));
-  const merged = merge(observations);
-  return { ...merged, gaps: [...gaps, ...merged.gaps] };
+  return observations.map((one) => ({ ...one, gaps: [...gaps, ...one.gaps] }));
 }

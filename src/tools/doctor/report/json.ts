@@ -18,7 +18,13 @@ export function jsonReport(
   const { first, listed } = selectFindings(diagnosis);
   const plain = (one: Problem): unknown => {
     const { finding, stage, isCause, isEffect, delay } = one;
-    const { role: _role, isHeavy: _isHeavy, basis = "measurement", ...rest } = one.occurrence;
+    const {
+      role: _role,
+      isHeavy: _isHeavy,
+      isOfMachine: _isOfMachine,
+      basis = "measurement",
+      ...rest
+    } = one.occurrence;
     const occurrence = { ...rest, fix: rest.fix.map(({ premises: _, words: _words, ...step }) => step) };
     const { id, title, cause } = finding;
     const isShown = one === first || listed.includes(one);

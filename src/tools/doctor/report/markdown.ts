@@ -40,7 +40,7 @@ export function markdownReport(diagnosis: Diagnosis, { takenAt }: Observation): 
 }
 
 function section({ finding, occurrence, effects }: Problem, names: readonly string[]): string {
-  const { severity, summary, evidence, against = [], fix, verify } = occurrence;
+  const { severity, summary, evidence, against = [], fix, verify, machine } = occurrence;
   const rows = evidence.map(
     ({ what, value, threshold = "", span }) => `| ${[what, value, threshold, span].map(plain).join(" | ")} |`,
   );
@@ -59,7 +59,7 @@ function section({ finding, occurrence, effects }: Problem, names: readonly stri
     ["| Evidence | Value | Expected | When |", "|---|---|---|---|", ...rows].join("\n"),
     ...(against.length > 0 ? [plain(`Against it: ${against.join("; ")}.`)] : []),
     steps.join("\n"),
-    `Then check:\n\n${codeBlock([verify])}`,
+    `Then check${machine === undefined ? "" : ` on ${plain(machine)}`}:\n\n${codeBlock([verify])}`,
   ].join("\n\n");
 }
 

@@ -199,7 +199,7 @@ function symptomLines(page: Page, shown: ReturnType<typeof charts>): string {
 function problemLines(page: Page, problem: Problem, room: Room): string {
   const { width, here, target, paint } = page;
   const { names, verdict } = page.diagnosis;
-  const { severity, summary, evidence, against = [], fix: all, verify } = problem.occurrence;
+  const { severity, summary, evidence, against = [], fix: all, verify, machine } = problem.occurrence;
   const fix = page.all ? all : presentSteps(all);
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${headingOf(problem, names)}`)}  ${paint("dim", problem.finding.id)}`,
@@ -241,7 +241,11 @@ function problemLines(page: Page, problem: Problem, room: Room): string {
   if (isWhole && fix.length < all.length) lines.push(wrapText(IF_NO_START, width, "  "));
   // A later run would plan for the state that these steps leave, and may not continue this procedure.
   const rest = `This is not the whole repair. Before you begin, run the doctor with --all for the ${countOf(fix.length - steps.length, "remaining step")}.`;
-  lines.push(isWhole ? `  Then check: ${paint("command", shorten(verify))}` : wrapText(rest, width, "  "));
+  lines.push(
+    isWhole
+      ? `  Then check${machine === undefined ? "" : ` on ${machine}`}: ${paint("command", shorten(verify))}`
+      : wrapText(rest, width, "  "),
+  );
   return lines.join("\n");
 }
 

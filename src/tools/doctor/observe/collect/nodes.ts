@@ -5,6 +5,7 @@ import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { hostname, uptime } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { filesBelow } from "../../../../node/guarded/files.ts";
+import { isRoot } from "../../../../node/guarded/user.ts";
 import { stuckConnections } from "../../../../node/host/connections.ts";
 import { type CpuTime, cpuTime, pressure } from "../../../../node/host/load.ts";
 import { mountOf } from "../../../../node/host/mounts.ts";
@@ -45,7 +46,7 @@ import {
 import { logCommand, supervisorOf } from "./local-target.ts";
 import { lostFilesOf } from "./open-files.ts";
 import { ownClock } from "./own-delay.ts";
-import { apiServerLogLines, logLines, podKillLines } from "./process-logs.ts";
+import { apiServerLogLines, logGap, logLines, podKillLines } from "./process-logs.ts";
 import { containerOf } from "./static-pods.ts";
 import { UsageMeter } from "./usage.ts";
 import { gapOf } from "./why.ts";
@@ -170,6 +171,14 @@ export class Nodes {
       });
     for (const why of own.flatMap(({ distrust }) => distrust ?? []))
       gaps.push({ what: "whether the member's settings are genuine", why, advice: DISTRUST_ADVICE });
+    const { logFile } = this.#options;
+    if (logFile !== "" && own.length === 0)
+      gaps.push({
+        what: logFile,
+        why: "no member of this cluster was found on this machine",
+        advice: "name the member with --data-dir, or read the file with --from",
+        isNeeded: true,
+      });
     const skipped = skippedProcesses(this.#processes, own, members);
     if (skipped.length > 0)
       gaps.push({
@@ -281,7 +290,10 @@ export class Nodes {
       apiServerFlags: member.distribution && apiServer,
       container: attempt("restarts", () => (member.isAssumed ? undefined : containerOf(member, root))),
       stuckConnections: stuckConnections(clientPorts(members)),
-      log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
+      log:
+        source === undefined
+          ? undefined
+          : await logOf(readLog(source), name, pid !== undefined, logFile !== "", gaps),
       apiServerLog: apiLines?.length ? logView(apiLines, Date.now(), true) : undefined,
       ...(pid !== undefined && (await lostFiles(member, pid, directories))),
       snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
@@ -289,7 +301,14 @@ export class Nodes {
     // This comes last, so that the search is not measured as load.
     const { copies, skipped } = await searchCopies(search, Math.max(SEARCH_MILLIS, deadline.left()));
     for (const { path, reason } of skipped)
-      gaps.push({ what: `the backups in ${path}`, why: reason, advice: "check that place and its mount" });
+      gaps.push({
+        what: `the backups in ${path}`,
+        why: reason,
+        advice: "check that place and its mount",
+        ...((backupDirectories.includes(path) || (serves && isNewStore(view?.status) && isRoot())) && {
+          isNeeded: true,
+        }),
+      });
     return known<NodeView>({
       ...node,
       spareCopies: copies.filter(({ isDirectory }) => isDirectory),
@@ -415,12 +434,13 @@ async function logOf(
   lines: Promise<string[]>,
   name: string,
   isRunning: boolean,
+  isNamed: boolean,
   gaps: Gap[],
 ): Promise<NodeView["log"]> {
   try {
     return logView(await lines, Date.now(), isRunning);
   } catch (error) {
-    gaps.push({ ...gapOf(`log of ${name}`, error), advice: "name its file with --log-file, or run as root" });
+    gaps.push(logGap(name, error, "name its file with --log-file, or run as root", isNamed));
     return undefined;
   }
 }

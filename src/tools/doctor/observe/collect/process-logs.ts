@@ -1,12 +1,16 @@
 // Reads the last lines of a process's log from a file, a static pod's log or systemd's journal, and what the kernel and
 // the kubelet have logged about it.
+
 import { closeSync, fstatSync, readSync } from "node:fs";
 import { uptime } from "node:os";
 import { dirname } from "node:path";
 import * as guarded from "../../../../node/guarded/files.ts";
+import { isDiskErrorCode } from "../../../../storage/log/errors.ts";
 import { tryProgram } from "../../../host/procedure/programs.ts";
 import type { LogSource } from "../../../host/settings/member-settings.ts";
+import type { Gap } from "../../model/observation.ts";
 import { podLogFiles } from "./static-pods.ts";
+import { gapOf } from "./why.ts";
 
 const TAIL_BYTES = 2 << 20;
 /** kubelet writes one file for each attempt. The newest may have only just been created. */
@@ -15,6 +19,14 @@ const JOURNAL_LINES = "5000";
 /** The kubelet waits up to five minutes before it starts a container again. */
 const RECENT_MINUTES = 6;
 
+class NoLog extends Error {}
+
+/** A log that the machine does not keep hides nothing, unless the operator has named it. */
+export function logGap(name: string, error: unknown, advice: string, isNamed = false): Gap {
+  const isNeeded = isNamed || !(error instanceof NoLog || isDiskErrorCode(error, "ENOENT"));
+  return { ...gapOf(`the log of ${name}`, error), advice, ...(isNeeded && { isNeeded }) };
+}
+
 /**
  * Rejects if the log cannot be read. `root` is the directory in which the machine's file system is mounted; "" =
  * this one.
@@ -22,7 +34,7 @@ const RECENT_MINUTES = 6;
 export async function logLines(source: LogSource, root: string, timeoutMillis: number): Promise<string[]> {
   if (source.kind === "unit") return await journal(["-u", source.name], root, timeoutMillis);
   const paths = source.kind === "file" ? [source.path] : podLogFiles(root).slice(0, ATTEMPTS_MAX).reverse();
-  if (paths.length === 0) throw new Error("kubelet keeps no log of etcd here");
+  if (paths.length === 0) throw new NoLog("kubelet keeps no log of etcd here");
   return paths.flatMap(tail);
 }
 
@@ -94,6 +106,7 @@ async function journal(
   const place = root === "" ? [] : [`--root=${root}`];
   const words = [...filter, ...place, "-n", JOURNAL_LINES, "-o", format, "--no-pager"];
   const outcome = await tryProgram(["journalctl", ...words], millis / 1000);
-  if (!outcome.ok) throw new Error(outcome.isMissing ? "journalctl is not installed" : outcome.problem);
+  if (!outcome.ok)
+    throw outcome.isMissing ? new NoLog("journalctl is not installed") : new Error(outcome.problem);
   return outcome.output.split("\n").filter((line) => line !== "" && !line.startsWith("-- "));
 }

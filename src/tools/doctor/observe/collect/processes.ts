@@ -1,5 +1,6 @@
 // Reads the same facts for every program on a request's path: whether it runs, why it last exited, its limits, and the
 // error that it logs. It stores no flag, because flags can contain tokens.
+
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { processState } from "../../../../node/host/processes.ts";
@@ -21,9 +22,8 @@ import type { Exit, Gap, ProcessView } from "../../model/observation.ts";
 import { certificateView } from "./certificate.ts";
 import { known } from "./known.ts";
 import { filesystemView } from "./nodes.ts";
-import { kernelKills, podRuns, unitLines } from "./process-logs.ts";
+import { kernelKills, logGap, podRuns, unitLines } from "./process-logs.ts";
 import { UsageMeter } from "./usage.ts";
-import { gapOf } from "./why.ts";
 
 const LOG_MILLIS = 3000;
 /** journalctl takes seconds on a busy machine, and the repair depends on what the journal says. */
@@ -76,7 +76,7 @@ export class Processes {
     const state = pid === undefined ? undefined : processState(pid);
     const store = datastoreOf(program, files);
     const logged = await this.#logged(program, state?.uptimeSeconds).catch((error: unknown): Logged => {
-      this.#gaps.push({ ...gapOf(`the log of ${name}`, error), advice: "run the doctor as root" });
+      this.#gaps.push(logGap(name, error, "run the doctor as root"));
       return {};
     });
     return known<ProcessView>({

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { temporaryDirectory } from "../../../../node/testing/temporary-directory.ts";
 import { diagnose } from "../../causes/diagnose.ts";
 import { allFindings } from "../../rules/findings/all.ts";
-import { healthy, withDown } from "../../testing/observe.ts";
+import { healthy } from "../../testing/observe.ts";
 import { readSaved } from "./read.ts";
 
 function read(...texts: string[]) {
@@ -32,24 +32,14 @@ for (const [id, text] of Object.entries(CASES))
   test(`${id} is found beside a broken file`, async () => {
     const observation = await read('{"format":', text);
     assert.equal(diagnose(observation, allFindings()).problems[0]?.finding.id, id);
-    assert.match(observation.gaps[0]!.what, /\/0$/);
+    assert.match(observation[0]!.gaps[0]!.what, /\/0$/);
   });
-
-test("a member counts as running if any node has reached it", async () => {
-  const { members } = await read(
-    JSON.stringify(withDown(healthy(), "a")),
-    JSON.stringify(withDown(healthy(), "b")),
-  );
-  assert.deepEqual(
-    members.map(({ reachable }) => reachable),
-    [true, true, true],
-  );
-});
 
 test("the verdict begins with a named file that is missing", async () => {
   const folder = temporaryDirectory({ "/a": JSON.stringify(healthy()) });
-  const { verdict } = diagnose(await readSaved([`${folder}/a`, `${folder}/b`]), allFindings());
+  const { verdict, status } = diagnose(await readSaved([`${folder}/a`, `${folder}/b`]), allFindings());
   assert.ok(verdict.startsWith(`This report is incomplete: ${folder}/b could not be read.`), verdict);
+  assert.equal(status, "unknown");
 });
 
 test("a file that is not an archive, a log or a metrics page is refused", () =>

@@ -1,5 +1,5 @@
-// `--from`: makes one observation of archives, logs and metrics pages, which it tells apart by their content. It
-// must never add a fact of the machine on which it runs.
+// `--from`: reads archives, logs and metrics pages, which it tells apart by their content. Each archive is one machine.
+// It must never add a fact of the machine on which it runs.
 
 import { ExitError } from "../../../../cli/exit.ts";
 import { ApiMetrics } from "../../facts/api-metrics.ts";
@@ -21,7 +21,6 @@ import { withoutSecrets } from "../../model/secrets.ts";
 import { SIGNATURES } from "../../model/signatures.ts";
 import { parseArchive } from "../archive.ts";
 import { eachFile, type SavedFile } from "./files.ts";
-import { merge } from "./merge.ts";
 import { isLogOfEtcd, type PastedLog, pastedLogs } from "./pasted-log.ts";
 
 type Page = {
@@ -49,7 +48,7 @@ const TARGET: Target = {
 };
 
 /** Rejects only if no file could be used. */
-export async function readSaved(paths: readonly string[]): Promise<Observation> {
+export async function readSaved(paths: readonly string[]): Promise<Observation[]> {
   const archives: Observation[] = [];
   const pages: Page[] = [];
   const logs: PastedLog[] = [];
@@ -68,17 +67,25 @@ export async function readSaved(paths: readonly string[]): Promise<Observation> 
     }
   };
   await eachFile(paths, use, (what, why) =>
-    gaps.push({ what, why, advice: ADVICE, isNamed: paths.includes(what) }),
+    gaps.push({ what, why, advice: ADVICE, isNeeded: paths.includes(what) }),
   );
   if (archives.length + pages.length + logs.length === 0) {
     const reasons = gaps.map(({ what, why }) => `cannot read ${what}: ${why}`);
     throw new ExitError(DoctorExit.CouldNotLook, [...reasons, ADVICE].join("\n"));
   }
-  const observation = archives.length > 0 ? merge(archives) : blank(pages.length > 0 ? pages : logs);
-  return withoutSecrets({
-    ...withLogs(withPages(observation, pages), logs),
-    gaps: [...gaps, ...observation.gaps],
-  });
+  const machines = archives.length > 0 ? archives : [blank(pages.length > 0 ? pages : logs)];
+  const homeOf = ({ name }: PastedLog): Observation =>
+    machines.find((one) => nodesOf(one).some(({ memberName }) => memberName === safeName(name))) ??
+    machines[0]!;
+  return machines.map((machine) =>
+    withoutSecrets({
+      ...withLogs(
+        withPages(machine, pages),
+        logs.filter((log) => homeOf(log) === machine),
+      ),
+      gaps: [...gaps, ...machine.gaps],
+    }),
+  );
 }
 
 function blank(sources: readonly { readonly millis: number }[]): Observation {

@@ -124,18 +124,22 @@ export function makesTimeOut(
 }
 
 /**
- * True if etcd is failing (this machine's member, all members, or the quorum), and the members that a fault is about,
+ * True if etcd is failing (an observed machine's member, all members, or the quorum), and the members that a fault is about,
  * if any, have a part in that.
  */
 export function isEtcdDown(about: readonly string[], scene: Scene): boolean {
-  const { members, node } = scene.observation;
+  const { members, node, elsewhere = [] } = scene.observation;
   const { up, quorum } = cluster(scene.observation);
   const isAbout = (test: (name: string) => boolean): boolean => about.length === 0 || about.some(test);
   if (members.length === 0) return false;
   if (up.length < quorum || members.every((one) => isFailing(scene, nameOf(one))))
     return isAbout((name) => isOut(scene, name));
-  const isHereDown = node !== undefined && (node.isRunning === false || isFailing(scene, node.memberName));
-  return isHereDown && isAbout((name) => name === node.memberName);
+  return [node ?? [], elsewhere]
+    .flat()
+    .some(
+      ({ isRunning, memberName }) =>
+        (isRunning === false || isFailing(scene, memberName)) && isAbout((name) => name === memberName),
+    );
 }
 
 /** True if the member does not serve, unless that is only because too many others do not respond. */

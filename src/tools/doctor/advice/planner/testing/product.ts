@@ -18,7 +18,6 @@ import type { Step } from "../../../model/finding.ts";
 import { type MemberView, OBSERVATION_FORMAT, type Observation } from "../../../model/observation.ts";
 import { Cutoff, Deadline } from "../../../observe/collect/deadline.ts";
 import { Nodes } from "../../../observe/collect/nodes.ts";
-import { merge } from "../../../observe/saved/merge.ts";
 import { allFindings } from "../../../rules/findings/all.ts";
 import { rootOf } from "./files.ts";
 import { DATA, type Life, PLACES } from "./life.ts";
@@ -129,7 +128,7 @@ function responsesOf({ machines, serving }: Life): MemberView[] {
 
 /** The steps for each critical problem that `cairn doctor --from` reports with these files, or else for its first. */
 export function adviceFor(observations: readonly Observation[]): (readonly Step[])[] {
-  return diagnose(merge(observations), allFindings())
+  return diagnose(observations, allFindings())
     .problems.filter(({ occurrence }, at) => at === 0 || occurrence.severity === "critical")
     .map(({ occurrence }) => occurrence.fix);
 }

@@ -313,10 +313,7 @@ function stillOpen(at: Look["at"], of: string): Premise {
 }
 
 function snapshotBytes(observation: Observation): number {
-  return (
-    cluster(observation).leader?.status?.dbSize ??
-    highestOf(...observation.members.map(({ status }) => status?.dbSize))
-  );
+  return highestOf(cluster(observation).leader?.status?.dbSize);
 }
 
 /** `snapshot` is the size of one that does not fit, or 0. */
