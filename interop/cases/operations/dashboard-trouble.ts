@@ -1,6 +1,6 @@
 // Uses the dashboard in a real browser while the cluster changes under the page: concurrent writes, compactions, ended
 // sessions and leases, a full quota and a lost quorum.
-import { join } from "node:path";
+
 import type { Page } from "playwright-core";
 import { Client } from "../../../src/client/client.ts";
 import { op } from "../../../src/client/services/kv.ts";
@@ -17,28 +17,12 @@ import {
   withServer,
 } from "../../../test/framework/case.ts";
 import { times, withCluster } from "../../../test/framework/cluster-case.ts";
-import { withDashboard } from "../../../test/framework/dashboard.ts";
+import { click, inBrowser, see, visit } from "../../../test/framework/dashboard.ts";
 import { CHROMIUM } from "../../../test/framework/needs.ts";
-import { projectRoot } from "../../../test/framework/paths.ts";
-import { press, screenshot, VIEWPORTS, withPage } from "../../../test/framework/peers/browser.ts";
+import { press, screenshot, VIEWPORTS } from "../../../test/framework/peers/browser.ts";
 
 const QUOTA_BYTES = 8 << 20;
 const ROOT = { username: "root", password: "root" };
-
-function inBrowser(endpoints: string, body: (page: Page) => Promise<void>): Promise<void> {
-  const flags = [`--cluster=c=${endpoints}`, "--listen=127.0.0.1:0", "--allow-writes"];
-  return withDashboard([join(projectRoot, "bin", "cairn"), "dashboard", ...flags], (link) =>
-    withPage(link.href, body),
-  );
-}
-
-const see = (page: Page, text: string | RegExp): Promise<void> => press(page, "", text);
-const click = (page: Page, name: string): Promise<void> =>
-  page.getByRole("button", { name, exact: true }).click();
-
-async function visit(page: Page, route: Record<string, string>): Promise<void> {
-  await page.evaluate(`location.hash = ${JSON.stringify(`${new URLSearchParams(route)}`)}`);
-}
 
 async function signIn(page: Page, user: string): Promise<void> {
   await page.getByLabel("User").fill(user);

@@ -154,6 +154,16 @@ function Login({ done }: { done(): void }) {
       <button type="submit" class="primary">
         Sign in
       </button>
+      {problem?.kind === "unavailable" && (
+        <Button
+          press={() => {
+            go({ cluster, view: "overview" });
+            done();
+          }}
+        >
+          Show what needs no login
+        </Button>
+      )}
     </Form>
   );
 }

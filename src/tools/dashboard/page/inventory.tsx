@@ -11,7 +11,10 @@ function usePaged<N extends "leases" | "access">(name: N) {
   const fetched = useResponse(name, { offset }, name === "leases");
   const total = fetched.response?.total ?? 0;
   const end = Math.min(total, offset + PAGE_ROWS);
-  const pager = (
+  // The list has shrunk below this page.
+  if (fetched.response && offset > 0 && offset >= total)
+    setOffset(PAGE_ROWS * Math.floor(Math.max(0, total - 1) / PAGE_ROWS));
+  const pager = offset < total && (
     <Pager
       note={`${count(offset + 1)} to ${count(end)} of ${count(total)}`}
       back={offset > 0 && (() => setOffset(offset - PAGE_ROWS))}

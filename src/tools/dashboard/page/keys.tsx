@@ -15,6 +15,8 @@ const MATCHES_PER_PAGE = 100;
 export function KeysView({ route }: { route: Route }) {
   const { key, ...listed } = route;
   const [changes, setChanges] = useState(0);
+  // The same search must run again, although the route stays the same.
+  const [finds, setFinds] = useState(0);
   const { cluster } = useContext(Scope);
   const drafts = draftsOf(cluster);
   // The dialog that was open when the session ended opens again, if it had a draft.
@@ -31,7 +33,7 @@ export function KeysView({ route }: { route: Route }) {
   };
   return (
     <div class={key ? "stack browser with-key" : "stack browser"}>
-      <Toolbar key={link(listed)} route={listed} begin={begin} />
+      <Toolbar key={link(listed)} route={listed} begin={begin} onFind={() => setFinds(finds + 1)} />
       {[...drafts.changes]
         .filter((draft) => draft !== change)
         .map((draft, at) => (
@@ -44,7 +46,7 @@ export function KeysView({ route }: { route: Route }) {
         ))}
       {change && <ChangeDialog change={change} done={done} close={() => setChange(undefined)} />}
       <div class="split">
-        <section class="card listing" key={link(listed)}>
+        <section class="card listing" key={`${link(listed)} ${finds}`}>
           <header>
             <Crumbs route={route} />
             {!route.text && (
@@ -53,7 +55,7 @@ export function KeysView({ route }: { route: Route }) {
               </Button>
             )}
           </header>
-          {route.text ? <Matches route={route} /> : <Folder route={route} changes={changes} />}
+          {route.text ? <Matches key={changes} route={route} /> : <Folder route={route} changes={changes} />}
         </section>
         {key ? (
           <Detail key={`${key} ${route.at}`} route={route} changes={changes} begin={begin} />
@@ -71,14 +73,15 @@ export function KeysView({ route }: { route: Route }) {
   );
 }
 
-function Toolbar({ route, begin }: { route: Route; begin(change: Change): void }) {
+function Toolbar({ route, begin, onFind }: { route: Route; begin(change: Change): void; onFind(): void }) {
   const { writable, forbidsSecrets } = useContext(Scope);
   return (
     <Form
       kind="line toolbar"
-      submit={(fields) =>
-        go({ ...route, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
-      }
+      submit={(fields) => {
+        go({ ...route, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") });
+        onFind();
+      }}
     >
       <input
         name="text"
@@ -128,6 +131,7 @@ function Folder({ route, changes }: { route: Route; changes: number }) {
     !at,
   );
   const { rows, next, remaining = 0 } = fetched.response ?? {};
+  if (rows?.length === 0 && starts.length > 0) setStarts(starts.slice(0, -1));
   if (fetched.problem?.kind === "denied") return <Permitted view="keys" />;
   return (
     <>

@@ -159,7 +159,11 @@ export class Dashboard {
     const viewer = viewers.get(query.text("session"));
     const { client, user, openServices } = viewer;
     await viewer.checkEndpoints();
-    if (name === "overview") return viewer.overviewOf(await sampler.get(await viewer.admit()));
+    if (name === "overview")
+      return await viewer.admit().then(
+        async (roster) => viewer.overviewOf(await sampler.get(roster)),
+        async (error) => (await sampler.withoutLogin()) ?? Promise.reject(error),
+      );
     const handler = HANDLERS.get(name);
     if (handler === undefined) throw new Failure("invalid", "There is no such call. Reload the page.");
     const { forbidsSecrets } = this.#options;

@@ -1,7 +1,9 @@
 // Errors in the form that the page receives: a kind that it can act on, and a message with the next step.
+
 import { errorText } from "../../../base/error-text.ts";
 import { Code, errors } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
+import { failureOf as causeOf } from "../../host/cluster/failure.ts";
 import type { FailureKind } from "../page/api.ts";
 
 export class Failure extends Error {
@@ -17,6 +19,12 @@ export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
   if (!(error instanceof RpcError)) return new Failure("unavailable", errorText(error));
   const { code, description } = error;
+  const { kind, text } = causeOf(error);
+  if (kind === "tls")
+    return new Failure(
+      "unavailable",
+      `TLS has failed: ${text}. Check --cacert, --cert and --key of cairn dashboard.`,
+    );
   const message =
     code === Code.DeadlineExceeded
       ? "The cluster did not respond in time; it may have no leader"

@@ -34,7 +34,8 @@ async function stored(context: Context): Promise<KeyValue> {
   const { query } = context;
   const revision = query.count("revision");
   const at = async (revision: number) => (await read(context, query.bytes("key"), { revision })).kvs[0];
-  const later = await at(query.count("seenAt")).catch(ignoring("compacted"));
+  const reading = at(query.count("seenAt"));
+  const later = await (revision === 0 ? reading : reading.catch(ignoring("compacted")));
   const kv = revision === 0 || later?.modRevision === revision ? later : await at(revision);
   if (kv === undefined) throw new Failure("invalid", "The key does not exist at this revision.");
   return kv;

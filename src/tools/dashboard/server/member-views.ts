@@ -21,7 +21,7 @@ export class MemberViews {
   async ofGiven(): Promise<MemberView[]> {
     const { endpoints } = this.#source.target;
     const probed = await Promise.all(endpoints.map((endpoint) => probe(this.#source, endpoint, true)));
-    return [...new Map(probed.map((view) => [view.id, view])).values()];
+    return [...new Map(probed.map((view) => [view.id || view.endpoint, view])).values()];
   }
 
   async ofRoster({ clusterId, members: memberList }: Roster, isPeek: boolean): Promise<MemberView[]> {

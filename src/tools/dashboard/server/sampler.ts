@@ -2,6 +2,7 @@
 // that the plots have the last hour. A sample never holds keys, values or anything else that depends on a user's roles.
 
 import type { MemberView, Target } from "../../doctor/model/observation.ts";
+import { roleOf } from "../../host/cluster/readings.ts";
 import type { Overview, Point, Sample } from "../page/api.ts";
 import { backupAt } from "./backup.ts";
 import { pointOf, sampleOf } from "./figures.ts";
@@ -10,6 +11,7 @@ import { withPoint } from "./points.ts";
 import { GAP_MILLIS, Rates } from "./rates.ts";
 import { SharedResult } from "./shared-result.ts";
 import type { Roster, Source } from "./source.ts";
+import { verdictWithoutLogin } from "./verdict.ts";
 
 /** `target` and `views` are what the doctor's checks need. */
 export type Shared = {
@@ -21,6 +23,7 @@ export type Shared = {
 export class Sampler {
   readonly #source: Source;
   readonly #shared: SharedResult<Shared>;
+  readonly #anonymous: SharedResult<Overview | undefined>;
   readonly #timer: NodeJS.Timeout;
   /** Counts the started samples, so that a sample that finishes after a newer sample can be dropped. */
   #begun = 0;
@@ -38,6 +41,7 @@ export class Sampler {
     this.#source = source;
     this.#views = new MemberViews(source);
     this.#shared = new SharedResult(keepMillis);
+    this.#anonymous = new SharedResult(keepMillis);
     // Errors are ignored here, because the next viewer gets the same error.
     this.#timer = setInterval(() => void this.#record().catch(() => {}), recordMillis).unref();
   }
@@ -63,6 +67,29 @@ export class Sampler {
         endpoints: views.map(({ endpoint }) => endpoint).filter(Boolean),
       };
       return { overview: { ...sample, backup, points: this.#points }, target, views };
+    });
+  }
+
+  /** What the metrics show, which need no login. Undefined unless they show that nobody can sign in. */
+  withoutLogin(): Promise<Overview | undefined> {
+    return this.#anonymous.get(async () => {
+      const [at, { backupUrl }] = [performance.now(), this.#source];
+      const probed = (await this.#views.ofGiven()).map((view) => ({ ...view, name: view.endpoint }));
+      const roles = probed.map(roleOf).filter((role) => role !== "unreachable" && role !== "unknown");
+      if (roles.length === 0 || roles.some((role) => role !== "no leader")) return undefined;
+      const { views, sample } = this.#add(at, probed);
+      return {
+        ...{ ...sample, clusterId: "unknown", tolerance: "", points: this.#points, user: "" },
+        backup: backupUrl === "" ? null : await backupAt(backupUrl),
+        load: {
+          prefixes: [],
+          callers: [],
+          sizes: [],
+          grown: [],
+          missing: views.map(({ name }) => ({ name, reason: "denied" })),
+        },
+        verdict: verdictWithoutLogin(views),
+      };
     });
   }
 

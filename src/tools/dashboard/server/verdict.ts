@@ -14,20 +14,16 @@ import { effectsText } from "../../doctor/report/text.ts";
 import { allFindings } from "../../doctor/rules/findings/all.ts";
 import type { Verdict } from "../page/api.ts";
 
-export function verdictOf(target: Target, members: readonly MemberView[], load: LoadView): Verdict {
-  const observation: Observation = {
-    format: OBSERVATION_FORMAT,
-    takenAt: new Date().toISOString(),
-    target,
-    members,
-    load,
-    gaps: [],
-  };
+export function observationOf(target: Target, members: readonly MemberView[], load: LoadView): Observation {
+  return { format: OBSERVATION_FORMAT, takenAt: new Date().toISOString(), target, members, load, gaps: [] };
+}
+
+export function verdictOf(observation: Observation): Verdict {
   const { verdict, status, symptoms, problems, advisories, healthy, undecided } = diagnose(
     observation,
     allFindings(),
   );
-  const isSilent = !members.some(({ reachable }) => reachable);
+  const isSilent = !observation.members.some(({ reachable }) => reachable);
   return {
     status: isSilent ? "critical" : status === "unknown" ? "warning" : status,
     text: isSilent ? "No member is responding. Run cairn doctor on a member's host." : verdict,
@@ -37,6 +33,34 @@ export function verdictOf(target: Target, members: readonly MemberView[], load: 
     problems: isSilent ? [] : problems.filter(({ isEffect }) => !isEffect).map(row),
     charts: charts({ symptoms, problems }).filter(({ bars }) => bars.length > 0),
     advisories: advisories.map(row),
+  };
+}
+
+/** Without the member list, the doctor cannot count a quorum. */
+export function verdictWithoutLogin(views: readonly MemberView[]): Verdict {
+  const down = views.flatMap(({ reachable, endpoint }) => (reachable ? [] : endpoint));
+  const start = { text: `start the members that do not respond: ${down.join(", ")}.` };
+  const doctor = {
+    text: "run the doctor on a member's machine, and follow its steps.",
+    command: "cairn doctor",
+  };
+  const problem = {
+    severity: "critical",
+    title: "The cluster has no leader",
+    summary: "no member that responds knows a leader",
+    cause: "A majority of the members is down, or cut off from the others.",
+    effects: "",
+    fix: [...(down.length > 0 ? [start] : []), doctor],
+  };
+  const text = "The cluster has no leader, so nobody can sign in. This page shows only what needs no login.";
+  return {
+    status: "critical",
+    text,
+    passed: 0,
+    undecided: allFindings().length,
+    problems: [problem],
+    charts: [],
+    advisories: [],
   };
 }
 

@@ -1,11 +1,15 @@
 // The users who view one cluster. Each login has its own client, and visitors without a login share one.
+
 import { randomBytes } from "node:crypto";
 import { Client } from "../../../client/client.ts";
 import { type ClientOptions, transportOptions } from "../../../client/options.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { currentTls } from "../../../client/transport/secure-context.ts";
 import { leafInPem } from "../../../node/x509/certificate.ts";
-import type { MemberView } from "../../doctor/model/observation.ts";
+import { fullest, isFull } from "../../doctor/facts/space-facts.ts";
+import type { KeysView, MemberView, Observation } from "../../doctor/model/observation.ts";
+import { Deadline } from "../../doctor/observe/collect/deadline.ts";
+import { keysOf } from "../../doctor/observe/collect/key-sizes.ts";
 import type { Overview } from "../page/api.ts";
 import { Failure, failureOf } from "./failure.ts";
 import { sampleOf } from "./figures.ts";
@@ -14,7 +18,7 @@ import { statusPart } from "./probe.ts";
 import type { Shared } from "./sampler.ts";
 import { SharedResult } from "./shared-result.ts";
 import { PROBE_MILLIS, type Roster, rosterOf, type Source } from "./source.ts";
-import { verdictOf } from "./verdict.ts";
+import { observationOf, verdictOf } from "./verdict.ts";
 
 /** Beyond this number of viewers, the one that has been idle longest has to sign in again. */
 const VIEWERS_MAX = 100;
@@ -22,6 +26,8 @@ const IDLE_MILLIS = 30 * 60_000;
 /** Each login costs the member a password hash. */
 const LOGINS_MAX = 2;
 const ENDPOINT_CHECK_MILLIS = 15_000;
+const KEYS_MILLIS = 4000;
+const KEYS_KEEP_MILLIS = 60_000;
 const MESSAGE_BYTES_MAX = 16 << 20;
 
 export class Viewer {
@@ -30,6 +36,7 @@ export class Viewer {
   readonly openServices: () => ServiceClient;
   readonly #admission: SharedResult<Roster>;
   readonly #sameCluster = new SharedResult<void>(ENDPOINT_CHECK_MILLIS);
+  readonly #keys = new SharedResult<KeysView | undefined>(KEYS_KEEP_MILLIS);
   readonly #overviews = new WeakMap<Shared, Promise<Overview>>();
   #members: Roster | undefined;
 
@@ -55,7 +62,21 @@ export class Viewer {
       Promise.all(sampled.map((view) => this.#withStatus(view, overview.clusterId))),
     ]);
     const sample = views.some((view, at) => view !== sampled[at]) && sampleOf(overview.clusterId, views);
-    return { ...overview, ...sample, load, verdict: verdictOf(target, views, busiest), user: this.user };
+    const observation = observationOf(target, views, busiest);
+    const keys = isNearQuota(observation)
+      ? await this.#keys.get(() => this.#countKeys(observation))
+      : undefined;
+    const verdict = verdictOf({ ...observation, ...(keys && { keys }) });
+    return { ...overview, ...sample, load, verdict, user: this.user };
+  }
+
+  /** Only the keys show whether a compaction would make room. Undefined if this viewer may not read them all. */
+  async #countKeys(observation: Observation): Promise<KeysView | undefined> {
+    const client = this.openServices();
+    const keys = await keysOf(observation, client, new Deadline(KEYS_MILLIS)).catch(() => undefined);
+    await client.close();
+    // The manager is read from a value, which may be a Secret.
+    return keys && { ...keys, prefixes: keys.prefixes.map(({ manager: _, ...row }) => row) };
   }
 
   /** With authentication, only a user gets a member's status, which has the alarms. The command may have no user. */
@@ -109,6 +130,11 @@ export class Viewer {
       return this.#members;
     });
   }
+}
+
+function isNearQuota(observation: Observation): boolean {
+  const space = fullest(observation);
+  return space !== undefined && (space.share >= 0.75 || (isFull(space) && space.share >= 0.5));
 }
 
 export class Viewers {

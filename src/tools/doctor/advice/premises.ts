@@ -1,10 +1,11 @@
 // Decides whether the premises of a step were observed. A step must never be printed as if a premise held that is false
 // or unknown: the report has the check that would decide, or the way to meet it.
+
 import { sh } from "../../../base/shell.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { freeBytesOf, isUnknown, linesOf } from "../facts/observed.ts";
-import { historyOf, liveBytesOf } from "../facts/space-facts.ts";
+import { hasOldRevisions, liveBytesOf } from "../facts/space-facts.ts";
 import { bytesText } from "../model/evidence.ts";
 import type { Occurrence, Premise, Step } from "../model/finding.ts";
 import type { Observation } from "../model/observation.ts";
@@ -90,8 +91,8 @@ function room(
 }
 
 function oldRevisions(observation: Observation, step: Step): Ruling {
-  const history = historyOf(observation);
-  if (history !== undefined) return history.kept === 0 ? {} : { step };
+  const hasOld = hasOldRevisions(observation);
+  if (!isUnknown(hasOld)) return hasOld ? { step } : {};
   // The command is its own check.
   return { step: { ...step, text: step.text.replace(/\.$/, ", if there are any.") } };
 }

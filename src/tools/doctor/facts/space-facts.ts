@@ -4,16 +4,18 @@
 import { type Shell, sh } from "../../../base/shell.ts";
 import type { Step } from "../model/finding.ts";
 import type { MemberView, Observation } from "../model/observation.ts";
+import { sum } from "./api-view.ts";
 import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
 import { isCairn } from "./judge.ts";
 import { gauge } from "./metrics-view.ts";
-import type { Observed } from "./observed.ts";
+import { isUnknown, type Observed } from "./observed.ts";
 
 export const MEMORY_QUOTA_USED = "cairn_memory_quota_used_ratio";
 export const MEMORY_NEEDED = "cairn_memory_needed_bytes";
 export const COMPACTION_HELD = "cairn_compaction_held_seconds";
 /** Below this share of the memory quota, the fixed costs of an index hide how it grows. */
 const MEMORY_SHARE_MIN = 0.1;
+const NOTABLE = 1.02;
 const FULL_SHARE = 0.9;
 /**
  * etcd raises the alarm for a write that does not fit. Writes are limited to 1.5 MiB, unless
@@ -105,6 +107,17 @@ export function isAllCairn({ members }: Observation): boolean {
 export function liveBytesOf({ keys }: Observation): Observed<number> {
   const sizes = keys?.prefixes.flatMap(({ liveBytes }) => liveBytes ?? []) ?? [];
   return sizes.length === 0 ? { unknown: "the sizes of the keys" } : sizes.reduce((sum, size) => sum + size);
+}
+
+/** A compaction frees only what was overwritten or deleted. A member's count of keys includes the deleted ones. */
+export function hasOldRevisions(observation: Observation): Observed<boolean> {
+  if (historyOf(observation)?.kept === 0) return false;
+  const live = liveBytesOf(observation);
+  if (isUnknown(live)) return live;
+  const total = (field: "bytes" | "keys"): number =>
+    sum(observation.keys!.prefixes.flatMap((row) => row[field] ?? []));
+  const indexed = gauge(fullest(observation)?.member.metrics, "etcd_debugging_mvcc_keys_total") ?? Infinity;
+  return total("bytes") > NOTABLE * live || indexed > NOTABLE * total("keys");
 }
 
 /**

@@ -4,7 +4,7 @@
 import { type Listed, sharesUrl } from "../../../host/cluster/peer.ts";
 import { chooseCopy } from "../../../host/copies/choice.ts";
 import { compareKnownParts } from "../../../host/copies/compare.ts";
-import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../../facts/cluster-facts.ts";
+import { cluster, isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../../facts/cluster-facts.ts";
 import { areAtOneIndex } from "../../facts/corrupt-member.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { shadowedPeers } from "../../facts/network-facts.ts";
@@ -64,30 +64,36 @@ export function situationOf(
   unusable: readonly string[],
 ): Situation {
   const { gone = [], keep } = observation.decided ?? {};
-  const copies = withHistories(machines.map((machine) => copyOf(machine, machines))).map((copy, at): Copy => {
-    const { name, listed, peerUrls, view, node } = machines[at]!;
-    const peer = peerAt(observation, peerUrls);
-    const hasNeverRun =
-      listed.length > 0 &&
-      listed.every((one) => one.name === "") &&
-      machines.some(({ view }) => view?.memberList?.includes(listed[0]!));
-    // A member that responds is not gone, whatever the operator says.
-    const responds = view?.reachable === true || (view?.metrics !== undefined && !view.metrics.isSaved);
-    const runs =
-      responds || runsAtPeerPort(peer) || (node?.isRunning === true && node.directory?.condition === "busy");
-    if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
-      return { ...copy, state: "gone" };
-    const isUnusable = unusable.includes(name) && copy.state !== "wiped";
-    // An unusable member's files can still be restored if they read as intact, and they are better than an older backup.
-    const hasDatabase =
-      copy.hasDatabase || copy.state === "stopped" || (name === keep && copy.condition === "whole");
-    if (isUnusable) return { ...copy, state: "damaged", hasDatabase };
-    if (copy.state !== "unseen") return copy;
-    if (peer !== undefined && shadowedPeers(observation).includes(peer)) return { ...copy, reach: "cut-off" };
-    // A firewall may hide the peer port from the doctor, and not from the members.
-    const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
-    return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
-  });
+  const { up, quorum } = cluster(observation);
+  const copies = withHistories(machines.map((machine) => copyOf(machine, machines, up.length >= quorum))).map(
+    (copy, at): Copy => {
+      const { name, listed, peerUrls, view, node } = machines[at]!;
+      const peer = peerAt(observation, peerUrls);
+      const hasNeverRun =
+        listed.length > 0 &&
+        listed.every((one) => one.name === "") &&
+        machines.some(({ view }) => view?.memberList?.includes(listed[0]!));
+      // A member that responds is not gone, whatever the operator says.
+      const responds = view?.reachable === true || (view?.metrics !== undefined && !view.metrics.isSaved);
+      const runs =
+        responds ||
+        runsAtPeerPort(peer) ||
+        (node?.isRunning === true && node.directory?.condition === "busy");
+      if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
+        return { ...copy, state: "gone" };
+      const isUnusable = unusable.includes(name) && copy.state !== "wiped";
+      // An unusable member's files can still be restored if they read as intact, and they are better than an older backup.
+      const hasDatabase =
+        copy.hasDatabase || copy.state === "stopped" || (name === keep && copy.condition === "whole");
+      if (isUnusable) return { ...copy, state: "damaged", hasDatabase };
+      if (copy.state !== "unseen") return copy;
+      if (peer !== undefined && shadowedPeers(observation).includes(peer))
+        return { ...copy, reach: "cut-off" };
+      // A firewall may hide the peer port from the doctor, and not from the members.
+      const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
+      return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
+    },
+  );
   const nodes = machines.flatMap(({ node }) => node ?? []);
   // Members that share a machine find each other's directories.
   const seen = new Set(nodes.map(({ hostname, dataDirectory }) => `${hostname} ${dataDirectory}`));
@@ -128,7 +134,11 @@ function withHistories(copies: readonly Copy[]): Copy[] {
   });
 }
 
-function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Copy {
+function copyOf(
+  { name, view, node }: Machine,
+  machines: readonly Machine[],
+  doesQuorumRespond: boolean,
+): Copy {
   const votersIn = (list: readonly Listed[] = []): string[] | undefined =>
     list.length === 0
       ? undefined
@@ -149,7 +159,10 @@ function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Co
     const endsElsewhere = leaders.some(
       (other) => areAtOneIndex([view, other]) && other.status!.revision !== revision,
     );
-    const isWaiting = leader === "0" || (view.readError !== undefined && view.alarms?.length === 0);
+    // A member names its leader for some seconds after the quorum has gone.
+    const isUnproven = !doesQuorumRespond && view.readMillis === undefined;
+    const isWaiting =
+      leader === "0" || isUnproven || (view.readError !== undefined && view.alarms?.length === 0);
     return {
       name,
       state: isWaiting ? "waiting" : "serving",

@@ -6,9 +6,8 @@ import { prefixEnd, ZERO_BYTE } from "../../../../base/key-range.ts";
 import type { ServiceClient } from "../../../../client/services/service-client.ts";
 import type { KeyValue } from "../../../../wire/generated/mvccpb.ts";
 import { decompressed } from "../../../host/compressed-object.ts";
-import { isCairn } from "../../facts/judge.ts";
 import { prefixLength } from "../../facts/key-prefix.ts";
-import { historyOf } from "../../facts/space-facts.ts";
+import { historyOf, isAllCairn } from "../../facts/space-facts.ts";
 import type { KeysView, MemberView, Observation } from "../../model/observation.ts";
 import { type Connection, clientAt } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
@@ -30,7 +29,6 @@ const CALL_MILLIS = 2000;
 /** The time limit for reading the keys, and again for reading the values. */
 const PHASE_MILLIS = 3000;
 
-/** On Cairn, the member's own figures replace the scan unless `always` is true. */
 export async function withKeys(
   observation: Observation,
   connection: Connection,
@@ -41,9 +39,7 @@ export async function withKeys(
   if (member === undefined) return observation;
   const client = clientAt(member.endpoint, connection);
   try {
-    const reported = always || !isCairn(member) ? undefined : await reportedKeys(client, deadline);
-    const keys = reported ?? (await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0));
-    return { ...observation, keys };
+    return { ...observation, keys: await keysOf(observation, client, deadline, always) };
   } catch (error) {
     return {
       ...observation,
@@ -52,6 +48,17 @@ export async function withKeys(
   } finally {
     client.close();
   }
+}
+
+/** On Cairn, the member's own figures replace the scan unless `mustScan`. */
+export async function keysOf(
+  observation: Observation,
+  client: ServiceClient,
+  deadline: Deadline,
+  mustScan = false,
+): Promise<KeysView> {
+  const reported = mustScan || !isAllCairn(observation) ? undefined : await reportedKeys(client, deadline);
+  return reported ?? (await countKeys(client.kv, deadline, historyOf(observation)?.compacted ?? 0));
 }
 
 /**

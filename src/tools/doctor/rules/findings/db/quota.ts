@@ -26,6 +26,7 @@ import {
   compactSteps,
   defragSteps,
   fullest,
+  hasOldRevisions,
   historyOf,
   isAllCairn,
   isFull,
@@ -409,8 +410,8 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   // Without a smaller file, the next write would raise the alarm again.
   const premises = defrags[0]?.premises ?? [];
   const shrink = [...defrags, ...last.map((step) => ({ ...step, premises }))];
-  const liveBytes = liveBytesOf(observation);
-  const { quota = Infinity, isMemoryBound } = fullest(observation) ?? {};
+  const { quota = Infinity, isMemoryBound, inUse } = fullest(observation) ?? {};
+  const liveBytes = hasOldRevisions(observation) === false ? (inUse ?? Infinity) : liveBytesOf(observation);
   const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
   const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}`, needsSpare: true };
   const room = [...(quota < 8 * GIB && !isMemoryBound ? [raise] : []), reduceStep(observation)];
