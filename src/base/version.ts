@@ -17,6 +17,3 @@ const BUILD_ID = "unknown";
 
 /** What a program or a running member reports, such as 0.1.0+5d41402a. */
 export const CAIRN_RELEASE: string = `${CAIRN_VERSION}+${BUILD_ID}`;
-
-/** The release of a member that lacks the metric cairn_build_info, as its own `cairn --version` prints it. */
-export const RELEASE_WITHOUT_METRIC = "0.1.0";

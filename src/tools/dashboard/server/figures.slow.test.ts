@@ -26,7 +26,7 @@ test("a member's row has its release of Cairn, and none for etcd", () => {
   );
   assert.deepEqual(
     sampleOf("1", views).members.map(({ release }) => release),
-    ["0.2.0+aa", "0.1.0", ""],
+    ["0.2.0+aa", "unknown", ""],
   );
 });
 

@@ -5,7 +5,7 @@ import { Code } from "../../../base/errors.ts";
 import type { Client } from "../../../client/client.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { busiestRows, type LoadReport, type LoadRow, requestsOf } from "../../../wire/load.ts";
-import { growthIn, loadViewOf, writtenBytes } from "../../doctor/facts/load-facts.ts";
+import { growthIn, loadViewOf } from "../../doctor/facts/load-facts.ts";
 import type { LoadView } from "../../doctor/model/observation.ts";
 import { keyText } from "../key-text.ts";
 import { LOAD_ROWS, type Load, type MemberRow } from "../page/api.ts";
@@ -55,7 +55,7 @@ function sharesOf(rows: readonly LoadRow[]): Load["callers"] {
     return {
       name,
       share: share(requestsOf),
-      written: share(writtenBytes),
+      written: share(({ bytes }) => bytes),
       reads: share(({ reads }) => reads),
       lists: share(({ lists }) => lists),
     };

@@ -167,7 +167,7 @@ test("a report names the release of each member, and a member without metrics do
   assert.doesNotMatch(partial, /version is/);
 
   const members = [same.members[0]!, healthy("cairn").members[1]!, WELL.members[2]!];
-  const releases = "Cairn 0.2.0+aa on a; Cairn 0.1.0 on b; etcd 3.7.5 on c.";
+  const releases = "Cairn 0.2.0+aa on a; Cairn unknown on b; etcd 3.7.5 on c.";
   assert.ok(reportOf({ ...same, members }).includes(`The releases differ: ${releases}`));
   assert.ok(reportOf({ ...same, members }, { all: true }).includes(`version is ${releases}`));
 });

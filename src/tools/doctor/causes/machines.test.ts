@@ -79,6 +79,23 @@ test("so does a copy that was not read, but only beside a new store", () => {
   assert.deepEqual([statusAt(1, 9), statusAt(200_000, 200_009)], ["unknown", "healthy"]);
 });
 
+test("an encrypted backup that is no larger than a store with writes may be its own", () => {
+  const statusWith = (bytes: number) => {
+    const snapshots = [
+      { path: "/backup/etcd.gpg", modified: TAKEN_AT, bytes, sameDevice: false, isPacked: true },
+    ];
+    const young = withStatus(healthy(), "all", {
+      revision: 50,
+      raftIndex: 60,
+      raftAppliedIndex: 60,
+      dbSize: 1 << 20,
+      dbSizeInUse: 1 << 20,
+    });
+    return diagnosis(withNode(young, { snapshots })).status;
+  };
+  assert.deepEqual([statusWith(1 << 19), statusWith(1 << 24)], ["healthy", "unknown"]);
+});
+
 test("a stranger's calls do not split members that were seen to agree", () => {
   const called = withLog(healthy(), { "cluster-id-mismatch": 20 });
   const severityIn = (seen: Observation) =>

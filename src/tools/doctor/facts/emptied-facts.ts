@@ -1,6 +1,7 @@
 // The cluster that serves a new store in place of its earlier data, for the finding and for the planner.
 
 import type { Candidate } from "../../host/copies/choice.ts";
+import { UNPACKED_BYTES_MAX } from "../../host/copies/choice.ts";
 import {
   type Emptied,
   emptiedOf,
@@ -66,12 +67,17 @@ export function emptiedCluster(observation: Observation): EmptiedCluster | undef
 
 /** The copies on this machine that were not read, while a store is so new that it may have replaced their data. */
 export function unreadCopies(observation: Observation): Gap[] {
-  const isNew = ({ status, store }: MemberView): boolean =>
-    isNewStore(status) && store?.hasKubeadmObjects !== true;
-  if (!observation.members.filter(speaksForCluster).some(isNew)) return [];
+  const stores = observation.members
+    .filter((one) => speaksForCluster(one) && isNewStore(one.status) && one.store?.hasKubeadmObjects !== true)
+    .map(({ status }) => status!);
+  // A store's own backups are no larger than it. Of the files that are not packed, only large ones stay unread.
+  const mayHaveMore = ({ bytes = Infinity, isPacked }: Candidate): boolean =>
+    stores.some(({ revision, dbSize }) => revision === 1 || dbSize < (isPacked ? bytes : UNPACKED_BYTES_MAX));
   return nodesHere(observation)
     .flatMap(candidatesOf)
-    .filter((copy) => copy.revision === undefined && hasTrustedData(copy) && !copy.isSetAside)
+    .filter(
+      (copy) => copy.revision === undefined && hasTrustedData(copy) && !copy.isSetAside && mayHaveMore(copy),
+    )
     .map(({ path }) => ({
       what: path,
       why: "it is packed or too large to be read here, and the cluster serves a new store",

@@ -19,16 +19,13 @@ export function writeRate(members: readonly MemberView[]): number | undefined {
   );
 }
 
-/** A member of 0.1.0 also counts the bytes of reads, which must not make a reader the largest writer. */
-export const writtenBytes = ({ writes, bytes }: LoadRow): number => writes && bytes;
-
 /** The busiest prefixes and callers among the rows that Cairn's members report. */
 export function loadViewOf(prefixes: readonly LoadRow[], callers: readonly LoadRow[]): LoadView {
   const listers: Amounts = callers.map(({ name, lists }) => [name, lists]);
   return {
-    written: largest(prefixes.map((row) => [row.name, writtenBytes(row)])),
+    written: largest(prefixes.map(({ name, bytes }) => [name, bytes])),
     listed: largest(prefixes.map(({ name, lists }) => [name, lists])),
-    writers: largest(callers.map((row) => [row.name, writtenBytes(row)])),
+    writers: largest(callers.map(({ name, bytes }) => [name, bytes])),
     // Members count lists but not their bytes. A client needs a large majority, because an API server sends many small
     // lists.
     readers: largest(listers, { shareMin: 0.8 }),

@@ -1,7 +1,6 @@
 // The versions of etcd with a known bug that can damage data or membership, or serve stale data. The doctor reports
 // them, and the commands warn of them. Cairn reports the newest version of etcd, so no row applies to it.
 
-import { RELEASE_WITHOUT_METRIC } from "../../../base/version.ts";
 import { parseVersion, type Version } from "../../../core/cluster/versions.ts";
 
 export type KnownBug = {
@@ -51,7 +50,7 @@ const BUGS: readonly KnownBug[] = [
 
 /** The release that a member of Cairn reports in these lines of its metrics. */
 export function releaseIn(metrics: string): string {
-  return /^cairn_build_info\{release="([\w.+-]{1,64})"/m.exec(metrics)?.[1] ?? RELEASE_WITHOUT_METRIC;
+  return /^cairn_build_info\{release="([\w.+-]{1,64})"/m.exec(metrics)?.[1] ?? "unknown";
 }
 
 /** The x of a version such as "3.x.16" or "v3.x.21-0". */

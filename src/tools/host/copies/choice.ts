@@ -30,6 +30,8 @@ export type Candidate = History & {
 /** A candidate, or the data of a member. */
 export type Data = History & Partial<Pick<Candidate, "path" | "modified" | "intact">>;
 
+/** A compressed snapshot is read in memory, so a larger one is known only by its time. */
+export const UNPACKED_BYTES_MAX = 256 << 20;
 /** The clocks of a node and of the machine that stores its backups may differ by this much. */
 const SKEW_MILLIS_MAX = 300_000;
 /** A database begins with two pages that hold no data. */

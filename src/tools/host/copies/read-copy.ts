@@ -1,4 +1,5 @@
 // Recognizes and reads one copy of the data: a snapshot file, or a data directory. It never changes either.
+
 import { createHash } from "node:crypto";
 import { closeSync, readSync, statSync } from "node:fs";
 import { basename } from "node:path";
@@ -18,13 +19,12 @@ import { withDataDirectory } from "../data-directory/member-folder.ts";
 import { type Salvaged, withSalvaged } from "../data-directory/salvage.ts";
 import { useOf } from "../data-directory/use.ts";
 import type { Candidate } from "./choice.ts";
+import { UNPACKED_BYTES_MAX } from "./choice.ts";
 import { type History, historyOf, historyOfFile, historyOfStore } from "./history.ts";
 import { gunzipped, isBolt, isCompressed, isTar, PARTIAL, type Packing, packingIn } from "./packing.ts";
 
 const HEAD_BYTES = 8192;
 const READ_BYTES = 1 << 20;
-/** A compressed snapshot is read in memory, so a larger one is known only by its time. */
-const UNPACKED_BYTES_MAX = 256 << 20;
 const SCANNED_BYTES_MAX = 16 << 20;
 /** bbolt's magic number, and the names of a member's folder and of a compressed snapshot. */
 const DATA_MARKS = ["\xed\xda\x0c\xed", "member/", ".db."];

@@ -305,7 +305,7 @@ export class Nodes {
         what: `the backups in ${path}`,
         why: reason,
         advice: "check that place and its mount",
-        ...((backupDirectories.includes(path) || (serves && isNewStore(view?.status) && isRoot())) && {
+        ...((backupDirectories.includes(path) || (serves && view?.status?.revision === 1 && isRoot())) && {
           isNeeded: true,
         }),
       });

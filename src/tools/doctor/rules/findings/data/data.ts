@@ -22,7 +22,7 @@ import {
 } from "../../../facts/judge.ts";
 import { countedEver, gauge, historySeries, perSecond } from "../../../facts/metrics-view.ts";
 import { BUMPED_REVISION, candidatesOf, isNewlyRestored, nodesOf } from "../../../facts/node-facts.ts";
-import { exceeds, isUnknown, ofMember } from "../../../facts/observed.ts";
+import { exceeds, highestOf, isUnknown, ofMember } from "../../../facts/observed.ts";
 import { evidence } from "../../../model/evidence.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../../model/finding.ts";
 import type { MemberView, Observation } from "../../../model/observation.ts";
@@ -229,7 +229,7 @@ function loweredRevision(observation: Observation): Judgement {
   const { members, history, node } = observation;
   // If the store was emptied, a revision bump would only make it look like the right one.
   if (emptiedCluster(observation)?.isCertain) return undefined;
-  const revision = highest(members.flatMap(({ status }) => status?.revision ?? []));
+  const revision = highestOf(...members.flatMap(({ status }) => status?.revision ?? []));
   if (revision === 0) return "no member reported its revision";
   const found = (severity: Severity, summary: string, proof: Evidence, against: string): Occurrence => ({
     severity,
@@ -246,10 +246,10 @@ function loweredRevision(observation: Observation): Judgement {
     ),
   });
   // The API server has a series for each resource.
-  const cached = highest([...highestBy(apiMetrics(observation), CACHE_REVISION, undefined).values()]);
+  const cached = highestOf(...highestBy(apiMetrics(observation), CACHE_REVISION, undefined).values());
   const recorded = historySeries(history, REVISION).flatMap((points) => points.map(([, value]) => value));
-  const seen = Math.max(cached, highest(recorded));
-  const growth = highest(members.map(({ metrics }) => perSecond(metrics, REVISION)));
+  const seen = Math.max(cached, highestOf(...recorded));
+  const growth = highestOf(...members.map(({ metrics }) => perSecond(metrics, REVISION)));
   if (seen > revision + SLACK_REVISIONS + growth * APART_SECONDS)
     return found(
       "critical",
@@ -293,8 +293,4 @@ function loweredRevision(observation: Observation): Judgement {
       "clients that never saw the cluster before the restore are not affected",
     );
   return seen > 0 ? undefined : "no earlier revision: metrics of the API server, or --prometheus";
-}
-
-function highest(values: readonly number[]): number {
-  return values.reduce((most, value) => Math.max(most, value), 0);
 }

@@ -152,7 +152,7 @@ export const serviceFindings: readonly Finding[] = [
   }),
   memberThreshold({
     id: "load.shedding",
-    title: "A client sends more than a member can serve",
+    title: "A member is overloaded by a client",
     symptom:
       "One client gets `etcdserver: too many requests`, and others are served. The rejected requests were not run.",
     cause: "A client floods the member, or the member is too slow for its usual load.",
