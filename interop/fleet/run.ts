@@ -1,7 +1,9 @@
 // Runs one scenario of interop/cases/operations/fleet.ts in a network namespace of its own: `run.js SCENARIO SERVER COUNT`.
+
 import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import { ansible } from "./ansible.ts";
+import { diagnoses } from "./diagnoses.ts";
 import { lostDisks } from "./lost-disks.ts";
 import { moves, servingCluster } from "./moves.ts";
 import { restoreTime } from "./restore-time.ts";
@@ -12,6 +14,7 @@ const SCENARIOS = {
   moves,
   lostDisks,
   restoreTime,
+  diagnoses,
   ansible: (_, count) => ansible(count),
 } satisfies Record<string, (server: Server, count: number) => Promise<void>>;
 

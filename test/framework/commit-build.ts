@@ -1,5 +1,5 @@
 // Builds a commit from the git history into the cache, once. Its code is never modified.
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDir, projectRoot } from "./paths.ts";
 import { mustRun, runCommand } from "./process/command.ts";
@@ -25,6 +25,8 @@ async function build(commit: string, root: string): Promise<void> {
   mkdirSync(cacheDir, { recursive: true });
   const cwd = mkdtempSync(`${root}.part-`);
   try {
+    // A member may run as another user.
+    chmodSync(cwd, 0o755);
     await mustRun(["git", "archive", "--output", join(cwd, "source.tar"), commit], { cwd: projectRoot });
     const run = (...argv: string[]) => mustRun(argv, { cwd, timeoutMs: BUILD_MILLIS });
     await run("tar", "-xf", "source.tar");

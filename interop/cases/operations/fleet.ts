@@ -42,6 +42,7 @@ export const suite: Suite = {
   covers: [
     "src/tools/fleet/",
     "src/tools/host/procedure/turn.ts",
+    "src/tools/doctor/causes/",
     "interop/fleet/",
     "docs/automation.md",
     "docs/migration.md",
@@ -62,6 +63,7 @@ export const cases: readonly Case[] = [
       server,
     ),
     caseOf(`the time of a restore of 200 MB, on ${server}`, "restoreTime", server),
+    caseOf(`doctor --ssh names ten faults of one node, on ${server}`, "diagnoses", server),
   ]),
   {
     ...caseOf(

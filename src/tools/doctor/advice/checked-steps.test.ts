@@ -16,7 +16,7 @@ import { MachineFiles } from "../../host/settings/machine-files.ts";
 import { diagnose } from "../causes/diagnose.ts";
 import type { Observation } from "../model/observation.ts";
 import { findingOf } from "../testing/finding-cases.ts";
-import { healthy, withNode } from "../testing/observe.ts";
+import { healthy, withMember, withNode } from "../testing/observe.ts";
 import { cairnCommand } from "./member-commands.ts";
 
 const test = testWith(linuxOnly("cairn member"));
@@ -33,7 +33,7 @@ async function machine(files: Record<string, string>): Promise<[NodeState, Obser
   const shared = { flags: member.flags, installation: installationOf(member, "/d", new MachineFiles(root))! };
   return [
     { name: "a", source: UNIT, blockers, ...shared },
-    withNode(healthy(), { obstacles: blockers, ...shared }),
+    withNode(withMember(healthy(), "a", { readMillis: undefined }), { obstacles: blockers, ...shared }),
   ];
 }
 

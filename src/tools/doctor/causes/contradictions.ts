@@ -26,11 +26,10 @@ const allAgree: Refutation = (observation) => {
   );
 };
 
+/** A stalled commit or a broken link is measured, and may begin after the reads, so nothing here refutes it. */
 const REFUTATIONS: Readonly<Partial<Record<FindingId, Refutation>>> = {
   "member.down": subjectServes,
-  "quorum.lost": allAgree,
   "member.cluster-id": allAgree,
-  "net.partition": allAgree,
 };
 
 export function withoutContradictions(

@@ -128,7 +128,7 @@ test("the write rate is the leader's, and a reader is named only with a large ma
   );
   const rows = (lists: number) =>
     [
-      { name: "r", writes: 0, bytes: 99, lists },
+      { name: "r", writes: 0, bytes: 0, lists },
       { name: "w", writes: 1, bytes: 1, lists: 1 },
     ] as never;
   const writer = { name: "w", share: 1 };

@@ -333,7 +333,7 @@ test("only the planner writes steps that touch data or membership", () => {
   const step =
     /member (add|remove|promote|update) (\$|--)|snapshot restore |"cairn heal|cairn (heal|restore) -|server --cluster-reset|force-new-cluster=true|\brm -\w*r|\bmv [^\n]*(irectory|\/member)|accept-loss|restore the newest|add it again/;
   const files = readdirSync(doctor, { recursive: true, encoding: "utf8" }).filter(
-    (name) => /(?<!\.test)\.ts$/.test(name) && !/^(planner|testing)/.test(name),
+    (name) => /(?<!\.test)\.ts$/.test(name) && !/^(advice\/planner|testing)/.test(name),
   );
   assert.ok(files.length > 100);
   for (const name of files)

@@ -8,7 +8,7 @@ import { projectFile } from "../../../../node/testing/project-files.ts";
 import { TRAITS } from "../../../host/finding-ids.ts";
 import { allFindings } from "./all.ts";
 
-const FOLDER = projectFile("src/tools/doctor/findings");
+const FOLDER = projectFile("src/tools/doctor/rules/findings");
 const IDS: readonly string[] = allFindings().map(({ id }) => id);
 
 test("every finding in the source files is listed once", () => {

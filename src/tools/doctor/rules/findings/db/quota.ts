@@ -20,7 +20,7 @@ import {
   historySeries,
   valuesOfLabel,
 } from "../../../facts/metrics-view.ts";
-import { isEtcd, isUnknown, type Observed } from "../../../facts/observed.ts";
+import { exceeds, isEtcd, isUnknown, type Observed } from "../../../facts/observed.ts";
 import {
   COMPACTION_HELD,
   compactSteps,
@@ -411,7 +411,9 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const premises = defrags[0]?.premises ?? [];
   const shrink = [...defrags, ...last.map((step) => ({ ...step, premises }))];
   const { quota = Infinity, isMemoryBound, inUse } = fullest(observation) ?? {};
-  const liveBytes = hasOldRevisions(observation) === false ? (inUse ?? Infinity) : liveBytesOf(observation);
+  // Until its next write, etcd still counts what a compaction has freed.
+  const isAllLive = hasOldRevisions(observation) === false && exceeds(historyOf(observation)?.kept, 0);
+  const liveBytes = isAllLive && inUse !== undefined ? inUse : liveBytesOf(observation);
   const larger = `--quota-backend-bytes=${Math.min(2 * quota, 8 * GIB)}`;
   const raise = { text: `to make room without deleting keys, set ${larger} ${RESTART}`, needsSpare: true };
   const room = [...(quota < 8 * GIB && !isMemoryBound ? [raise] : []), reduceStep(observation)];

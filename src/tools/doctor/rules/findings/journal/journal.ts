@@ -137,7 +137,8 @@ export const journalFindings: readonly Finding[] = [
     what: "rows not applied",
     measure: ({ metrics }) => {
       const value = lasting(metrics, LAG);
-      if (metrics === undefined || value === undefined) return undefined;
+      if (metrics === undefined) return undefined;
+      if (value === undefined) return gauge(metrics, LAG) === undefined ? null : undefined;
       const [before = 0, now = 0] = [gaugeBefore(metrics, LAG), gauge(metrics, LAG)];
       return { value, now, detail: `${before}, then ${now}` };
     },
@@ -199,7 +200,7 @@ export const journalFindings: readonly Finding[] = [
       const member = members.find(({ metrics }) => gauge(metrics, TABLE_BYTES) !== undefined);
       if (member === undefined) return ["no table sizes from the leader"];
       const value = gauge(member.metrics, TABLE_BYTES, { table: "log" });
-      const data = gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes");
+      const data = gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes") ?? member.status?.dbSize;
       if (value === undefined || data === undefined) return ["no sizes of the log and the data"];
       // The log holds up to twice the data, and what was deleted since the last vacuum.
       if (value < 6 * data) return [];
