@@ -124,7 +124,10 @@ async function select(
     namesDirectory(described) ? [described] : [],
   );
   const name = flags.string("name");
-  const matching = merged(members).filter((member) =>
+  const matching = merged(
+    members,
+    flags.lookup("endpoints")?.changed ? flags.strings("endpoints") : [],
+  ).filter((member) =>
     namesDirectory(described)
       ? isSamePath(member.dataDirectory, described.dataDirectory) ||
         (member.file !== undefined &&

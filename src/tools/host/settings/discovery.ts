@@ -73,8 +73,11 @@ export async function settingsOf(dataDirectory: string, root = ""): Promise<Memb
   return members.find((member) => !member.isAssumed && isSamePath(member.dataDirectory, dataDirectory));
 }
 
-/** Joins each process with the manifest or unit that has started it. The strongest evidence comes first. */
-export function merged(members: readonly MemberSettings[]): MemberSettings[] {
+/**
+ * Joins each process with the manifest or unit that has started it. The strongest evidence comes first. `others` are
+ * URLs that the operator has given for the cluster's other members.
+ */
+export function merged(members: readonly MemberSettings[], others: readonly string[] = []): MemberSettings[] {
   const processes = new Set(members.filter(({ kind }) => kind === "process"));
   const configured = members
     .filter(({ kind }) => kind !== "process")
@@ -115,13 +118,29 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
     ((flags["listen-client-urls"] === undefined && configured.length > 1) ||
       configured.some((other) => other.pid !== undefined && isAt(other.flags, [endpointOf(flags)])));
   const meant = configured.filter((member) => !isIdle(member));
-  const all = [...(meant.length > 0 ? meant : configured.slice(0, 1)), ...processes];
+  const lists = (a: MemberSettings, b: MemberSettings): boolean =>
+    isAt(
+      b.flags,
+      (a.flags["initial-cluster"] ?? "").split(",").map((pair) => pair.replace(/^[^=]*=/, "")),
+    );
+  const isPeer = (process: MemberSettings): boolean =>
+    meant.some(
+      (member) =>
+        member.flags["listen-client-urls"] !== undefined &&
+        !isAt(member.flags, [
+          endpointOf(process.flags),
+          ...urlsOf(process.flags, "initial-advertise-peer-urls"),
+        ]) &&
+        (lists(member, process) || lists(process, member) || isAt(process.flags, others)),
+    );
+  const bare = [...processes].map((one) => (isPeer(one) ? { ...one, isPeer: true } : one));
+  const all = [...(meant.length > 0 ? meant : configured.slice(0, 1)), ...bare];
   return all.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
 /** The weight of the evidence that this is the node's member: the lower, the stronger. */
-export function rankOf({ kind, distribution, pid, isDisabled }: MemberSettings): number {
-  if (kind === "process") return 1;
+export function rankOf({ kind, distribution, pid, isDisabled, isPeer }: MemberSettings): number {
+  if (kind === "process") return isPeer ? 4 : 1;
   if (pid !== undefined || distribution !== "systemd") return 0;
   return isDisabled ? 3 : 2;
 }

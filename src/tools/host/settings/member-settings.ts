@@ -92,6 +92,8 @@ export type MemberSettings = {
   readonly image?: string | undefined;
   /** The server's executable. `isSwitched` means that `cairn member switch` has put it in the place of the unit's own. */
   readonly launcher?: { readonly program: string; readonly isSwitched?: boolean };
+  /** True for a process that is another member of the cluster of a unit or a manifest on this machine. */
+  readonly isPeer?: boolean;
   /** True for a unit that systemd does not start at boot. */
   readonly isDisabled?: boolean;
   /** The file to edit in order to change the flags. */

@@ -190,4 +190,7 @@ test("a process ranks before an enabled unit, and that before a disabled one", (
     merged(members as never).map(({ source }) => source),
     ["process", "enabled", "disabled"],
   );
+  assert.equal(merged(members as never, ["process:1"]).at(-1)!.source, "process");
+  const flags = { ...members[1]!.flags, "initial-cluster": "process=http://process:1" };
+  assert.equal(merged([member("enabled", { flags }), members[2]] as never)[0]!.source, "enabled");
 });
