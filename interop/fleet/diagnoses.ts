@@ -90,7 +90,8 @@ cp -a moved/. ${DATA}; rm -r moved; systemctl start etcd; cat /dev/zero >${DATA}
   },
   {
     name: "the machine has lost the member's address",
-    causes: ["member.cannot-start", "member.peer-url"],
+    // The peers also reject its certificate, which lacks the new address.
+    causes: ["member.cannot-start", "member.peer-url", "tls.peer"],
     async inject(node, site) {
       const { address } = node.machine;
       const other = `${address}0`;
@@ -108,7 +109,7 @@ cp -a moved/. ${DATA}; rm -r moved; systemctl start etcd; cat /dev/zero >${DATA}
   },
   {
     name: "the data belongs to root",
-    causes: ["member.cannot-start"],
+    causes: ["member.cannot-start", "disk.lock"],
     inject: stopping(
       `systemctl stop etcd; chown -R root ${DATA}/member; chmod 700 ${DATA}/member; ${RESTART}`,
     ),

@@ -57,7 +57,12 @@ async function listShrinks(page: Page, client: Client): Promise<void> {
   await click(page, "Next");
   await see(page, "51 to 60 of 60");
   await Promise.all(others.map(({ id }) => client.lease.revoke(id)));
-  await page.waitForFunction(`document.querySelectorAll("button.row").length === 1`);
+  await until(
+    async () => (await page.locator("button.row").count()) === 1,
+    "a page with the last lease",
+    60_000,
+    200,
+  );
   equal(await page.getByText(/\d to \d+ of/).count(), 0, "pagers of a single lease");
 }
 

@@ -103,6 +103,22 @@ test("a stranger's calls do not split members that were seen to agree", () => {
   assert.deepEqual([severityIn(called), severityIn(withDown(called, "b"))], ["info", "warning"]);
 });
 
+test("a closed client port is no fault of the path if the member's own machine sees it exit", () => {
+  const closed = {
+    severity: "warning",
+    subject: "b",
+    summary: "",
+    evidence: [],
+    fix: [],
+    verify: sh``,
+  } as const;
+  const severityIf = (isRunning: boolean) => {
+    const [view] = viewsOf([on("a"), withNode(on("b"), { isRunning })]);
+    return withoutContradictions("net.client-path", view!, closed).severity;
+  };
+  assert.deepEqual([severityIf(true), severityIf(false)], ["warning", "info"]);
+});
+
 test("no step starts a member that serves, unless an earlier one has stopped it", () => {
   const [start, stop] = [
     { text: "start", verb: "start", on: "a" },
