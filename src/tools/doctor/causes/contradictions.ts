@@ -26,18 +26,10 @@ const allAgree: Refutation = (observation) => {
   );
 };
 
-/** A member that exits at each start opens its peer port for a moment, which another machine may take for a running one. */
-const subjectExits: Refutation = ({ elsewhere = [] }, { subject }) => {
-  const node = elsewhere.find(({ memberName }) => memberName === subject);
-  const exits = node !== undefined && (node.isRunning === false || node.log?.endings !== undefined);
-  return exits && `${subject} does not start`;
-};
-
 /** A stalled commit or a broken link is measured, and may begin after the reads, so nothing here refutes it. */
 const REFUTATIONS: Readonly<Partial<Record<FindingId, Refutation>>> = {
   "member.down": subjectServes,
   "member.cluster-id": allAgree,
-  "net.client-path": subjectExits,
 };
 
 export function withoutContradictions(

@@ -103,20 +103,15 @@ test("a stranger's calls do not split members that were seen to agree", () => {
   assert.deepEqual([severityIn(called), severityIn(withDown(called, "b"))], ["info", "warning"]);
 });
 
-test("a closed client port is no fault of the path if the member's own machine sees it exit", () => {
-  const closed = {
-    severity: "warning",
-    subject: "b",
-    summary: "",
-    evidence: [],
-    fix: [],
-    verify: sh``,
-  } as const;
-  const severityIf = (isRunning: boolean) => {
-    const [view] = viewsOf([on("a"), withNode(on("b"), { isRunning })]);
-    return withoutContradictions("net.client-path", view!, closed).severity;
-  };
-  assert.deepEqual([severityIf(true), severityIf(false)], ["warning", "info"]);
+test("a probe of a member that exits shows no fault of the path, unless it has not arrived", () => {
+  const paths = (["port", "route"] as const).map(
+    (layer) => ({ kind: "client", from: "a", to: "b", url: "", failure: { layer, error: "" } }) as const,
+  );
+  const layersIf = (isRunning: boolean) =>
+    viewsOf([{ ...on("a"), paths }, withNode(on("b"), { isRunning })])[0]!.paths!.map(
+      ({ failure }) => failure!.layer,
+    );
+  assert.deepEqual([layersIf(true), layersIf(false)], [["port", "route"], ["route"]]);
 });
 
 test("no step starts a member that serves, unless an earlier one has stopped it", () => {

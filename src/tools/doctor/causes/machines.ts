@@ -5,7 +5,7 @@ import { type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { isUp } from "../../host/cluster/rules.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
 import { nodesHere } from "../facts/node-facts.ts";
-import type { Gap, MemberView, Observation } from "../model/observation.ts";
+import type { Gap, MemberView, NodeView, Observation, PathView } from "../model/observation.ts";
 import { complaintOf } from "../rules/complaint.ts";
 
 const LOOPBACK = /(^|\/\/)(127\.|localhost|\[::1\])/;
@@ -42,6 +42,7 @@ function newestOfEach(all: readonly Observation[]): Observation[] {
 
 function viewOf(own: Observation, all: readonly Observation[]): Observation {
   const others = all.filter((one) => one !== own);
+  const elsewhere = others.flatMap(nodesHere);
   const shared = (["backupStore", "history", "keys", "load"] as const).flatMap((field) =>
     others.flatMap((one) => (one[field] === undefined ? [] : [[field, one[field]]])),
   );
@@ -50,10 +51,18 @@ function viewOf(own: Observation, all: readonly Observation[]): Observation {
     ...own,
     members: membersOf(own, others),
     survey: surveyOf(own, others),
-    elsewhere: others.flatMap(nodesHere),
+    elsewhere,
+    ...(own.paths && { paths: own.paths.filter((path) => !endsAtExit(path, elsewhere)) }),
     isCutShort: all.some(({ isCutShort }) => isCutShort),
     gaps: [...own.gaps, ...apart(all)],
   };
+}
+
+/** A member that exits at each start opens its ports for a moment, so a probe may end there in any way. */
+function endsAtExit({ to, failure }: PathView, nodes: readonly NodeView[]): boolean {
+  const { isRunning, log } = nodes.find(({ memberName }) => memberName === to) ?? {};
+  const hasArrived = !["files", "name", "route"].includes(failure?.layer ?? "");
+  return hasArrived && (isRunning === false || log?.endings !== undefined);
 }
 
 /** Of two readings of a member, whether the other machine's is the better one. */
