@@ -275,8 +275,8 @@ async function tools(program: Programs): Promise<void> {
         output,
       );
     // Only a terminal is asked for a password.
-    const asking = shellWords(program("etcdctl", ...server.clientFlags, "user", "add", "a"));
-    await prints(["script", "--quiet", "--command", asking, "/dev/null"], /Password of a/);
+    const asking = shellWords(program("cairn", "member", "list", ...server.clientFlags, "--user=a"));
+    await prints(["script", "--quiet", "--command", asking, "/dev/null"], /Password/);
     const dashboard = (address: string) =>
       program("cairn", "dashboard", ...server.clientFlags, `--listen=${address}`);
     await withDashboard(dashboard("127.0.0.1:0"), async ({ origin, host }) => {
