@@ -44,7 +44,7 @@ export function decide({ problems, explanations }: Chains, scene: Scene): Conclu
   const caveats = [
     observation.isCutShort && INCOMPLETE,
     unread &&
-      `This report is incomplete: ${unread} could not be read. Correct that first, and run the doctor again.`,
+      `This report is incomplete: ${unread} could not be read.${faults.length > 0 ? "" : " Correct that, and run the doctor again."}`,
   ];
   return { ...conclusion, status, verdict: [...caveats, verdict].filter(Boolean).join(" ") };
 }

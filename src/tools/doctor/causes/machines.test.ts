@@ -60,6 +60,29 @@ test("a member that any machine has reached runs, unless its own machine has see
   assert.deepEqual(reached(stopped(5), on("c")), [false, false]);
 });
 
+test("a closed port outranks only an observation that had ended before this one began", () => {
+  const closedAt = (seconds: number) => ({
+    ...on("b", seconds, withDown(healthy(), "a")),
+    ownDelay: { seconds: 0, ofSeconds: 6 },
+  });
+  const isReached = (seconds: number) => viewsOf([on("a"), closedAt(seconds)])[0]!.members[0]!.reachable;
+  assert.deepEqual([isReached(3), isReached(11)], [true, false]);
+});
+
+test("the doctor's own denied reads are no fault", () => {
+  const series =
+    'grpc_server_handled_total{grpc_code="PermissionDenied",grpc_method="Range",grpc_type="unary"}';
+  const denied = {
+    ...withMetrics(healthy(), "a", { [series]: [0, 180] }),
+    clientCertificate: withNode(healthy()).node!.certificates[0]!,
+  };
+  const isReported = (wantsUser: boolean) =>
+    diagnosis(withMember(denied, "a", { wantsUser })).problems.some(
+      ({ finding }) => finding.id === "auth.denied",
+    );
+  assert.deepEqual([isReported(false), isReported(true)], [true, false]);
+});
+
 test("a gap that may hide a fault rules out a healthy verdict, and says where it is", () => {
   const gap = { what: "the log of b", why: "EACCES", advice: "run as root" };
   const withGap = (isNeeded: boolean) => diagnosis([on("a"), { ...on("b"), gaps: [{ ...gap, isNeeded }] }]);
@@ -79,7 +102,7 @@ test("so does a copy that was not read, but only beside a new store", () => {
   assert.deepEqual([statusAt(1, 9), statusAt(200_000, 200_009)], ["unknown", "healthy"]);
 });
 
-test("an encrypted backup that is no larger than a store with writes may be its own", () => {
+test("an encrypted backup that is not much larger than a store with writes may be its own", () => {
   const statusWith = (bytes: number) => {
     const snapshots = [
       { path: "/backup/etcd.gpg", modified: TAKEN_AT, bytes, sameDevice: false, isPacked: true },
@@ -93,7 +116,7 @@ test("an encrypted backup that is no larger than a store with writes may be its 
     });
     return diagnosis(withNode(young, { snapshots })).status;
   };
-  assert.deepEqual([statusWith(1 << 19), statusWith(1 << 24)], ["healthy", "unknown"]);
+  assert.deepEqual([statusWith(1 << 21), statusWith(1 << 24)], ["healthy", "unknown"]);
 });
 
 test("a stranger's calls do not split members that were seen to agree", () => {

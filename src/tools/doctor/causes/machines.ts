@@ -3,7 +3,7 @@
 
 import { type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { isUp } from "../../host/cluster/rules.ts";
-import { nameOf } from "../facts/cluster-facts.ts";
+import { isPortClosed, nameOf } from "../facts/cluster-facts.ts";
 import { nodesHere } from "../facts/node-facts.ts";
 import type { Gap, MemberView, NodeView, Observation, PathView } from "../model/observation.ts";
 import { complaintOf } from "../rules/complaint.ts";
@@ -41,7 +41,7 @@ function newestOfEach(all: readonly Observation[]): Observation[] {
 }
 
 function viewOf(own: Observation, all: readonly Observation[]): Observation {
-  const others = all.filter((one) => one !== own);
+  const others = all.filter((one) => one !== own).sort((a, b) => timeOf(a) - timeOf(b));
   const elsewhere = others.flatMap(nodesHere);
   const shared = (["backupStore", "history", "keys", "load"] as const).flatMap((field) =>
     others.flatMap((one) => (one[field] === undefined ? [] : [[field, one[field]]])),
@@ -69,9 +69,11 @@ function endsAtExit({ to, failure }: PathView, nodes: readonly NodeView[]): bool
 function replaces(theirs: Reading, ours: Reading): boolean {
   const later = timeOf(theirs.from) - timeOf(ours.from);
   const nodeIn = ({ from, name }: Reading) => nodesHere(from).find(({ memberName }) => memberName === name);
-  // A member that any machine has reached does not count as down, unless its own machine has seen that later.
+  // A member that any machine has reached does not count as down, unless its own machine has seen that later, or
+  // an observation that began later has found its port closed.
   const isLaterStop = (one: Reading, lead: number): boolean =>
-    nodeIn(one) !== undefined && lead > (nodeIn(one)!.isRunning === false ? 0 : SAME_TIME_MILLIS);
+    (nodeIn(one) !== undefined && lead > (nodeIn(one)!.isRunning === false ? 0 : SAME_TIME_MILLIS)) ||
+    (one.isClosed === true && lead > 1000 * (one.from.ownDelay?.ofSeconds ?? Infinity));
   if (theirs.isUp) return ours.isUp ? later > SAME_TIME_MILLIS : !isLaterStop(ours, -later);
   return ours.isUp ? isLaterStop(theirs, later) : ours.isSilent === true && nodeIn(theirs) !== undefined;
 }
@@ -81,6 +83,7 @@ type Reading = {
   readonly name: string;
   readonly isUp: boolean;
   readonly isSilent?: boolean;
+  readonly isClosed?: boolean;
 };
 
 function membersOf(own: Observation, others: readonly Observation[]): MemberView[] {
@@ -89,6 +92,7 @@ function membersOf(own: Observation, others: readonly Observation[]): MemberView
     from,
     name: view.name,
     isUp: view.reachable,
+    isClosed: isPortClosed(view),
   });
   for (const from of others)
     for (const seen of from.members) {
@@ -135,6 +139,7 @@ function surveyOf(own: Observation, others: readonly Observation[]): Peer[] {
         name: peer.name,
         isUp: isUp(peer),
         isSilent: peer.state === "unreachable",
+        isClosed: peer.state === "stopped",
       };
       const at = readings.findIndex((one) => sharesUrl(one.peer.peerUrls, peer.peerUrls));
       if (at < 0) readings.push(reading);

@@ -3,13 +3,14 @@
 import type { Candidate } from "../../host/copies/choice.ts";
 import { UNPACKED_BYTES_MAX } from "../../host/copies/choice.ts";
 import {
+  ADOPTED_MILLIS,
   type Emptied,
   emptiedOf,
   emptiedText,
   hasTrustedData,
   isNewStore,
 } from "../../host/copies/emptied.ts";
-import type { Gap, MemberView, Observation } from "../model/observation.ts";
+import type { Gap, MemberView, NodeView, Observation } from "../model/observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import { candidatesOf, nodesHere, nodesOf } from "./node-facts.ts";
 import { isUnknown, ofMember } from "./observed.ts";
@@ -70,18 +71,26 @@ export function unreadCopies(observation: Observation): Gap[] {
   const stores = observation.members
     .filter((one) => speaksForCluster(one) && isNewStore(one.status) && one.store?.hasKubeadmObjects !== true)
     .map(({ status }) => status!);
-  // A store's own backups are no larger than it. Of the files that are not packed, only large ones stay unread.
-  const mayHaveMore = ({ bytes = Infinity, isPacked }: Candidate): boolean =>
-    stores.some(({ revision, dbSize }) => revision === 1 || dbSize < (isPacked ? bytes : UNPACKED_BYTES_MAX));
+  const mayHaveMore = (copy: Candidate, { created = "" }: NodeView): boolean =>
+    stores.some(({ revision, dbSize }) => {
+      const { bytes = 0, path, modified } = copy;
+      if (revision === 1 || copy.revision !== undefined) return (copy.revision ?? Infinity) > revision;
+      // A backup of this store is neither older than it, nor much larger.
+      const isYoung = Date.parse(observation.takenAt) - Date.parse(created) < ADOPTED_MILLIS;
+      const least = copy.isPacked || !/\.(zip|gz)$/.test(path) ? bytes : UNPACKED_BYTES_MAX;
+      return (isYoung && modified < created) || least > 4 * dbSize + 2 ** 20;
+    });
+  const isUnexamined = (copy: Candidate): boolean =>
+    (copy.revision === undefined || copy.distrust !== undefined) &&
+    hasTrustedData({ ...copy, distrust: undefined }) &&
+    !copy.isSetAside;
   return nodesHere(observation)
-    .flatMap(candidatesOf)
-    .filter(
-      (copy) => copy.revision === undefined && hasTrustedData(copy) && !copy.isSetAside && mayHaveMore(copy),
-    )
-    .map(({ path }) => ({
+    .flatMap((node) => candidatesOf(node).filter((copy) => isUnexamined(copy) && mayHaveMore(copy, node)))
+    .map(({ path, distrust }) => ({
       what: path,
-      why: "it is packed or too large to be read here, and the cluster serves a new store",
-      advice: "unpack it in that folder, or move it elsewhere if it is no backup of this cluster",
+      why: `the cluster serves a new store, and ${distrust ?? "this copy is packed, too large or not readable"}`,
+      advice:
+        "if it is a backup of this cluster, give a plain copy that only root can change to --backup-dir, as root; otherwise move it elsewhere",
       isNeeded: true,
     }));
 }

@@ -109,15 +109,17 @@ export function liveBytesOf({ keys }: Observation): Observed<number> {
   return sizes.length === 0 ? { unknown: "the sizes of the keys" } : sizes.reduce((sum, size) => sum + size);
 }
 
-/** A compaction frees only what was overwritten or deleted. A member's count of keys includes the deleted ones. */
+/** A compaction frees only what was overwritten or deleted. etcd's count of keys includes the deleted ones, and Cairn's does not. */
 export function hasOldRevisions(observation: Observation): Observed<boolean> {
   if (historyOf(observation)?.kept === 0) return false;
   const live = liveBytesOf(observation);
   if (isUnknown(live)) return live;
   const total = (field: "bytes" | "keys"): number =>
     sum(observation.keys!.prefixes.flatMap((row) => row[field] ?? []));
-  const indexed = gauge(fullest(observation)?.member.metrics, "etcd_debugging_mvcc_keys_total") ?? Infinity;
-  return total("bytes") > NOTABLE * live || indexed > NOTABLE * total("keys");
+  if (total("bytes") > NOTABLE * live) return true;
+  const { member, inUse = Infinity } = fullest(observation) ?? {};
+  if (isAllCairn(observation)) return live >= FULL_SHARE * inUse ? false : { unknown: "the deleted keys" };
+  return (gauge(member?.metrics, "etcd_debugging_mvcc_keys_total") ?? Infinity) > NOTABLE * total("keys");
 }
 
 /**

@@ -412,6 +412,8 @@ export type NodeView = Usage & {
   /** The image that kubeadm-config names for joins and upgrades. Only asked of Cairn. */
   readonly kubeadmImage?: string;
   readonly filesystem?: FilesystemView;
+  /** When `member` in the data directory was created, if the file system knows; ISO 8601, UTC. */
+  readonly created?: string;
   /** The size of the files below `member` in the data directory. */
   readonly memberBytes?: number;
   /** `wal` and `snap` below the data directory. */

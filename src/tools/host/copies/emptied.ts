@@ -21,7 +21,7 @@ export type ServingCluster = {
 /** A control plane writes this many entries within a few hours. */
 export const NEW_ENTRIES_MAX = 100_000;
 /** A cluster that has run beside its earlier data for this long was created again on purpose, unless it stays small. */
-const ADOPTED_MILLIS = 7 * 86_400_000;
+export const ADOPTED_MILLIS = 7 * 86_400_000;
 /** A new store with less than this share of a copy's keys is not taken for its continuation without proof. */
 const UNRELATED_SHARE = 0.1;
 /** `etcdutl snapshot restore` stores this URL unless it is given another, and a single member runs on with it. */

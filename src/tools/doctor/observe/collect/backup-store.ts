@@ -35,7 +35,11 @@ export async function readBackupStore(
     return { backupStore: await timely.finally(() => repository.store.close()), gaps: [] };
   } catch (error) {
     const advice = "give --store and the other flags with which cairn backup status reads it";
-    return { gaps: [{ what: "the backup store", why: errorText(error), advice }] };
+    return {
+      gaps: [
+        { what: "the backup store", why: errorText(error), advice, isNeeded: flags.string("store") !== "" },
+      ],
+    };
   }
 }
 

@@ -5,7 +5,6 @@ import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { hostname, uptime } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { filesBelow } from "../../../../node/guarded/files.ts";
-import { isRoot } from "../../../../node/guarded/user.ts";
 import { stuckConnections } from "../../../../node/host/connections.ts";
 import { type CpuTime, cpuTime, pressure } from "../../../../node/host/load.ts";
 import { mountOf } from "../../../../node/host/mounts.ts";
@@ -171,7 +170,17 @@ export class Nodes {
       });
     for (const why of own.flatMap(({ distrust }) => distrust ?? []))
       gaps.push({ what: "whether the member's settings are genuine", why, advice: DISTRUST_ADVICE });
-    const { logFile } = this.#options;
+    const { logFile, configFile = "", dataDirectory, root = "" } = this.#options;
+    for (const path of [configFile, dataDirectory])
+      if (
+        path !== "" &&
+        !existsSync(path) &&
+        !existsSync(root + path) &&
+        own.every(({ pid }) => pid === undefined) &&
+        members.length > 0 &&
+        members.every(({ reachable }) => reachable)
+      )
+        gaps.push({ what: path, why: "it does not exist", advice: "correct the path", isNeeded: true });
     if (logFile !== "" && own.length === 0)
       gaps.push({
         what: logFile,
@@ -281,6 +290,7 @@ export class Nodes {
         isFilled === false
           ? undefined
           : attempt("data directory", () => filesView(directory, directories.walDirectory)),
+      created: createdAt(join(directory, "member")),
       memberBytes: bytesBelow(join(directory, "member")),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),
@@ -305,7 +315,7 @@ export class Nodes {
         what: `the backups in ${path}`,
         why: reason,
         advice: "check that place and its mount",
-        ...((backupDirectories.includes(path) || (serves && view?.status?.revision === 1 && isRoot())) && {
+        ...((backupDirectories.includes(path) || (serves && view?.status?.revision === 1)) && {
           isNeeded: true,
         }),
       });
@@ -371,6 +381,11 @@ function lastChanges(
     .sort((a, b) => b.millis - a.millis)
     .slice(0, CHANGES_MAX)
     .map(({ what, millis }) => ({ what, at: new Date(millis).toISOString() }));
+}
+
+function createdAt(path: string): string | undefined {
+  const status = unlessRefused(() => statSync(path));
+  return status?.birthtimeMs ? status.birthtime.toISOString() : undefined;
 }
 
 function bytesBelow(directory: string): number | undefined {

@@ -1,5 +1,7 @@
 // Explains failed calls to the operator, with advice on how to fix them.
+
 import { errorText } from "../../../../base/error-text.ts";
+import { errors } from "../../../../base/errors.ts";
 import { RpcError } from "../../../../client/errors.ts";
 import { type Failure, failureOf } from "../../../host/cluster/failure.ts";
 import type { Gap } from "../../model/observation.ts";
@@ -7,6 +9,8 @@ import type { Gap } from "../../model/observation.ts";
 /** The cause behind a deadline error, whose own message only says "context deadline exceeded". */
 export function causeOf(error: unknown): Failure {
   if (!(error instanceof RpcError)) return failureOf(errorText(error));
+  // The certificate names no user, so a password may still be accepted.
+  if (error.description === errors.userNotFound.message) return { kind: "login", text: error.message };
   const transport = /desc = "((?:[^"\\]|\\.)*)"/.exec(error.description)?.[1];
   if (transport !== undefined) return failureOf(transport.replaceAll('\\"', '"').replace(/^transport: /, ""));
   return failureOf(
@@ -35,6 +39,7 @@ const ADVICE: Partial<Record<Failure["kind"], string>> = {
 const LOGIN_ADVICE = [
   ["the login failed", "a login needs a quorum: check that the other members run"],
   ["authentication failed", "check the name and the password of --user"],
+  ["user name not found", "name a user with --user NAME:PASSWORD"],
   ["user name is empty", "name a user with --user NAME:PASSWORD"],
 ] as const;
 

@@ -67,7 +67,7 @@ export async function readSaved(paths: readonly string[]): Promise<Observation[]
     }
   };
   await eachFile(paths, use, (what, why) =>
-    gaps.push({ what, why, advice: ADVICE, isNeeded: paths.includes(what) }),
+    gaps.push({ what, why, advice: ADVICE, isNeeded: paths.includes(what) || what.endsWith(".json.gz") }),
   );
   if (archives.length + pages.length + logs.length === 0) {
     const reasons = gaps.map(({ what, why }) => `cannot read ${what}: ${why}`);

@@ -65,9 +65,14 @@ export const clientFindings: readonly Finding[] = [
     symptom: "`etcdserver: permission denied`, or `invalid auth token`.",
     cause: "The user's role does not cover the key, or its token has expired and is not renewed.",
     what: "refused requests",
-    measure: (member) => {
+    measure: (member, { clientCertificate }) => {
       if (increase(member.metrics, HANDLED) === undefined) return undefined;
-      const denied = handled(member, { grpc_code: "PermissionDenied" });
+      // The reads of the doctors on all hosts are denied if their certificates name no user with access.
+      const own = member.wantsUser && clientCertificate ? ["Range", "MemberList", "Status", "HashKV"] : [];
+      const denied = own.reduce(
+        (rest, method) => rest - handled(member, { grpc_code: "PermissionDenied", grpc_method: method }),
+        handled(member, { grpc_code: "PermissionDenied" }),
+      );
       const unknown = handled(member, { grpc_code: "Unauthenticated" });
       return { value: denied + unknown, detail: `${denied} permission denied, ${unknown} invalid token` };
     },

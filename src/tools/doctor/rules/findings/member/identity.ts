@@ -2,6 +2,7 @@
 
 import { sh } from "../../../../../base/shell.ts";
 import type { Listed } from "../../../../host/cluster/peer.ts";
+import { sharesUrl } from "../../../../host/cluster/peer.ts";
 import { argv } from "../../../../host/command.ts";
 import { ownProcedure } from "../../../../host/procedure/distributions.ts";
 import { cairnCommand } from "../../../advice/member-commands.ts";
@@ -99,7 +100,9 @@ function otherClusters(observation: Observation): Judgement | Judgement[] {
           : `the cluster is split: ${name} is a member of another cluster than ${nameOf(main)}`,
         evidence: [evidence(`cluster ID, members and revision of ${name}`, described(view), described(main))],
         against: ["the endpoints may name two clusters on purpose"],
-        fix: recoverySteps(observation, { kind: "split" }),
+        fix: areUnrelated(view, main, views)
+          ? [examineApart(name)]
+          : recoverySteps(observation, { kind: "split" }),
         verify: etcdctl(observation, ONE_CLUSTER),
       };
     });
@@ -126,6 +129,27 @@ function otherClusters(observation: Observation): Judgement | Judgement[] {
     against: ["all members that were reached have the same cluster ID: it may be over"],
     fix: recoverySteps(observation, { kind: "split" }),
     verify: etcdctl(observation, ONE_CLUSTER),
+  };
+}
+
+/** The other cluster is complete without this member, and neither lists a name or an address of the other. */
+function areUnrelated(
+  { memberList: own = [] }: MemberView,
+  { memberList = [], status }: MemberView,
+  views: readonly MemberView[],
+): boolean {
+  const isComplete = memberList.every(({ id }) =>
+    views.some((one) => one.id === id && one.status!.clusterId === status!.clusterId),
+  );
+  const isShared = memberList.some((a) =>
+    own.some((b) => a.name === b.name || sharesUrl(a.peerUrls, b.peerUrls)),
+  );
+  return own.length > 0 && memberList.length > 2 && isComplete && !isShared;
+}
+
+function examineApart(name: string): Step {
+  return {
+    text: `examine each cluster by itself, because they share no member. Only if ${name} belongs in the other one, run \`cairn member join\` on its machine, which names what it would lose.`,
   };
 }
 
