@@ -120,6 +120,8 @@ function registerMemory(
   metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => health.memory?.neededBytes ?? 0);
   const held = "Seconds for which snapshots, hashes or unread lists have kept compaction from freeing space.";
   metrics.observed("gauge", "cairn_compaction_held_seconds", held, () => replica.longReads.heldMillis / 1000);
+  const old = "Stored revisions that were overwritten or deleted. A compaction frees only these.";
+  metrics.observed("gauge", "cairn_old_revisions", old, () => replica.store.rows - replica.store.keysAlive);
 }
 
 function registerStore(member: Member, gauge: Observe, counter: Observe): void {

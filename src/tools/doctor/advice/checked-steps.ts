@@ -66,13 +66,13 @@ function withSavedData(observation: Observation, fix: readonly Step[]): readonly
 function spareSteps(observation: Observation, on: string | undefined): Step[] {
   const { voters, counting, spare } = cluster(observation);
   const absent = voters.filter(({ id, name }) => name !== on && !counting.some((one) => one.id === id));
-  if (spare !== 0 || voters.length < 3 || absent.length === 0) return [];
+  if (spare > 0 || voters.length < 3 || absent.length === 0) return [];
   const names = absent.map(({ name, id }) => name || id).join(", ");
-  return [
-    {
-      text: `bring ${names} back if you can, because the next step interrupts a member that the quorum needs now.`,
-    },
-  ];
+  const text =
+    spare === 0
+      ? `bring ${names} back if you can, because the next step interrupts a member that the quorum needs now.`
+      : `get the quorum back first, with ${names}, because the next step interrupts a member that may have the only copy of the newest writes.`;
+  return [{ text }];
 }
 
 export function switchSteps(observation: Observation, on: string, { preparation, words }: Way): Step[] {

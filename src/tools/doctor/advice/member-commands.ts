@@ -145,7 +145,8 @@ export function moveDataStep(observation: Observation, on: string): Step {
   const directory = nodeOf(observation, on)?.dataDirectory ?? "its data directory";
   const [stop, start] = [stopStep, startStep].map((step) => step(observation, on).command);
   const text = `to move ${on} to another disk, run \`${stop}\`, copy ${directory} to that disk with \`cp -a\`, mount the copy in its place, and run \`${start}\`.`;
-  return { text, on, needsSpare: true };
+  const outage = isNeeded(observation, on) ? " The cluster is down meanwhile." : "";
+  return { text: text + outage, on, needsSpare: true };
 }
 
 export function startStep(

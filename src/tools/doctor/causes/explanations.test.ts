@@ -89,7 +89,11 @@ test("a step that stops a member is preceded by bringing back the one that is do
     stepsOf(withDown(slowDisk(well("etcd"), "a"), "c")),
     /bring c back.*to move a to another disk/,
   );
-  assert.doesNotMatch(stepsOf(slowDisk(well("etcd"), "a")), /bring/);
+  assert.match(
+    stepsOf(withDown(withDown(slowDisk(well("etcd"), "a"), "c"), "b")),
+    /get the quorum back first, with b, c.*to move a to another disk/,
+  );
+  assert.doesNotMatch(stepsOf(slowDisk(well("etcd"), "a")), /bring|quorum back/);
 });
 
 test("a snapshot that does not fit is a full disk, although the volume has free space", () => {

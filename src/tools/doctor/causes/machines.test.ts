@@ -1,10 +1,12 @@
 // Goal: each machine is judged by itself, and what the doctor has seen outranks a log. Method: observations of three
 // machines, of which one has a fault, with each of them as the slowest.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sh } from "../../../base/shell.ts";
 import type { Observation, ProcessView } from "../model/observation.ts";
 import { allFindings } from "../rules/findings/all.ts";
+import { occurrencesOf } from "../testing/finding-cases.ts";
 import {
   healthy,
   TAKEN_AT,
@@ -162,4 +164,34 @@ test("a link is broken only after a second reading of both ends", () => {
   const isBlamed = (seen: Observation) =>
     diagnosis(seen).problems.some(({ finding }) => finding.id === "net.asymmetric");
   assert.deepEqual([isBlamed(down), isBlamed(once)], [true, false]);
+});
+
+test("a copy that another user can change is not examined, so an empty store beside it is not healthy", () => {
+  const copy = { path: "/tmp/a.db", modified: TAKEN_AT, bytes: 1 << 24, sameDevice: false, revision: 900 };
+  const empty = withStatus(healthy(), "all", { revision: 1, raftIndex: 9, raftAppliedIndex: 9 });
+  const { status, verdict } = diagnosis(
+    withNode(empty, { snapshots: [{ ...copy, distrust: "ada owns it" }] }),
+  );
+  assert.equal(status, "unknown");
+  assert.match(verdict, /\/tmp\/a\.db could not be read/);
+});
+
+test("two clusters that share no member get no plan that merges them", () => {
+  const whole = healthy();
+  const [a] = whole.members;
+  const entry = { ...a!.memberList![0]!, id: "d4", name: "d", peerUrls: ["https://10.0.0.4:2380"] };
+  const status = { ...a!.status!, clusterId: "other", leader: "d4" };
+  const other = {
+    ...a!,
+    id: "d4",
+    name: "d",
+    endpoint: "https://10.0.0.4:2379",
+    memberList: [entry],
+    status,
+  };
+  const [found] = occurrencesOf("member.cluster-id", { ...whole, members: [...whole.members, other] });
+  assert.deepEqual(
+    found!.fix.map(({ text }) => text.split(",")[0]),
+    ["examine each cluster by itself"],
+  );
 });

@@ -68,14 +68,20 @@ function endsAtExit({ to, failure }: PathView, nodes: readonly NodeView[]): bool
 /** Of two readings of a member, whether the other machine's is the better one. */
 function replaces(theirs: Reading, ours: Reading): boolean {
   const later = timeOf(theirs.from) - timeOf(ours.from);
-  const nodeIn = ({ from, name }: Reading) => nodesHere(from).find(({ memberName }) => memberName === name);
-  // A member that any machine has reached does not count as down, unless its own machine has seen that later, or
-  // an observation that began later has found its port closed.
-  const isLaterStop = (one: Reading, lead: number): boolean =>
-    (nodeIn(one) !== undefined && lead > (nodeIn(one)!.isRunning === false ? 0 : SAME_TIME_MILLIS)) ||
-    (one.isClosed === true && lead > 1000 * (one.from.ownDelay?.ofSeconds ?? Infinity));
   if (theirs.isUp) return ours.isUp ? later > SAME_TIME_MILLIS : !isLaterStop(ours, -later);
   return ours.isUp ? isLaterStop(theirs, later) : ours.isSilent === true && nodeIn(theirs) !== undefined;
+}
+
+function nodeIn({ from, name }: Reading): NodeView | undefined {
+  return nodesHere(from).find(({ memberName }) => memberName === name);
+}
+
+/** Whether a reading without an answer, which began `lead` milliseconds after one with an answer, shows a stop. */
+function isLaterStop(reading: Reading, lead: number): boolean {
+  const node = nodeIn(reading);
+  if (node !== undefined && lead > (node.isRunning === false ? 0 : SAME_TIME_MILLIS)) return true;
+  // From another machine, only a closed port does, once the other observation has ended.
+  return reading.isClosed === true && lead > 1000 * (reading.from.ownDelay?.ofSeconds ?? Infinity);
 }
 
 type Reading = {

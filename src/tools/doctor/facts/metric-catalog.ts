@@ -92,6 +92,7 @@ const CATALOG = {
   cairn_prefix_quota_bytes: { labels: ["prefix"], only: "cairn", after: "--prefix-quota-bytes" },
   cairn_prefix_quota_used_bytes: { labels: ["prefix"], only: "cairn", after: "--prefix-quota-bytes" },
   cairn_compaction_held_seconds: { only: "cairn" },
+  cairn_old_revisions: { only: "cairn" },
   cairn_repairs_total: { labels: ["kind"], only: "cairn" },
   cairn_last_repair_timestamp_seconds: { only: "cairn" },
   cairn_damaged_files: { only: "cairn" },

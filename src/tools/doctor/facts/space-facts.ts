@@ -8,13 +8,14 @@ import { sum } from "./api-view.ts";
 import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
 import { isCairn } from "./judge.ts";
 import { gauge } from "./metrics-view.ts";
-import { isUnknown, type Observed } from "./observed.ts";
+import { exceeds, isUnknown, type Observed } from "./observed.ts";
 
 export const MEMORY_QUOTA_USED = "cairn_memory_quota_used_ratio";
 export const MEMORY_NEEDED = "cairn_memory_needed_bytes";
 export const COMPACTION_HELD = "cairn_compaction_held_seconds";
 /** Below this share of the memory quota, the fixed costs of an index hide how it grows. */
 const MEMORY_SHARE_MIN = 0.1;
+const KEYS_TOTAL = "etcd_debugging_mvcc_keys_total";
 const NOTABLE = 1.02;
 const FULL_SHARE = 0.9;
 /**
@@ -109,17 +110,22 @@ export function liveBytesOf({ keys }: Observation): Observed<number> {
   return sizes.length === 0 ? { unknown: "the sizes of the keys" } : sizes.reduce((sum, size) => sum + size);
 }
 
-/** A compaction frees only what was overwritten or deleted. etcd's count of keys includes the deleted ones, and Cairn's does not. */
+/** A compaction frees only what was overwritten or deleted. */
 export function hasOldRevisions(observation: Observation): Observed<boolean> {
   if (historyOf(observation)?.kept === 0) return false;
+  const metrics = fullest(observation)?.member.metrics;
+  // etcd's count of keys includes the deleted ones, and Cairn's does not.
+  const [old, indexed] = [gauge(metrics, "cairn_old_revisions"), gauge(metrics, KEYS_TOTAL)];
   const live = liveBytesOf(observation);
-  if (isUnknown(live)) return live;
   const total = (field: "bytes" | "keys"): number =>
     sum(observation.keys!.prefixes.flatMap((row) => row[field] ?? []));
-  if (total("bytes") > NOTABLE * live) return true;
-  const { member, inUse = Infinity } = fullest(observation) ?? {};
-  if (isAllCairn(observation)) return live >= FULL_SHARE * inUse ? false : { unknown: "the deleted keys" };
-  return (gauge(member?.metrics, "etcd_debugging_mvcc_keys_total") ?? Infinity) > NOTABLE * total("keys");
+  if (old === 0) return false;
+  if (!isUnknown(live) && total("bytes") > NOTABLE * live) return true;
+  // A few old revisions can be large.
+  if (isAllCairn(observation))
+    return exceeds(old, (NOTABLE - 1) * (indexed ?? Infinity)) || { unknown: "the sizes of old revisions" };
+  if (isUnknown(live)) return live;
+  return (indexed ?? Infinity) > NOTABLE * total("keys");
 }
 
 /**

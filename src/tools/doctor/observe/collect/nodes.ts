@@ -170,24 +170,7 @@ export class Nodes {
       });
     for (const why of own.flatMap(({ distrust }) => distrust ?? []))
       gaps.push({ what: "whether the member's settings are genuine", why, advice: DISTRUST_ADVICE });
-    const { logFile, configFile = "", dataDirectory, root = "" } = this.#options;
-    for (const path of [configFile, dataDirectory])
-      if (
-        path !== "" &&
-        !existsSync(path) &&
-        !existsSync(root + path) &&
-        own.every(({ pid }) => pid === undefined) &&
-        members.length > 0 &&
-        members.every(({ reachable }) => reachable)
-      )
-        gaps.push({ what: path, why: "it does not exist", advice: "correct the path", isNeeded: true });
-    if (logFile !== "" && own.length === 0)
-      gaps.push({
-        what: logFile,
-        why: "no member of this cluster was found on this machine",
-        advice: "name the member with --data-dir, or read the file with --from",
-        isNeeded: true,
-      });
+    gaps.push(...unusedPaths(this.#options, own, members));
     const skipped = skippedProcesses(this.#processes, own, members);
     if (skipped.length > 0)
       gaps.push({
@@ -333,6 +316,23 @@ export class Nodes {
     const ticks = (cpu?.all ?? 0) - (this.#cpu?.all ?? 0);
     return ticks > 0 ? ((cpu?.stolen ?? 0) - (this.#cpu?.stolen ?? 0)) / ticks : undefined;
   }
+}
+
+/** Paths that the operator has named and that lead nowhere. Without a fault to explain that, they are misspelt. */
+function unusedPaths(options: NodeOptions, own: readonly Candidate[], members: readonly MemberView[]): Gap[] {
+  const { logFile, configFile = "", dataDirectory, walDirectory = "", root = "" } = options;
+  const isSound = members.length > 0 && members.every(({ reachable }) => reachable);
+  const isFound = own.some(({ pid }) => pid !== undefined);
+  const gaps = (isSound ? [...(isFound ? [] : [configFile, dataDirectory]), walDirectory] : [])
+    .filter((path) => path !== "" && !existsSync(path) && !existsSync(root + path))
+    .map((what) => ({ what, why: "it does not exist", advice: "correct the path" }));
+  if (logFile !== "" && own.length === 0)
+    gaps.push({
+      what: logFile,
+      why: "no member of this cluster was found on this machine",
+      advice: "name the member with --data-dir, or read the file with --from",
+    });
+  return gaps.map((gap) => ({ ...gap, isNeeded: true }));
 }
 
 const NODE_ADVICE = "run the doctor as root, or as the member's user";

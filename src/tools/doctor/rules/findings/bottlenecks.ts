@@ -11,7 +11,7 @@ import { clientWrites, cpuWaitSeconds, isStarved } from "../../facts/member-time
 import type { SeriesName } from "../../facts/metric-catalog.ts";
 import { counted, increase, perSecond, rate } from "../../facts/metrics-view.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
-import { highestOf } from "../../facts/observed.ts";
+import { exceeds, highestOf } from "../../facts/observed.ts";
 import { slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../model/evidence.ts";
 import {
@@ -297,8 +297,8 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   const events = counted(metrics, "grpc_server_msg_sent_total", { grpc_method: "Watch" });
   const mean = all === 0 ? 0 : sent / (reads + events);
   const log = observation.node?.memberName === name ? observation.node.log : undefined;
-  const logged = highestOf(log?.largestResponseBytes);
-  const size = Math.max(mean, logged);
+  const logged = log?.largestResponseBytes;
+  const size = highestOf(mean, logged);
   // A member that has no CPU time left cannot reach the rate in FLOOD, and the doctor's own reads then dominate the mean.
   const isSaturated = mean > MEGABYTE / 2 && isStarved(observation, member);
   const isFlood = sent > (isSaturated ? 0.1 : 1) * FLOOD.sentBytes * metrics!.seconds && reads > events;
@@ -310,7 +310,7 @@ function largeReads(observation: Observation, member: MemberView): Judgement {
   if (severity === undefined) return undefined;
   const slowest = log?.details?.["slow-large-reads"];
   // The log keeps a large read for a minute. Once such reads have ended, the busiest connection is another client's.
-  const load = { ...observation.load, ...(sent < logged && { readers: undefined }) };
+  const load = { ...observation.load, ...(exceeds(logged, sent) && { readers: undefined }) };
   const perSecond = `${bytesText(sent / metrics!.seconds)} per second`;
   return {
     severity,

@@ -292,20 +292,18 @@ function slowPart(
 
 /** Finds the verbs whose 99th percentile misses its objective, which the medians do not show. The worst verb is first. */
 function missedObjectives(replicas: Replicas): Slow[] {
-  const storage = highestOf(worstQuantile(replicas, STORAGE_TIME, 0.99));
+  const storage = worstQuantile(replicas, STORAGE_TIME, 0.99);
   // If few requests are slow, quantiles hide that these waited for etcd, but the sums of the times show it.
   const bySums = growth(replicas, `${STORAGE_TIME}_sum`) / (growth(replicas, `${REQUEST_TIME}_sum`) || 1);
   return Object.entries(OBJECTIVES)
-    .map(([verb, limit]) => ({
-      verb,
-      limit,
-      seconds: highestOf(worstQuantile(replicas, REQUEST_TIME, 0.99, { verb })),
-    }))
-    .filter(({ seconds, limit }) => seconds > limit)
+    .flatMap(([verb, limit]) => {
+      const seconds = worstQuantile(replicas, REQUEST_TIME, 0.99, { verb });
+      return seconds !== undefined && seconds > limit ? [{ verb, limit, seconds }] : [];
+    })
     .sort((a, b) => b.seconds / b.limit - a.seconds / a.limit)
     .slice(0, 1)
     .map(({ verb, seconds }) => {
-      const etcd = Math.min(1, Math.max(storage / seconds, bySums));
+      const etcd = Math.min(1, highestOf(storage && storage / seconds, bySums));
       return {
         what: `${verb} requests take up to ${secondsText(seconds)}`,
         seconds,

@@ -224,3 +224,12 @@ test("the growth of a prefix comes with its size, and a scan says what it has co
     ],
   );
 });
+
+test("a full Cairn without old revisions is not compacted first, although the sample has only some of its keys", () => {
+  const first = (cairn_old_revisions: number) => {
+    const full = withMetrics(alarmed("cairn", 0.99), "all", { cairn_old_revisions });
+    return withPremises(full, occurrencesOf("db.nospace", full)[0]!).fix[0]!.text;
+  };
+  assert.doesNotMatch(first(0), /old revisions/);
+  assert.match(first(1e6), /^remove old revisions/);
+});

@@ -257,11 +257,11 @@ function fullElsewhere(member: MemberView): Occurrence {
 
 function fullHere(observation: Observation, node: NodeView): Occurrence | undefined {
   const { filesystem, memberName: name, dataDirectory, memberBytes } = node;
-  const refused = highestOf(logHit(observation, "disk-full")?.count);
+  const isRefused = exceeds(logHit(observation, "disk-full")?.count, 0);
   const member = memberHere(observation);
   const isDown = member?.reachable === false;
   // The log keeps the error after the space was freed, so it is a fault only while the member does not serve.
-  const isStuck = refused > 0 && member !== undefined && !cluster(observation).counting.includes(member);
+  const isStuck = isRefused && member !== undefined && !cluster(observation).counting.includes(member);
   // A snapshot that does not fit is deleted again, which leaves the volume with free space.
   const snapshot =
     isStuck && logHit(observation, "snapshot-no-space")?.count ? snapshotBytes(observation) : 0;
@@ -281,7 +281,7 @@ function fullHere(observation: Observation, node: NodeView): Occurrence | undefi
     const left = `${percentText(free)} (${bytesText(filesystem!.bytesFree)})`;
     proof.unshift(evidence(`free on ${filesystem!.mountPoint}`, left, bySpace && "> 20 %"));
   }
-  if (refused > 0) proof.push(logHit(observation, "disk-full")!.evidence);
+  if (isRefused) proof.push(logHit(observation, "disk-full")!.evidence);
   return {
     severity,
     subject: name,
