@@ -10,7 +10,7 @@ export const SERVER_CLUSTER_VERSION = "3.7.0";
 export const MIN_CLUSTER_VERSION = "3.0.0";
 
 /** Cairn's version. A test checks that it equals the one in package.json. */
-export const CAIRN_VERSION = "0.2.0";
+export const CAIRN_VERSION = "0.3.0";
 
 /** The build replaces it with a hash of the source: see scripts/build/build-id.ts. */
 const BUILD_ID = "unknown";

@@ -4,7 +4,7 @@
 image:
   # The image is not published. Push it to your registry and name it here, or load it on every node.
   repository: localhost/cairn/etcd
-  tag: 3.7.5-cairn.0.2.0
+  tag: 3.7.5-cairn.0.3.0
   # An image digest (sha256:...), which overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent

@@ -3,7 +3,7 @@ import { testFinding } from "../../../testing/finding-cases.ts";
 import { healthy, withNode } from "../../../testing/observe.ts";
 
 const finding = "config.etcd-returns";
-const image = "own/etcd:3.7.5-cairn.0.2.0";
+const image = "own/etcd:3.7.5-cairn.0.3.0";
 const recorded = (kubeadmImage: string) => withNode(healthy("cairn"), { image, kubeadmImage });
 
 testFinding(finding, [
