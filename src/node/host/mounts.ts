@@ -7,6 +7,7 @@ export type Mount = {
   /** ext4, xfs, tmpfs, nfs4, overlay, … */
   readonly type: string;
   readonly readOnly: boolean;
+  readonly noExec?: true;
   /** Absent unless a whole block device is mounted, so that it can be mounted again by this name. */
   readonly device?: string;
 };
@@ -49,6 +50,7 @@ export function mountIn(table: string, path: string): Mount | undefined {
       mountPoint,
       type: type!,
       readOnly,
+      ...(`,${mountOptions},`.includes(",noexec,") && { noExec: true }),
       ...(root === "/" && device.startsWith("/dev/") && { device }),
     };
   }

@@ -12,6 +12,9 @@ export const IS_EXECUTABLE: boolean = import.meta.url.startsWith(EXECUTABLE_ROOT
 /** The folder of the program that runs this code: Node, or the executable. */
 export const NODE_FOLDER: string = dirname(process.execPath);
 
+/** On Linux, the program that runs this code, even after its file was replaced. */
+export const OWN_IMAGE = `/proc/${process.pid}/exe`;
+
 /**
  * Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. Never write to the
  * result, because it may be the executable's read-only memory.
@@ -31,9 +34,14 @@ export function ownCommand(name: string): readonly [string, ...string[]] {
 
 /** The files and directories that a process needs to run `ownCommand`. */
 export function ownFiles(): string[] {
-  if (IS_EXECUTABLE) return [process.execPath];
+  if (IS_EXECUTABLE) return ownExecutables();
   // An installed package has its dependencies beside it.
   const installed = /^.*?\/node_modules(?=\/)/.exec(packageRoot()) ?? [];
   const parts = ["package.json", "bin", "dist", "node_modules"].map((part) => join(packageRoot(), part));
   return [process.execPath, ...installed, ...parts.filter((path) => existsSync(path))];
+}
+
+/** The single executable that runs this code, or no file. */
+export function ownExecutables(): string[] {
+  return IS_EXECUTABLE ? [process.execPath] : [];
 }

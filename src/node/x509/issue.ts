@@ -25,7 +25,7 @@ export type CertificateRequest = Validity & {
   readonly subject: DistinguishedName;
   /** Absent for a self-signed certificate. */
   readonly issuer?: Issuer;
-  /** The curve of a new ECDSA key, or an existing private key. */
+  /** The curve of a new ECDSA key, or an existing key. With an issuer, its public half is enough. */
   readonly key: "P-256" | "P-521" | KeyObject;
   readonly isCa: boolean;
   readonly keyUsages: readonly (keyof typeof x509.KeyUsageFlags)[];
@@ -147,7 +147,7 @@ function bodyOf(raw: Buffer): x509.TBSCertificate {
 }
 
 function keyInfoOf(key: KeyObject): Buffer {
-  return createPublicKey(key).export({ format: "der", type: "spki" });
+  return (key.type === "public" ? key : createPublicKey(key)).export({ format: "der", type: "spki" });
 }
 
 function nameOf(name: DistinguishedName): x509.Name {

@@ -17,6 +17,7 @@ import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
 import { storeFlagsOf } from "./store/flags.ts";
 import { openStore } from "./store/open.ts";
+import { useUnitSettings } from "./unit.ts";
 
 export type PlainTask = Recording & { readonly work: Work };
 
@@ -47,6 +48,7 @@ function keyIn(path: string): Promise<Key> {
 }
 
 export async function openRepository(url: string, flags: FlagSet): Promise<Repository> {
+  useUnitSettings(url, flags);
   // An empty path, as from an unset variable, must not mean "without encryption".
   const key = flags.changed("encryption-key-file")
     ? await keyIn(flags.string("encryption-key-file"))

@@ -17,8 +17,8 @@ import { createFile, type Owner, readCertificates, realPath } from "./files.ts";
 import { dateOf, nameOf } from "./report.ts";
 import { checkHosts, checkSigned, type KeyFile, readKey, signerOf, validityOf } from "./signing.ts";
 
-const CA_DAYS = 3650;
-const CERTIFICATE_DAYS = 365;
+export const CA_DAYS = 3650;
+export const CERTIFICATE_DAYS = 365;
 
 type Target = { readonly cert: string; readonly key: string; readonly existingKey: KeyFile | undefined };
 

@@ -4,7 +4,7 @@ import type { FlagSpec } from "../../cli/flag.ts";
 import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, choice, string, strings, uint32 } from "../../cli/specs.ts";
-import { orOverSsh, SSH } from "../fleet/flags.ts";
+import { orOverSsh, SSH_FLAGS } from "../fleet/flags.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { withResult } from "../host/procedure/result.ts";
 
@@ -72,8 +72,8 @@ Lists the certificates in the given files, in --dir, or at the given https URLs.
 these, it lists the certificates and CAs of the member on this host. It verifies nothing: use
 "cairn doctor" for that.`,
   example: "  cairn cert list\n  cairn cert list https://10.0.0.1:2379",
-  flags: [string("dir", "list the certificates in this directory"), ...MEMBER],
-  run: withResult(async (invocation) => (await import("./list.ts")).list(invocation)),
+  flags: [string("dir", "list the certificates in this directory"), ...SSH_FLAGS, ...MEMBER],
+  run: orOverSsh(withResult(async (invocation) => (await import("./list.ts")).list(invocation))),
 };
 
 const RENEW: CommandSpec = {
@@ -84,7 +84,8 @@ Renews the given certificates, those in --dir, or else those of the member on th
 its key, names, usages, owner and mode. The previous file is kept as FILE.old-HASH. Cairn and etcd
 use the new certificate for their next connection.
 
-With --ssh, this machine signs the certificates if it has the key of --ca-key. The key stays here.
+With --ssh, this machine signs the certificates if it has the key of --ca-key, or has created the
+cluster. The key stays here.
 
 If kubeadm, k3s or another distribution manages the member, the command prints that distribution's
 procedure instead.`,
@@ -102,7 +103,7 @@ procedure instead.`,
     strings("add-hosts", "IP addresses and host names to add"),
     days("days of validity (default: the same as before)"),
     APPLY,
-    SSH,
+    ...SSH_FLAGS,
     string("user", "with --ssh: a user of the role root, for the last check of a cluster with logins"),
     { ...string("password", "the password of --user"), hidden: true },
     { ...strings("driver-keys", "the fingerprints of the keys that the driver of --ssh has"), hidden: true },
@@ -154,9 +155,10 @@ from the new CA before drop.`,
       "do not check the members; for a cluster that is down or unhealthy, or whose CA has expired",
     ),
     APPLY,
+    ...SSH_FLAGS,
     ...MEMBER,
   ],
-  run: withResult(async (invocation) => (await import("./rotate.ts")).rotateCa(invocation)),
+  run: orOverSsh(withResult(async (invocation) => (await import("./rotate.ts")).rotateCa(invocation))),
 };
 
 export const ROOT: CommandSpec = {

@@ -1,5 +1,6 @@
 // `cairn cert renew --ssh`: the hosts send their certificates, and the operator's machine signs them. No private key
 // travels. A host whose CA has no key on this machine looks for one itself.
+
 import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
@@ -9,6 +10,7 @@ import type { Answer, Host } from "../fleet/host.ts";
 import { roll } from "../fleet/rolling.ts";
 import type { Words } from "../host/command.ts";
 import { Refusal } from "../host/procedure/plan.ts";
+import { clusterFolders } from "./cluster-folders.ts";
 import { readCertificates } from "./files.ts";
 import { nameOf } from "./report.ts";
 import { checkHosts, fingerprintOf, isSignedBy, keysIn, signedAgain } from "./signing.ts";
@@ -25,7 +27,7 @@ export async function renewFleet(driver: Driver): Promise<void> {
     ? flags.strings("ca-key")
     : isHere("ca")
       ? [dirname(flags.string("ca"))]
-      : [];
+      : clusterFolders();
   const keys = new Map(
     keysIn(places.filter((place) => existsSync(place))).map(({ key }) => [fingerprintOf(key), key]),
   );

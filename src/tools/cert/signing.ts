@@ -124,7 +124,10 @@ export function checkHosts(hosts: readonly string[], flag: string): string[] {
 }
 
 /** Fails if members would reject the certificate, for example because of the CA's name constraints. */
-export function checkSigned(pem: string, { certificate: ca }: Pick<Signer, "certificate">): Certificate {
+export function checkSigned(
+  pem: string,
+  { certificate: ca }: { readonly certificate: Certificate },
+): Certificate {
   const leaf = leafInPem(pem);
   const options = { usage: leaf.extendedUsages[0] ?? CLIENT_USAGE, now: Date.now() };
   const { refusal } = new Verifier([ca]).verify([leaf.raw], options);

@@ -9,6 +9,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { withWatchdog } from "../../node/process/watchdog.ts";
+import type { Host } from "../fleet/host.ts";
 import { machinesOf } from "./advice/planner/situation.ts";
 import { type Diagnosis, diagnose } from "./causes/diagnose.ts";
 import { viewsOf } from "./causes/machines.ts";
@@ -56,7 +57,8 @@ const HUNG =
 const PARSER = /error (parsing|converting YAML|loading config file)|(^| )yaml: /;
 const COLUMNS = { usual: 100, most: 120 } as const;
 
-export async function runDoctor({ flags, output }: Invocation): Promise<void> {
+export async function runDoctor(invocation: Invocation): Promise<void> {
+  const { flags, output } = invocation;
   const findings = allFindings();
   const format = formatOf(flags);
   const show = (diagnosis: Diagnosis, observation: Observation): void =>
@@ -82,7 +84,7 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
     add: (one: Promise<Observation>) => Promise<Observation>,
   ) => Promise.all((await all).map((one) => add(withAttempt(untried, Promise.resolve(one)))));
   const machines = isOverSsh
-    ? await each((await import("./observe/over-ssh.ts")).observeHosts(flags), (one) => one)
+    ? await each((await import("./observe/over-ssh.ts")).observeHosts(invocation), (one) => one)
     : from.length === 0
       ? [await collectObservation(flags, request)]
       : await each(readSaved(from), (one) => withStore(one, flags, false));
@@ -96,6 +98,11 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   show(diagnosis, observation);
   const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
+}
+
+/** The verdict of `cairn doctor --ssh`, for a command that has its connections already. */
+export async function verdictOn(hosts: readonly Host[]): Promise<Pick<Diagnosis, "verdict" | "status">> {
+  return diagnose(await (await import("./observe/over-ssh.ts")).observeAll(hosts), allFindings());
 }
 
 /** The inspections (collect/looks.ts) to run on this machine. There are none unless a fault was found. */

@@ -6,7 +6,7 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, duration, lazily, string, strings } from "../../cli/specs.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
-import { SSH } from "../fleet/flags.ts";
+import { SSH_FLAGS } from "../fleet/flags.ts";
 import { FORMATS } from "./report/formats.ts";
 
 type Commands = typeof import("./command.ts");
@@ -93,7 +93,7 @@ const DOCTOR: CommandSpec = {
   example: EXAMPLE,
   flags: [
     ...TARGET_FLAGS,
-    SSH,
+    ...SSH_FLAGS,
     outputFlag(FORMATS),
     bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show every finding with all its evidence and steps, and the undecided checks"),

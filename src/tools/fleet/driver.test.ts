@@ -2,6 +2,7 @@
 // their commands, and answer from a table.
 
 import assert from "node:assert/strict";
+import { hostname } from "node:os";
 import { test } from "node:test";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { commandTree, exitCodeOf } from "../../cli/execute.ts";
@@ -11,6 +12,7 @@ import { NO_RESULT, type Result } from "../host/procedure/result.ts";
 import { ROOT as MEMBER } from "../member/main.ts";
 import { ROOT as RESTORE } from "../restore/main.ts";
 import { withDriver } from "./driver.ts";
+import { onEachHost } from "./each.ts";
 import { restoreFleet } from "./restore.ts";
 import { roll } from "./rolling.ts";
 import type { Session } from "./session/session.ts";
@@ -51,7 +53,9 @@ async function drive(words: string, rows: Rows = [], lines: readonly Line[] = []
     const changeOf = (line: string) => rows.find(([pattern]) => pattern.test(line))?.[1];
     const [cut, greeting] = [{ code: 255, stdout: "", problem: "timed out" }, changeOf(`${host} version`)];
     return {
-      greeted: Promise.resolve(greeting === "cut" ? cut : { cairn: CAIRN_RELEASE, ...greeting }),
+      greeted: Promise.resolve(
+        greeting === "cut" ? cut : ((greeting as typeof cut) ?? { cairn: CAIRN_RELEASE }),
+      ),
       isOver: false,
       async call(request, onLine) {
         const { args, input } = request as { args: string[]; input?: string };
@@ -68,8 +72,14 @@ async function drive(words: string, rows: Rows = [], lines: readonly Line[] = []
   };
   const [restore, member] = [RESTORE.commands![0]!, MEMBER.commands![0]!];
   const commands = [
-    { ...restore, run: withDriver(restoreFleet, transport) },
-    { ...member, commands: member.commands!.map((one) => ({ ...one, run: withDriver(roll, transport) })) },
+    { ...restore, run: withDriver(restoreFleet, { connect: transport }) },
+    {
+      ...member,
+      commands: member.commands!.map((one) => ({
+        ...one,
+        run: withDriver(/^(restart|switch)/.test(one.use) ? roll : onEachHost, { connect: transport }),
+      })),
+    },
   ];
   let json = "";
   const out = (text: string | Uint8Array): void => {
@@ -112,7 +122,7 @@ test("nothing is stopped unless every host is known, belongs to the cluster, and
   const rows: [string, Rows, RegExp][] = [
     [FILE, [[/^c version/, "cut"]], /^c cannot be reached: timed out/],
     [`${FILE} --gone=c`, [[/^c version/, "cut"]], /^c cannot be reached/],
-    [FILE, [[/^b version/, { cairn: "0.0.1" }]], /^b has Cairn 0\.0\.1/],
+    [FILE, [[/^b version/, { code: 126, stdout: '{"cairn":"0.0.1"}' }]], /^b needs .* is Cairn 0\.0\.1/],
     [FILE, [[/^c restore/, stranger]], /^c has the data of member c at http:..x/],
     [FILE, [[/^c restore/, answerOf("b", "")]], /^b and c have the same member/],
     [`${FILE} --ssh=a,b`, [], /^no host of --ssh has the member c/],
@@ -304,4 +314,22 @@ test("a password reaches the hosts on stdin, and no command line or result", asy
     assert.doesNotMatch(JSON.stringify([result, calls.map(({ line }) => line)]), /secret/);
     assert.deepEqual(calls.at(-1), { line: "c member restart --user=root", input: "secret\n" });
   }
+});
+
+test("a command about one node runs on each host until one fails, and its Next lines are for this machine", async () => {
+  const next = (node: string, line: string) => ({ node, args: line.split(" "), text: line, inputs: [] });
+  const failure = {
+    error: "no",
+    next: [next("a", "cairn restore --from-member"), next("b", "cairn member join"), next("b", "df")],
+  };
+  const result = await drive("member start --apply", [[/^b member start/, failure]]);
+  assert.deepEqual(
+    [result.code, result.acts, result.changed],
+    [1, ["a member start", "b member start"], true],
+  );
+  assert.deepEqual(
+    result.next.map(({ node, text }) => `${node === hostname() ? "here" : node}: ${text}`),
+    ["here: cairn restore --from-member --ssh=a,b,c", "here: cairn member join --ssh=b", "b: df"],
+  );
+  assert.deepEqual((await drive("member remove x --apply")).acts, ["a member remove x"]);
 });

@@ -1,18 +1,20 @@
 // The frame of a command with --ssh: it checks the hosts, and makes a plan whose steps are the commands of the nodes.
 // Whether a step is safe is decided by that command alone. The driver keeps no state, so it can always be run again.
+
 import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { variableName } from "../../cli/connection/environment.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
-import type { FlagSet } from "../../cli/flag-set.ts";
 import {
   argv,
   type Command,
   commandOn,
   flagOf,
+  type Next,
   type Words,
   withArguments,
+  withFlag,
   withFlags,
 } from "../host/command.ts";
 import { outliveTerminal } from "../host/procedure/hang-up.ts";
@@ -21,14 +23,20 @@ import { asDryRun, type Print, Refusal, type Run, type Step, waitUntil } from ".
 import { type MemberJson, PROCEDURE_FLAGS, UNCHANGED } from "../host/procedure/procedure.ts";
 import { printError, printNextAfterRefusal, type Recording, withResult } from "../host/procedure/result.ts";
 import { typedFlags } from "../host/procedure/typed-flags.ts";
-import { destinationsOf } from "./flags.ts";
-import { type Answer, Host } from "./host.ts";
-import { type Session, sessionOf } from "./session/session.ts";
+import { destinationsOf, hostOf } from "./destinations.ts";
+import { Executables } from "./executables.ts";
+import { type Answer, Host, type Link } from "./host.ts";
+import { forOperator } from "./next-lines.ts";
+import { sessionOf } from "./session/session.ts";
 import { ssh } from "./session/ssh.ts";
 
 export type Driver = Run & {
   readonly invocation: Recording;
   readonly hosts: readonly Host[];
+  /** Connects to a further host, which the command must check itself. */
+  readonly open: (destination: string) => Host;
+  /** Turns the lines of the hosts' commands into commands for this machine. */
+  readonly checked: (next: readonly Next[]) => Promise<readonly Next[]>;
   /** The typed flags for a host's command: all but those of `without`, and those that only the driver uses. */
   readonly flagsBut: (...without: readonly string[]) => Words;
   /** The typed flags that find and reach a member, which every command has. */
@@ -37,50 +45,69 @@ export type Driver = Run & {
   readonly continueWith: (flags: Readonly<Record<string, Words>>) => void;
 };
 
-export const DRIVER_FLAGS: readonly string[] = ["ssh", "apply", "user"];
+export const DRIVER_FLAGS: readonly string[] = ["ssh", "executable", "apply", "user"];
 
-export type Connect = (destination: string) => Session;
+export type Options = {
+  readonly connect?: Link["connect"];
+  /** --executable is what the command installs, and may be of another release. */
+  readonly installsExecutable?: boolean;
+  /** The destinations that the command adds or removes. They may be dead, so they do not count as hosts of --ssh. */
+  readonly subjects?: (invocation: Invocation) => readonly string[];
+};
+
+type Hosts = Pick<Driver, "hosts" | "open"> & { readonly opened: readonly Host[] };
 
 /** Calls `use` with the hosts of --ssh, and then waits until each has cleaned up. */
 export async function withHosts<T>(
-  flags: FlagSet,
-  use: (hosts: readonly Host[]) => Promise<T>,
-  connect: Connect = (destination) => sessionOf(ssh(destination)),
+  invocation: Invocation & { readonly print: Print },
+  use: (hosts: Hosts) => Promise<T>,
+  {
+    connect = (destination, supply) => sessionOf(ssh(destination), supply),
+    installsExecutable,
+    subjects,
+  }: Options = {},
 ): Promise<T> {
-  const names = destinationsOf(flags);
-  const text = (name: string): string => flags.string(name) || (process.env[variableName(name)] ?? "");
+  const { flags, print } = invocation;
+  const apart = subjects?.(invocation).map(hostOf) ?? [];
+  const names = destinationsOf(flags.strings("ssh")).filter((name) => !apart.includes(hostOf(name)));
+  if (names.length === 0) fail(Exit.BadArgs, "--ssh must name the hosts that stay in the cluster");
+  const executables = new Executables(flags.string("executable"), installsExecutable);
+  const text = (name: string): string =>
+    flags.lookup(name) === undefined ? "" : flags.string(name) || (process.env[variableName(name)] ?? "");
   const login = await credentialsOf(text("user"), text("password"), "Password: ", process.stderr);
   if (login.password === "")
     fail(
       Exit.BadArgs,
       `${login.username} was given no password: type it on a terminal, or set ETCDCTL_PASSWORD`,
     );
-  const hosts = names.map((name) => new Host(name, () => connect(name), login));
+  const opened: Host[] = [];
+  const open = (name: string): Host =>
+    opened[opened.push(new Host(name, { connect, executables, login, print })) - 1]!;
   try {
-    return await use(hosts);
+    return await use({ hosts: names.map(open), open, opened });
   } finally {
-    await Promise.all(hosts.map((host) => host.close()));
+    await Promise.all(opened.map((host) => host.close()));
   }
 }
 
 export function withDriver(
   body: (driver: Driver) => Promise<void>,
-  connect?: Connect,
+  options?: Options,
 ): (invocation: Invocation) => Promise<void> {
   return withResult((invocation) =>
-    withHosts(invocation.flags, (hosts) => drive(driverOf(invocation, hosts), body), connect),
+    withHosts(invocation, (hosts) => drive(driverOf(invocation, hosts), body), options),
   );
 }
 
 async function drive(
-  driver: Driver & { readonly hasBegun: () => boolean },
+  driver: Driver & Hosts & { readonly hasBegun: () => boolean },
   body: (driver: Driver) => Promise<void>,
 ): Promise<void> {
   // Node forgets that nohup has set SIGHUP to be ignored, and the checks before the plan can take minutes.
   if (!process.stdout.isTTY) outliveTerminal();
   // The operator is told how to continue, and the shell still sees the signal.
   const interrupt = (): void => {
-    for (const host of driver.hosts) host.abandon();
+    for (const host of driver.opened) host.abandon();
     process.once("exit", () => process.kill(process.pid, "SIGINT"));
   };
   process.once("SIGINT", interrupt);
@@ -105,7 +132,7 @@ async function drive(
     // Clients may write again before it is repeated, and nobody has accepted the loss of that.
     const repetition = driver.hasBegun() && again.words.includes("--accept-loss") ? asDryRun(again) : again;
     printNextAfterRefusal(
-      isRepeated ? error.next : [...error.next, repetition],
+      await driver.checked(isRepeated ? error.next : [...error.next, repetition]),
       driver.hasBegun() ? undefined : typed,
       driver,
     );
@@ -115,7 +142,7 @@ async function drive(
   }
 }
 
-function driverOf(invocation: Recording, hosts: readonly Host[]): Parameters<typeof drive>[0] {
+function driverOf(invocation: Recording, all: Hosts): Parameters<typeof drive>[0] {
   const { command, args, flags, print, record } = invocation;
   const typed = typedFlags(flags);
   const flagsBut = (...without: readonly string[]): Words =>
@@ -131,7 +158,13 @@ function driverOf(invocation: Recording, hosts: readonly Host[]): Parameters<typ
   };
   return {
     invocation,
-    hosts,
+    ...all,
+    checked: async (next) =>
+      forOperator(
+        next,
+        all.opened,
+        typed((name) => name === "executable"),
+      ),
     flagsBut,
     memberFlags: typed((name) => name !== "user" && PROCEDURE_FLAGS.some((flag) => flag.name === name)),
     continueWith: (changes) => {
@@ -139,7 +172,7 @@ function driverOf(invocation: Recording, hosts: readonly Host[]): Parameters<typ
     },
     print,
     record,
-    applies: flags.bool("apply"),
+    applies: flags.lookup("apply") !== undefined && flags.bool("apply"),
     acceptsLoss: flags.lookup("accept-loss") !== undefined && flags.bool("accept-loss"),
     onStep: () => {
       hasBegun = true;
@@ -168,7 +201,7 @@ export async function apply<Own>(
   report: Print,
 ): Promise<Answer<Own>> {
   const answer = await host
-    .ask<Own>([...words, "--apply"], relay(host, report, "loss", "progress"))
+    .ask<Own>(withFlag(words, "--apply"), relay(host, report, "loss", "progress"))
     .catch((error: unknown) => {
       record({ changed: true });
       throw error;
@@ -212,7 +245,7 @@ export function healthSteps({ hosts, memberFlags }: Driver, needsLogin = true): 
       report("Skipped, because that needs --user.");
     else first.require(list);
   };
-  const controlPlane = hosts.filter(({ hasKubectl }) => hasKubectl);
+  const controlPlane = hosts.filter(({ greeting }) => greeting.hasKubectl);
   const failure = async (report: Print): Promise<string | undefined> => {
     const problems: string[] = [];
     for (const host of controlPlane) {

@@ -80,10 +80,11 @@ export async function roll(driver: Driver, additions?: Additions): Promise<void>
     plans
       .flatMap((plan, at) => (plan[kind] === null ? [] : `On ${nodes[at]!.host.name}: ${plan[kind]}`))
       .join(" ") || undefined;
+  const executable = invocation.flags.string("executable");
   // Every host has done its part by then, so repeating the command would not help.
   const doctor = commandOn(
     driver.again().on,
-    argv`cairn doctor --ssh=${nodes.map(({ host }) => host.name).join(",")} ${nodes[0]!.host.userFlag}`,
+    argv`cairn doctor --ssh=${nodes.map(({ host }) => host.name).join(",")} ${nodes[0]!.host.userFlag} ${executable ? argv`--executable=${executable}` : []}`,
   );
   const withLeft = ({ run, ...step }: Step): Step => ({
     ...step,

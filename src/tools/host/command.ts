@@ -86,6 +86,11 @@ export function withArguments(args: readonly string[], flags: Words): Words {
   return args.some((word) => /^-./s.test(word)) ? [...flags, "--", ...args] : [...args, ...flags];
 }
 
+/** Adds flags to a whole command line, whose arguments may follow "--". */
+export function withFlag(words: Words, ...flags: Words): Words {
+  return words.toSpliced(words.includes("--") ? words.indexOf("--") : words.length, 0, ...flags);
+}
+
 /** The subcommand of `cairn member` that the words run, or "restore". */
 export function verbOf([program, command, subcommand]: Words = []): string | undefined {
   const verb = command === "member" ? subcommand : command === "restore" ? command : undefined;

@@ -16,7 +16,7 @@ import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts"
 import { acceptsOutage, type Procedure, TOGETHER } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
-import { cannotStart, startSteps, stopForAWhile } from "../host/procedure/stop-and-start.ts";
+import { cannotStart, START_SECONDS, startSteps, stopForAWhile } from "../host/procedure/stop-and-start.ts";
 import { allPeers, hasQuorumWithoutLocal, type Surroundings } from "../host/procedure/surroundings.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
@@ -110,7 +110,8 @@ function stopStep(procedure: Procedure): Step {
   };
 }
 
-export async function restart(procedure: Procedure): Promise<void> {
+/** `seconds` limits the wait for the member to serve again. */
+export async function restart(procedure: Procedure, seconds = START_SECONDS): Promise<void> {
   const { local, access, print, here } = procedure;
   const found = await lookAround(procedure);
   const { own, others } = found;
@@ -144,7 +145,7 @@ export async function restart(procedure: Procedure): Promise<void> {
   const steps = [
     ...handOver,
     stopForAWhile(procedure, local.service),
-    ...startSteps(procedure, "it has caught up"),
+    ...startSteps(procedure, "it has caught up", undefined, seconds),
     ...(own?.state === "serving" ? await apiServerSteps(local, access, { restarts: false }) : []),
     ...(await sameClusterSteps(procedure, found)),
   ];

@@ -52,6 +52,7 @@ export async function checkMembers(procedure: Procedure): Promise<void> {
   if (hasTolerance) procedure.print(describeTolerance(counting.length, voters));
   procedure.record({
     clusterId: cluster?.id ?? null,
+    databaseBytes: cluster?.via.status?.dbSize ?? null,
     faultTolerance: hasTolerance ? faultTolerance(counting.length, voters) : null,
     members: peers.map((peer) => memberJson(peer, counting.includes(peer), found.releases.get(peer))),
   });

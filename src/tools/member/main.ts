@@ -3,8 +3,8 @@
 
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
 import { runCommands } from "../../cli/run-commands.ts";
-import { bool, string, strings } from "../../cli/specs.ts";
-import { orOverSsh, SSH } from "../fleet/flags.ts";
+import { bool, duration, string, strings } from "../../cli/specs.ts";
+import { orOverSsh, SSH_FLAGS } from "../fleet/flags.ts";
 import { AGENT } from "../fleet/session/protocol.ts";
 import { ACCEPT_EMPTY } from "../host/procedure/contents.ts";
 import { LIST_KEYS, LOSS_UP_TO } from "../host/procedure/given-up.ts";
@@ -23,6 +23,12 @@ const SERVERS = ["etcd", "cairn"];
 
 const rolling = async () => (await import("../fleet/rolling.ts")).rollingCommand;
 
+/** For `cairn cluster upgrade`. */
+const INSTALL_FLAGS = [
+  string("install", "first install this executable, or with an empty value the one that runs"),
+  duration("start-timeout", "how long the member may need to serve again", 0),
+].map((flag) => ({ ...flag, hidden: true }));
+
 const noName: ArgsCheck = (given) =>
   given.length === 0
     ? undefined
@@ -37,7 +43,7 @@ Shows the members, their versions and health, and the remaining fault tolerance.
 unless all members are serving and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
     commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
-    run: withLocalMember("list", async (procedure) => (await import("./list.ts")).list(procedure)),
+    run: orOverSsh(withLocalMember("list", async (procedure) => (await import("./list.ts")).list(procedure))),
   },
   {
     use: "join",
@@ -58,7 +64,7 @@ that cluster was created again on purpose, add --accept-empty.`,
     args: noName,
     commonFlags: ["apply", "endpoints", "user", "gone", "accept-loss"],
     flags: [APPLY, ACCEPT_LOSS, { ...LOSS_UP_TO, hidden: true }, ACCEPT_EMPTY, LIST_KEYS, GONE],
-    run: withLocalMember("join", async (procedure) => (await import("./join.ts")).join(procedure)),
+    run: orOverSsh(withLocalMember("join", async (procedure) => (await import("./join.ts")).join(procedure))),
   },
   {
     use: "remove NAME",
@@ -72,7 +78,9 @@ unreachable from here, and the other members' metrics do not confirm that it is 
     args: args.exactly(1),
     commonFlags: ["apply", "endpoints", "user", "gone"],
     flags: [APPLY, GONE],
-    run: withLocalMember("remove", async (procedure) => (await import("./remove.ts")).remove(procedure)),
+    run: orOverSsh(
+      withLocalMember("remove", async (procedure) => (await import("./remove.ts")).remove(procedure)),
+    ),
   },
   {
     use: "set-address ADDRESS",
@@ -91,8 +99,8 @@ steps.`,
       NO_COPY,
       strings("ca-key", "files or directories with the CAs' keys (default: beside the CA files)"),
     ],
-    run: withLocalMember("other", async (procedure) =>
-      (await import("./set-address.ts")).setAddress(procedure),
+    run: orOverSsh(
+      withLocalMember("other", async (procedure) => (await import("./set-address.ts")).setAddress(procedure)),
     ),
   },
   {
@@ -105,9 +113,13 @@ write, and warns if one is degraded. With --ssh it restarts the members of those
     example: "  cairn member restart --ssh cp1,cp2,cp3 --apply",
     args: noName,
     commonFlags: ["apply", "ssh", "stop-command", "start-command"],
-    flags: [APPLY, SSH, GONE, NO_COPY],
+    flags: [APPLY, GONE, NO_COPY, ...INSTALL_FLAGS],
     run: orOverSsh(
-      withLocalMember("other", async (procedure) => (await import("./lifecycle.ts")).restart(procedure)),
+      withLocalMember("other", async (procedure) =>
+        procedure.invocation.flags.changed("install")
+          ? (await import("./upgrade.ts")).upgrade(procedure)
+          : (await import("./lifecycle.ts")).restart(procedure),
+      ),
       rolling,
     ),
   },
@@ -125,7 +137,9 @@ and refuses if the newest data may exist only in this member's memory.`,
       TOGETHER,
       { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" },
     ],
-    run: withLocalMember("other", async (procedure) => (await import("./lifecycle.ts")).stop(procedure)),
+    run: orOverSsh(
+      withLocalMember("other", async (procedure) => (await import("./lifecycle.ts")).stop(procedure)),
+    ),
   },
   {
     use: "start",
@@ -142,7 +156,9 @@ data, it saves a copy in the data directory first.`,
       NO_COPY,
       bool("bootstrap", "start a member without data, for the first start of a new cluster"),
     ],
-    run: withLocalMember("other", async (procedure) => (await import("./start.ts")).start(procedure)),
+    run: orOverSsh(
+      withLocalMember("other", async (procedure) => (await import("./start.ts")).start(procedure)),
+    ),
   },
   {
     use: "switch etcd|cairn",
@@ -164,7 +180,7 @@ Before switching a unit to Cairn, even in a dry run, it starts a temporary membe
 user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
 needs.`,
     example: `  cairn member switch cairn --program /opt/cairn/bin/etcd --ssh cp1,cp2,cp3 --apply
-  cairn member switch cairn --image registry.example/cairn/etcd:3.7.5-cairn.0.2.0 --apply
+  cairn member switch cairn --image registry.example/cairn/etcd:3.7.5-cairn.0.3.0 --apply
   cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>
@@ -174,7 +190,6 @@ needs.`,
     commonFlags: ["image", "program", "apply", "ssh"],
     flags: [
       APPLY,
-      SSH,
       GONE,
       NO_COPY,
       ACCEPT_LOSS,
@@ -199,8 +214,10 @@ that this user has chosen but does not own.`,
     args: noName,
     commonFlags: ["apply"],
     flags: [APPLY],
-    run: withLocalMember("list", async (procedure) =>
-      (await import("./repair-directory.ts")).repairDirectory(procedure),
+    run: orOverSsh(
+      withLocalMember("list", async (procedure) =>
+        (await import("./repair-directory.ts")).repairDirectory(procedure),
+      ),
     ),
   },
   {
@@ -217,7 +234,9 @@ A copy that was set aside may have writes that the cluster lacks, so deleting it
     args: noName,
     commonFlags: ["apply", "accept-loss"],
     flags: [APPLY, ACCEPT_LOSS],
-    run: withLocalMember("list", async (procedure) => (await import("./clean.ts")).clean(procedure)),
+    run: orOverSsh(
+      withLocalMember("list", async (procedure) => (await import("./clean.ts")).clean(procedure)),
+    ),
   },
   {
     use: AGENT,
@@ -240,11 +259,11 @@ changes something first prints its plan and what would be lost, and needs --appl
 Commands that stop or add a member take turns, so they can be started on all nodes at once.
 If one is interrupted, run it again. Only "clean" deletes data, and no command starts a member whose
 settings are dangerous. A command exits with 1 if the member fails its checks after starting, or if
-you must start or restart it manually. The commands need Linux.`,
+you must start or restart it manually. The commands need Linux. With --ssh, they run on those hosts.`,
       example: `  cairn member list
   cairn member restart --apply`,
       args: args.none,
-      persistentFlags: PROCEDURE_FLAGS,
+      persistentFlags: [...PROCEDURE_FLAGS, ...SSH_FLAGS],
       commands: COMMANDS,
     },
   ],

@@ -13,6 +13,7 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { oldCopiesNotice } from "../host/data-directory/old-copies.ts";
 import { listedOf } from "../host/procedure/caller.ts";
 import { checkNoOutage } from "../host/procedure/checks.ts";
+import { INSTALLED, install, standInFor } from "../host/procedure/install.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
@@ -322,10 +323,14 @@ async function executableOf(
   given: string,
 ): Promise<Program> {
   const program = given || local.settings.launcher!.program;
-  if (given !== "" && !(/^\/[\w./+-]+$/.test(given) && isServerProgram(given)))
+  const standIn = standInFor(given);
+  if (given !== "" && !(/^\/[\w./+-]+$/.test(given) && isServerProgram(standIn ?? given)))
     throw new Refusal("--program must be the absolute path of etcd, or of Cairn's program named etcd");
-  const about = await runProgram([program, "--version"]);
-  const usual = server === "cairn" && existsSync(CAIRN_PROGRAM) ? CAIRN_PROGRAM : input("PATH");
+  const about = await runProgram([standIn ?? program, "--version"]);
+  const usual =
+    server === "cairn" && existsSync(standInFor(CAIRN_PROGRAM) ?? CAIRN_PROGRAM)
+      ? CAIRN_PROGRAM
+      : input("PATH");
   if (about.includes("Cairn") !== (server === "cairn"))
     throw new Refusal(
       `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
@@ -339,7 +344,8 @@ async function executableOf(
     );
   return {
     version,
-    preparation: [],
+    preparation:
+      standIn === undefined ? [] : [{ text: `Install Cairn as ${INSTALLED}.`, run: () => install() }],
     installation: programSteps(local.settings, program, server === "cairn"),
   };
 }

@@ -6,6 +6,7 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, repeatable, string, strings } from "../../cli/specs.ts";
 import { withTask } from "../backup/flags.ts";
+import { orOverSsh, SSH_FLAGS } from "../fleet/flags.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS } from "../host/procedure/procedure.ts";
 import { withResult } from "../host/procedure/result.ts";
 import { withCatalog } from "../restore/backup-source.ts";
@@ -40,7 +41,7 @@ const RESTORE_KEYS: CommandSpec = {
 Writes the selected keys of a snapshot FILE, or of a backup made by cairn backup, into a running
 Cairn or etcd cluster. All other keys stay as they are, and existing keys are changed only with
 --overwrite. Without --apply it only prints what it would write. Without connection flags, it uses
-the address and the certificates of this node's member.
+the address and the certificates of this node's member. With --ssh, it runs on the first host.
 
 The keys come from the newest point of the backup, or the one selected by --revision or --time. By
 default each namespace is restored from just before its own deletion. --deleted-at undoes the
@@ -59,6 +60,7 @@ Restoring an older value, or deleting a key that is not in the backup, requires 
   args: args.atMost(1),
   flags: [
     APPLY,
+    ...SSH_FLAGS,
     ...SELECTED_KEYS_FLAGS,
     repeatable("set-aside", "a directory that a join or a restore has renamed, instead of --store"),
     LOST_VALUES,
@@ -74,7 +76,7 @@ Restoring an older value, or deleting a key that is not in the backup, requires 
     ),
   ],
   commonFlags: ["store", "namespace", "prefix", "time", "revision", "endpoints", "apply"],
-  run: withResult(run),
+  run: orOverSsh(withResult(run)),
 };
 
 export const ROOT: CommandSpec = { use: "cairn", commands: [RESTORE_KEYS] };

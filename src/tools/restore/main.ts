@@ -6,7 +6,7 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, uint } from "../../cli/specs.ts";
 import { BackupError } from "../backup/errors.ts";
-import { orOverSsh, SSH } from "../fleet/flags.ts";
+import { orOverSsh, SSH_FLAGS } from "../fleet/flags.ts";
 import { KEEP_LATER_WRITES } from "../host/data-directory/salvage.ts";
 import { LIST_KEYS, LOSS_UP_TO } from "../host/procedure/given-up.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
@@ -22,7 +22,7 @@ import { fileSource, OWN_DATA } from "./source.ts";
 
 const CLUSTER_FLAGS: readonly FlagSpec[] = [
   APPLY,
-  SSH,
+  ...SSH_FLAGS,
   EVIDENCE,
   bool("from-member", "restore from this member's own data, after damage or a permanent loss of quorum"),
   KEEP_LATER_WRITES,

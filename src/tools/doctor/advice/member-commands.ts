@@ -53,7 +53,8 @@ export function goneFlag(gone: readonly string[] = []): Words {
 }
 
 /** The fields of a step that follow from its words. */
-export type CairnCommand = Required<Pick<Step, "command" | "words" | "verb" | "on">>;
+export type CairnCommand = Required<Pick<Step, "command" | "words" | "verb" | "on">> &
+  Pick<Step, "isOverSsh">;
 
 /**
  * A command of `cairn member` or `cairn restore` for a member's own node. It finds the member and its certificates by
@@ -85,7 +86,12 @@ export function cairnCommand(
     endpoint === undefined ? [] : [endpoint],
     sh``,
   );
-  return { command, words, verb: verbOf(words)!, on: name };
+  const step = { command, words, verb: verbOf(words)!, on: name };
+  if (node?.ssh === undefined) return step;
+  // A restore with --ssh is for the whole cluster.
+  const hosts = node.ssh.hosts.slice(0, step.verb === "restore" ? undefined : 1);
+  const ssh = textOf(argv`--ssh=${hosts.join(",")} ${node.ssh.flags}`);
+  return { ...step, command: sh`${[command, ssh]}`, isOverSsh: true };
 }
 
 /** True if the member is started by hand, in which case its machine may run several members. */

@@ -139,6 +139,8 @@ export type Step = {
   readonly command?: Shell;
   /** Name of the member on whose machine the command must run. Absent if it runs anywhere. */
   readonly on?: string;
+  /** The command reaches that machine by itself, so the reader types it where the doctor has run. */
+  readonly isOverSsh?: boolean;
   /** The words of a `cairn` command, without the flags that select and reach its member. */
   readonly words?: Words;
   /** The subcommand of `cairn member` that `command` runs, or "restore". */

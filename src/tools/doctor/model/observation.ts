@@ -412,6 +412,8 @@ export type NodeView = Usage & {
   /** The image that kubeadm-config names for joins and upgrades. Only asked of Cairn. */
   readonly kubeadmImage?: string;
   readonly filesystem?: FilesystemView;
+  /** How --ssh has reached a machine that has no `cairn` of this release. Its own destination is the first. */
+  readonly ssh?: { readonly hosts: readonly string[]; readonly flags: readonly string[] };
   /** When `member` in the data directory was created, if the file system knows; ISO 8601, UTC. */
   readonly created?: string;
   /** The size of the files below `member` in the data directory. */

@@ -25,7 +25,10 @@ export function jsonReport(
       basis = "measurement",
       ...rest
     } = one.occurrence;
-    const occurrence = { ...rest, fix: rest.fix.map(({ premises: _, words: _words, ...step }) => step) };
+    const fix = rest.fix.map(({ premises: _, words: _words, isOverSsh, ...step }) =>
+      isOverSsh ? { ...step, on: undefined } : step,
+    );
+    const occurrence = { ...rest, fix };
     const { id, title, cause } = finding;
     const isShown = one === first || listed.includes(one);
     const share = delay && Math.round(100 * delay.share) / 100;

@@ -46,7 +46,10 @@ function section({ finding, occurrence, effects }: Problem, names: readonly stri
   );
   const steps = fix.map((step, at) => {
     const { text, command, on } = step;
-    const [number, place] = [`${at + 1}. `, on === undefined ? "" : ` (on ${machineOf(on)})`];
+    const [number, place] = [
+      `${at + 1}. `,
+      on === undefined || step.isOverSsh ? "" : ` (on ${machineOf(on)})`,
+    ];
     const indent = " ".repeat(number.length);
     const items = (step.items ?? []).map((item) => `\n${indent}- ${plain(item)}`).join("");
     const block = command === undefined ? "" : `\n\n${codeBlock([command], indent)}`;

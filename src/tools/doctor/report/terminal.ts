@@ -228,7 +228,7 @@ function problemLines(page: Page, problem: Problem, room: Room): string {
   steps.forEach((step, at) => {
     const { text, command, on = step.onControlPlane ? "a control-plane node" : undefined } = step;
     const place =
-      on === undefined || text.includes(`on ${on}`)
+      on === undefined || step.isOverSsh || text.includes(`on ${on}`)
         ? ""
         : ` (on ${on === here ? "this machine" : machineOf(on)})`;
     const caution = warningOf(step) ? `${warningOf(step)} ` : "";

@@ -1,12 +1,14 @@
 // The host's end of --ssh. It runs the driver's commands, and all that it starts or stores belongs to the connection:
 // when the driver has gone, each command ends at its next safe point, and the files are deleted.
+
 import { existsSync } from "node:fs";
+import { machine } from "node:os";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { errorText } from "../../../base/error-text.ts";
 import { CAIRN_RELEASE } from "../../../base/version.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
-import { ownCommand } from "../../../node/process/own-files.ts";
+import { IS_EXECUTABLE, OWN_IMAGE, ownCommand } from "../../../node/process/own-files.ts";
 import { programsNamed, spawn } from "../../../node/programs.ts";
 import { outliveTerminal } from "../../host/procedure/hang-up.ts";
 import { KUBECONFIGS, kubectl } from "../../host/procedure/kubernetes.ts";
@@ -60,7 +62,7 @@ export async function serve(
     return await lock.with(request.holder, gone.signal, (text) => onLine({ kind: "waiting", text }), run);
   };
   const hasKubectl = KUBECONFIGS.some(existsSync) && programsNamed("kubectl", process.env).length > 0;
-  reply({ cairn: CAIRN_RELEASE, hasKubectl });
+  reply({ cairn: CAIRN_RELEASE, hasKubectl, machine: machine(), isExecutable: IS_EXECUTABLE });
   const running: Promise<void>[] = [];
   let silent = 0;
   const timer = setInterval(
@@ -95,7 +97,9 @@ function runCairn(
 ): Promise<Ending> {
   gone.throwIfAborted();
   const [program, ...words] = [...ownCommand("cairn"), ...args];
-  const child = spawn(program, words, { env: { ...userEnvironment(), [MARK_VARIABLE]: "1" } });
+  const env = { ...userEnvironment(), [MARK_VARIABLE]: "1" };
+  // An upgrade replaces the file that this agent was started from.
+  const child = spawn(IS_EXECUTABLE ? OWN_IMAGE : program, words, { env, argv0: program });
   // That ends a command which has not begun its plan, and tells any other that nobody waits for it.
   const hangUp = (): void => void child.kill("SIGHUP");
   gone.addEventListener("abort", hangUp);

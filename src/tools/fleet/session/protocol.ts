@@ -22,11 +22,27 @@ export type Request =
 /** `problem` is the end of stderr. */
 export type Ending = { readonly code: number; readonly stdout: string; readonly problem: string };
 
-/** It is also what `cairn version` prints, so that any release can say which it is. */
-export type Greeting = { readonly cairn: string; readonly hasKubectl?: boolean };
+/** `cairn` is also what `cairn version` prints, so that any release can say which it is. */
+export type Greeting = {
+  readonly cairn: string;
+  readonly hasKubectl?: boolean;
+  /** As `uname -m` prints it. */
+  readonly machine?: string;
+  /** False if the agent runs from an npm package or a clone, and so cannot install itself. */
+  readonly isExecutable?: boolean;
+};
+
+/**
+ * A host without our release sends this first. The driver responds with a line that has a size and a SHA-256, and then
+ * with the executable. It sends nothing else until the greeting, because the shell could read too far.
+ */
+export type Platform = Readonly<Record<"system" | "machine" | "libc" | "lacks", string>>;
 
 export type Reply =
-  Greeting | { readonly id: number; readonly line: Line } | { readonly id: number; readonly ending: Ending };
+  | Greeting
+  | Platform
+  | { readonly id: number; readonly line: Line }
+  | { readonly id: number; readonly ending: Ending };
 
 export const REPLY_MARK = "cairn/reply: ";
 

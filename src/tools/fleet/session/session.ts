@@ -1,6 +1,8 @@
 // The driver's end of the one connection to a host. It matches the agent's replies with the requests.
+
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
+import { errorText } from "../../../base/error-text.ts";
 import type { Line } from "../../host/procedure/lines.ts";
 import {
   type Ending,
@@ -8,6 +10,7 @@ import {
   type Frame,
   type Greeting,
   HEARTBEAT_MILLIS,
+  type Platform,
   REPLY_MARK,
   type Reply,
   type Request,
@@ -30,21 +33,37 @@ export const CONNECTION_FAILED = 255;
 /** ssh follows the reason for a changed host key with a line that does not name it. */
 const PROBLEM_LINES = 2;
 
+/** Yields what a host without our release is sent. If it throws, the session ends with its message. */
+export type Supply = (platform: Platform) => AsyncIterable<Uint8Array>;
+
 /** `child` is the agent, or a program that leads to it. */
-export function sessionOf(child: ChildProcessWithoutNullStreams): Session {
+export function sessionOf(child: ChildProcessWithoutNullStreams, supply?: Supply): Session {
   const calls = new Map<
     number,
     { readonly onLine: ((line: Line) => void) | undefined; end(ending: Ending): void }
   >();
   const [greeting, ended] = [Promise.withResolvers<Greeting>(), Promise.withResolvers<Ending>()];
   let [stdout, last, count, isOver] = ["", [] as string[], 0, false];
-  const send = (frame: Frame): Promise<unknown> =>
-    new Promise((resolve) => child.stdin.write(encodeFrame(frame), resolve));
-  const heartbeat = setInterval(() => void send(new Uint8Array()), HEARTBEAT_MILLIS).unref();
+  let [heartbeat, refusal]: [NodeJS.Timeout?, string?] = [];
+  const write = (bytes: Uint8Array): Promise<unknown> =>
+    new Promise((resolve) => child.stdin.write(bytes, resolve));
+  const send = (frame: Frame): Promise<unknown> => write(encodeFrame(frame));
+  const greeted = Promise.race([greeting.promise, ended.promise]);
+  void greeted.then(() => {
+    if (!isOver) heartbeat = setInterval(() => void send(new Uint8Array()), HEARTBEAT_MILLIS).unref();
+  });
+  const upload = async (platform: Platform): Promise<void> => {
+    try {
+      for await (const chunk of supply!(platform)) if (isOver || (await write(chunk))) break;
+    } catch (error) {
+      refusal = errorText(error);
+      child.stdin.end();
+    }
+  };
   const end = (code: number, problem: string): void => {
     isOver = true;
     clearInterval(heartbeat);
-    ended.resolve({ code, stdout, problem });
+    ended.resolve({ code, stdout, problem: refusal ?? problem });
   };
   // The exit code says why the input was not read.
   child.stdin.on("error", () => {});
@@ -52,6 +71,7 @@ export function sessionOf(child: ChildProcessWithoutNullStreams): Session {
     const reply = text.startsWith(REPLY_MARK) ? objectIn<Reply>(text.slice(REPLY_MARK.length)) : undefined;
     if (reply === undefined) stdout += text && `${text}\n`;
     else if ("cairn" in reply) greeting.resolve(reply);
+    else if ("system" in reply) void upload(reply);
     else if ("line" in reply) calls.get(reply.id)?.onLine?.(reply.line);
     else calls.get(reply.id)?.end(reply.ending);
   });
@@ -63,11 +83,12 @@ export function sessionOf(child: ChildProcessWithoutNullStreams): Session {
     end(code ?? CONNECTION_FAILED, last.join(" ") || `ssh has ended with ${code ?? signal}`),
   );
   return {
-    greeted: Promise.race([greeting.promise, ended.promise]),
+    greeted,
     get isOver() {
       return isOver;
     },
     async call(request, onLine, data) {
+      await greeted;
       const [id, own] = [count++, Promise.withResolvers<Ending>()];
       let result: Ending | undefined;
       const lost = ended.promise.then(({ problem }) => ({ code: CONNECTION_FAILED, stdout: "", problem }));

@@ -4,7 +4,7 @@ import { sh } from "../../../base/shell.ts";
 import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { spawn, trustedProgram } from "../../../node/programs.ts";
 import { ignoringHangUp } from "../../host/procedure/programs.ts";
-import { AGENT } from "./protocol.ts";
+import { BOOTSTRAP } from "./bootstrap.ts";
 
 /** Several hosts are asked at once, so none may prompt. A connection that falls silent fails after half a minute. */
 const OPTIONS = [
@@ -13,11 +13,9 @@ const OPTIONS = [
   ...["RemoteCommand=none", "PermitLocalCommand=no", "ClearAllForwardings=yes", "ControlMaster=no"],
 ];
 const AS_ROOT = '[ "$(id -u)" = 0 ] && exec sh -c "$1"; exec sudo -n sh -c "$1"';
-/** Neither sshd nor sudo reads the profile that would add to PATH. A release without an agent can still name itself. */
-const START = `PATH=$PATH:/usr/local/bin:/opt/cairn/bin; cairn member ${AGENT} || exec cairn version --output=json 2>/dev/null`;
 
 export function ssh(destination: string): ChildProcessWithoutNullStreams {
-  const command = sh`sh -c ${AS_ROOT} sh ${START}`;
+  const command = sh`sh -c ${AS_ROOT} sh ${BOOTSTRAP}`;
   const words = [...OPTIONS.flatMap((option) => ["-o", option]), "-T", "--", destination, command];
   const env = userEnvironment();
   const path = trustedProgram("ssh", env);

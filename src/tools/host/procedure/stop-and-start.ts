@@ -86,6 +86,7 @@ export function startSteps(
   until = "it serves",
   obstacle = async (peer: Peer): Promise<string | undefined> =>
     peer.state === "serving" ? undefined : `${peer.name} does not serve: ${peer.failure?.text}`,
+  seconds: number = START_SECONDS,
 ): Step[] {
   const { service, name } = local;
   if (service === undefined) return [];
@@ -106,7 +107,7 @@ export function startSteps(
           );
         return await obstacle(peer);
       },
-      START_SECONDS,
+      seconds,
       report,
     );
   };

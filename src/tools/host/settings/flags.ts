@@ -1,8 +1,10 @@
 // Reads a member's flags from a command line, variables or a configuration file. It checks nothing: the member may be
 // of any version, and invalid settings must be visible too.
+
 import { basename, join, relative, resolve } from "node:path";
 import { NOT_IN_FILE } from "../../../config/config-file.ts";
 import { FLAG_BY_NAME } from "../../../config/flag-table.ts";
+import { PROGRAM_FLAG } from "../../../node/process/executable-layout.ts";
 import type { Flags, MemberFlagName, MemberFlags, MemberSettings } from "./member-settings.ts";
 
 /** The command line and environment with which a member is started. */
@@ -30,13 +32,15 @@ export function hostPathOf(
 }
 
 const TOOL =
-  /^(audit|backup|cert|completion|dashboard|doctor|entry|export|inspect|journal|lab|member|restore(-keys)?|version)$/;
+  /^(audit|backup|cert|cluster|completion|dashboard|doctor|entry|export|inspect|journal|lab|member|restore(-keys)?|version)$/;
 
 /**
  * The arguments of a server's command line: `etcd …`, `cairn …`, `node …/bin/etcd …`. Undefined for
  * everything else.
  */
 export function serverArgs(all: readonly string[]): readonly string[] | undefined {
+  if (all[1]?.startsWith(PROGRAM_FLAG))
+    return serverArgs([all[1].slice(PROGRAM_FLAG.length), ...all.slice(2)]);
   const isServer = (word: string | undefined): boolean =>
     /^(etcd|cairn|cairnd)(-\d[\w.]*)?(\.js)?$/.test(basename(word ?? ""));
   // Only Node's script counts: the word "etcd" may also be an argument of another script.

@@ -4,6 +4,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
 import { hereDocument, type Shell, sh } from "../../../base/shell.ts";
+import { standInFor } from "../../host/procedure/install.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
@@ -31,7 +32,8 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
     return print(`Cairn could not be tried under ${name}, because systemd does not run that unit here.`);
   if (process.getuid?.() !== 0)
     throw new Refusal(`only root can try Cairn under ${name}: run this command with sudo`);
-  const program = invocation.flags.string("program") || launcher.program;
+  const named = invocation.flags.string("program") || launcher.program;
+  const program = standInFor(named) ?? named;
   const script = `${scriptPathOf(name)}:`;
   const settings = serviceSettings(name, files).filter(([, value]) => !value.startsWith(script));
   // The switch sets these together with the program. Some containers do not let systemd mount anything.

@@ -55,6 +55,8 @@ test("servers are distinguished from other processes", () => {
   for (const words of [["/bin/etcd"], ["node", "/x/bin/etcd"], ["/bin/cairn", "serve"]])
     assert.deepEqual(serverArgs([...words, ...flags]), flags);
   assert.equal(serverArgs(["/bin/cairn", "doctor"]), undefined);
+  assert.equal(serverArgs(["/bin/cairn", "--as=etcdctl", "watch", "a"]), undefined);
+  assert.deepEqual(serverArgs(["/bin/cairn", "--as=etcd", ...flags]), flags);
   assert.equal(serverArgs(["vi", "etcd"]), undefined);
   assert.equal(serverArgs(["node", "deploy.js", "--server", "etcd"]), undefined);
   assert.deepEqual(serverArgs(["node", "--require", "hook.cjs", "bin/etcd", ...flags]), flags);

@@ -8,6 +8,7 @@ import { readText } from "../../../../node/read-text.ts";
 import { Catalog } from "../../../backup/catalog.ts";
 import { openRepository } from "../../../backup/flags.ts";
 import { statusOf } from "../../../backup/status.ts";
+import { BACKUP_SETTINGS, storeIn } from "../../../backup/unit.ts";
 import { USUAL_PLACES } from "../../../host/copies/search.ts";
 import { variablesIn } from "../../../host/settings/systemd/syntax.ts";
 import type { BackupStoreView, Observation } from "../../model/observation.ts";
@@ -45,8 +46,7 @@ export async function readBackupStore(
 
 /** Where deploy/cairn-backup.service keeps its store on this machine. */
 export function unitStore(root: string): string {
-  const usual = "/var/lib/cairn-backup";
-  return variablesIn(readText(`${root}/etc/default/cairn-backup`))["BACKUP_STORE"] || usual;
+  return storeIn(variablesIn(readText(root + BACKUP_SETTINGS)));
 }
 
 async function viewOf(catalog: Catalog): Promise<BackupStoreView> {
