@@ -13,6 +13,7 @@ import { reportUnexpected } from "./node/process/unexpected.ts";
 import { ROOT as AUDIT } from "./tools/audit/main.ts";
 import { ROOT as BACKUP } from "./tools/backup/main.ts";
 import { ROOT as CERT } from "./tools/cert/main.ts";
+import { ROOT as CLUSTER } from "./tools/cluster/main.ts";
 import { ROOT as DASHBOARD } from "./tools/dashboard/main.ts";
 import { ROOT as DOCTOR } from "./tools/doctor/main.ts";
 import { ROOT as EXPORT } from "./tools/export/main.ts";
@@ -68,6 +69,7 @@ export function cairnTree(): Command {
     AUDIT,
     BACKUP,
     CERT,
+    CLUSTER,
     DASHBOARD,
     DOCTOR,
     ENTRY,
@@ -97,7 +99,7 @@ export function completeCairn(args: readonly string[]): Promise<string> {
 function suggestionFor(word: string, next: string): string | undefined {
   if (word === "snapshot" && next === "restore") return "Did you mean cairn restore?";
   if (/^(upgrade|downgrade|rollback)$/.test(word))
-    return "Install the other release, and run cairn member restart on each node in turn. See docs/upgrading.md.";
+    return "Did you mean cairn cluster upgrade? See docs/upgrading.md.";
   const tree = cairnTree();
   const pair = /^[a-z][a-z-]+$/.test(next) ? pairSuggestion(word, next, tree) : undefined;
   if (pair !== undefined) return pair;

@@ -25,7 +25,12 @@ export function pick<T>({ random }: Pick<Stage, "random">, choices: readonly T[]
 const dryRunOf = (command: string): string => command.replace(/ --(apply|accept-loss)\b/g, "");
 
 /** Types a line of the manual at once, after its dry run, or with an interruption at one of its first `lines` of progress. */
-async function perform(stage: Stage, manual: string, lines: number, on?: Node): Promise<Typed> {
+export async function perform(
+  stage: Omit<Stage, "witness">,
+  manual: string,
+  lines: number,
+  on?: Node,
+): Promise<Typed> {
   const { operator, random, note } = stage;
   const command = operator.withLogin(manual);
   const way = pick(stage, ["at once", "dry run", "interrupted", "interrupted"]);

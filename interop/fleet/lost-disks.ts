@@ -1,5 +1,6 @@
 // All disks of a Kubernetes cluster's etcd are lost. One command brings every object back, and is timed beside the steps
-// of Kubernetes' guide "Operating etcd clusters": stop the API servers, restore each member, and start everything.
+// of Kubernetes' guide "Operating etcd clusters": stop the API servers, restore each member, and start everything. The
+// hosts of etcd have no Cairn.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { kubectl } from "../../test/framework/peers/go-programs.ts";
 import { Kubernetes } from "../../test/framework/peers/kubernetes.ts";
 import { until } from "../../test/framework/until.ts";
 import { RESTORE, saveFrom } from "./commands.ts";
+import { ownExecutable } from "./executable.ts";
 import { followGuide } from "./restore-time.ts";
 import { NAMES, requireAllRun, type Server, Site } from "./site.ts";
 
@@ -15,7 +17,7 @@ const KINDS = "nodes,namespaces,configmaps,secrets";
 const OBJECTS_PER_KIND = 20;
 
 export function lostDisks(server: Server): Promise<void> {
-  return Site.with({ server }, async (site) => {
+  return Site.with({ server, executable: server === "etcd" ? ownExecutable() : undefined }, async (site) => {
     const members = site.nodes.map(({ url }) => ({ clientUrl: url, options: { dataDir: "" } }));
     const tls = Object.entries(site.tls).map(([name, text]) => {
       writeFileSync(join(site.directory, name), text);

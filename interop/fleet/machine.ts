@@ -1,5 +1,5 @@
-// One machine of the site: its own processes, files and network, under a real systemd. It has Cairn in /opt/cairn, etcd in
-// /usr/bin, and the users etcd and admin. Nothing that it writes reaches the host, except below its own directory.
+// One machine of the site: its own processes, files and network, under a real systemd. It has etcd in /usr/bin, the users etcd
+// and admin, and usually Cairn in /opt/cairn. Nothing that it writes reaches the host, except below its own directory.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -31,6 +31,7 @@ export type Job = {
 export class Machine {
   readonly name: string;
   readonly address: string;
+  isOff = false;
   readonly #systemd: Systemd;
 
   private constructor(name: string, address: string, systemd: Systemd) {
@@ -39,22 +40,29 @@ export class Machine {
     this.#systemd = systemd;
   }
 
-  /** `programs` is the directory with Cairn's programs. /var/lib is kept in `directory`, and so on a real disk. */
+  /** `programs` is the directory with Cairn's programs, if it has any. /var/lib is kept in `directory`, and so on a real disk. */
   static async boot(
     name: string,
     lan: Lan,
     host: number,
     directory: string,
-    programs: string,
+    programs: string | undefined,
   ): Promise<Machine> {
     const [etcd, etcdctl, etcdutl] = [await peer("etcd"), await peer("etcdctl"), await peer("etcdutl")];
     // The member's user may not be allowed to enter the directories that these are in.
-    const beforeHiding = sh`mkdir -p ${directory} /run/.lib /run/.opt/project /run/.opt/etcd /run/.opt/cairn/bin /run/.usr/upper /run/.usr/work
-mount --bind ${directory} /run/.lib; mount --rbind -o ro ${dirname(programs)} /run/.opt/project; ln -s project/${basename(programs)} /run/.opt/build
+    const cairn =
+      programs === undefined
+        ? sh``
+        : sh`mkdir -p /run/.opt/project /run/.opt/cairn/bin; mount --rbind -o ro ${dirname(programs)} /run/.opt/project; ln -s project/${basename(programs)} /run/.opt/build
+lend ${process.execPath} /run/.opt/node; ln -s /opt/node /opt/cairn/bin/cairn /opt/cairn/bin/etcdctl /usr/local/bin
+for link in etcd etcdctl etcdutl; do ln -s cairn /run/.opt/cairn/bin/$link; done`;
+    const beforeHiding = sh`mkdir -p ${directory} /run/.lib /run/.opt/etcd /run/.usr/upper /run/.usr/work
+mount --bind ${directory} /run/.lib
 lend() { touch "$2"; mount --bind -o ro "$1" "$2"; }
-lend ${process.execPath} /run/.opt/node; lend ${etcd} /run/.opt/etcd/etcd; lend ${etcdctl} /run/.opt/etcd/etcdctl; lend ${etcdutl} /run/.opt/etcd/etcdutl
+lend ${etcd} /run/.opt/etcd/etcd; lend ${etcdctl} /run/.opt/etcd/etcdctl; lend ${etcdutl} /run/.opt/etcd/etcdutl
 mount -t overlay -o lowerdir=/usr,upperdir=/run/.usr/upper,workdir=/run/.usr/work overlay /usr
-mount -t tmpfs -o mode=755 tmpfs /usr/local/bin; ln -s /opt/node /usr/local/bin/node
+mount -t tmpfs -o mode=755 tmpfs /usr/local/bin
+${[cairn]}
 rm -f /usr/bin/etcd; lend ${etcd} /usr/bin/etcd
 mount --rbind /run/.opt /opt; cp /lib/systemd/system/systemd-journald.service /lib/systemd/system/systemd-journald.socket /run/.usr`;
     const beforeStart = sh`cd /; mount --bind /run/.lib /var/lib; echo ${name} >/etc/hostname; hostname ${name}
@@ -65,11 +73,10 @@ cp /run/.usr/systemd-journald.* /lib/systemd/system; echo Wants=systemd-journald
 sed -i -e /^etcd:/d -e /^admin:/d /etc/passwd /etc/group /etc/shadow
 echo 'etcd:*:60100:60100::/var/lib/etcd:/bin/false' >>/etc/passwd; echo 'admin:*:60101:60101::/var/lib/admin:/bin/sh' >>/etc/passwd
 echo etcd:x:60100: >>/etc/group; echo admin:x:60101: >>/etc/group; echo 'admin:*:20000::::::' >>/etc/shadow; install -d -o admin /var/lib/admin
-umount /etc/hosts /etc/resolv.conf 2>/dev/null || true; : >/etc/resolv.conf
-for link in etcd etcdctl etcdutl; do ln -s cairn /opt/cairn/bin/$link; done; ln -s /opt/cairn/bin/cairn /opt/cairn/bin/etcdctl /usr/local/bin`;
+umount /etc/hosts /etc/resolv.conf 2>/dev/null || true; : >/etc/resolv.conf`;
     const systemd = await bootSystemd({ beforeHiding, beforeStart });
     const machine = new Machine(name, lan.address(host), systemd);
-    machine.write("/opt/cairn/bin/cairn", EXECUTABLE, 0o755);
+    if (programs !== undefined) machine.write("/opt/cairn/bin/cairn", EXECUTABLE, 0o755);
     machine.write("/etc/sudoers", `Defaults secure_path="${PATH}"\nadmin ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
     await ip(
       [],
@@ -91,6 +98,34 @@ for link in etcd etcdctl etcdutl; do ln -s cairn /opt/cairn/bin/$link; done; ln 
 
   write(path: string, text: string | Uint8Array, mode?: number): void {
     this.#systemd.write(path, text, mode);
+  }
+
+  /** Installs a single executable, in the layout of docs/install.md. */
+  async install(executable: string): Promise<void> {
+    this.write("/opt/cairn/bin/cairn", readFileSync(executable), 0o755);
+    await this.shell(`for name in etcd etcdctl etcdutl; do ln -sf cairn /opt/cairn/bin/$name; done
+ln -sf /opt/cairn/bin/cairn /opt/cairn/bin/etcdctl /usr/local/bin`);
+  }
+
+  /** Every file that a command could leave, with its time. Directories count by their names, and logs not at all. */
+  async files(): Promise<string[]> {
+    const places = "/etc /opt /usr/local/bin /run /var/lib /var/backups /var/tmp /tmp /root /home /dev/shm";
+    const skipped = [
+      "/run/.*",
+      "/run/systemd",
+      "/run/log",
+      "/run/sudo",
+      "/run/sshd",
+      "/var/lib/sudo",
+      "/var/lib/admin/.sudo_as_admin_successful",
+      "/var/lib/systemd",
+      "/var/lib/etcd/member",
+      "/var/lib/cairn-backup",
+    ];
+    const pruned = skipped.map((path) => `-path '${path}' -prune -o`).join(" ");
+    return (await this.shell(`find ${places} ${pruned} -type d -print -o -printf '%p %T@\\n' | sort`)).split(
+      "\n",
+    );
   }
 
   /** Runs the script as root, and throws if it fails. */
@@ -125,6 +160,8 @@ for link in etcd etcdctl etcdutl; do ln -s cairn /opt/cairn/bin/$link; done; ln 
   }
 
   close(): Promise<void> {
+    if (this.isOff) return Promise.resolve();
+    this.isOff = true;
     return this.#systemd.close();
   }
 }

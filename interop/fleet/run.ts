@@ -3,11 +3,13 @@
 import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import { ansible } from "./ansible.ts";
+import { changes, creation, upgrades } from "./cluster-life.ts";
 import { diagnoses } from "./diagnoses.ts";
 import { lostDisks } from "./lost-disks.ts";
 import { moves, servingCluster } from "./moves.ts";
 import { restoreTime } from "./restore-time.ts";
 import type { Server } from "./site.ts";
+import { onlyEtcd, refusals } from "./without-cairn.ts";
 
 const SCENARIOS = {
   serving: servingCluster,
@@ -15,6 +17,11 @@ const SCENARIOS = {
   lostDisks,
   restoreTime,
   diagnoses,
+  onlyEtcd,
+  refusals,
+  creation,
+  changes,
+  upgrades,
   ansible: (_, count) => ansible(count),
 } satisfies Record<string, (server: Server, count: number) => Promise<void>>;
 

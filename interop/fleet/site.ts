@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { ServiceClient } from "../../src/client/services/service-client.ts";
 import { httpGet } from "../../src/client/transport/http-get.ts";
 import { check, equal } from "../../test/framework/case.ts";
-import { createLan, type Lan, RUNNER, removeLan } from "../../test/framework/namespaces.ts";
+import { createLan, ip, type Lan, RUNNER, removeLan } from "../../test/framework/namespaces.ts";
 import { NETWORK, type Need, programs } from "../../test/framework/needs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../test/framework/paths.ts";
 import { ownProgram } from "../../test/framework/process/own-programs.ts";
@@ -25,7 +25,13 @@ const SSHD =
   "HostKey /etc/ssh/key\nAuthorizedKeysFile /etc/ssh/key.pub\nUsePAM no\nPasswordAuthentication no\nPidFile none\nSubsystem sftp internal-sftp\n";
 
 export type Setup = {
-  readonly server: Server;
+  /** Without one, the hosts are bare, and have neither a member nor its user. */
+  readonly server: Server | undefined;
+  /** The operator has this single executable. The hosts then have no Cairn, except for `installed`. */
+  readonly executable?: string | undefined;
+  readonly installed?: string;
+  /** The number of hosts beyond the three of NAMES. They are bare. */
+  readonly spares?: number;
   /** root has a password, and no certificate names a user. */
   readonly hasLogins?: boolean;
   /** The directory of another build's programs. */
@@ -41,13 +47,16 @@ export type Node = {
 
 export class Site {
   readonly directory = makeRunDir("fleet");
+  /** The hosts that have a member. */
   readonly nodes: Node[] = [];
   readonly hasLogins: boolean;
   /** What has been typed on any machine. */
   readonly jobs: Job[] = [];
   operator!: Machine;
   tls!: { readonly ca: string; readonly cert: string; readonly key: string };
-  readonly #machines: Machine[] = [];
+  readonly #machines = new Map<string, Machine>();
+  #names: readonly string[] = [];
+  #boots = 0;
   readonly #lan: Lan;
 
   private constructor(lan: Lan, hasLogins: boolean) {
@@ -71,7 +80,7 @@ export class Site {
       throw error;
     } finally {
       for (const { client } of site.nodes) client.close();
-      await Promise.all(site.#machines.map((machine) => machine.close()));
+      await Promise.all(site.#machines.values().map((machine) => machine.close()));
       await removeLan(site.#lan);
       removeRunDir(site.directory);
     }
@@ -125,32 +134,85 @@ export class Site {
     await machine.shell(`systemctl kill -s KILL etcd || true; systemctl stop etcd; rm -rf ${DATA}/*`);
   }
 
-  async #build({ server, programs = dirname(ownProgram("cairn")) }: Setup): Promise<void> {
-    const names = [...NAMES, "desk"];
-    for (const [at, name] of names.entries())
-      this.#machines.push(await Machine.boot(name, this.#lan, at + 1, join(this.directory, name), programs));
-    const [operator, machines] = [this.#machines.at(-1)!, this.#machines.slice(0, -1)];
+  host(name: string): Machine {
+    return this.#machines.get(name)!;
+  }
+
+  /** Replaces a host with a bare one, which has the same name, address and host key. */
+  async reinstall(name: string): Promise<void> {
+    await this.host(name).close();
+    await ip([], `link delete ${this.#lan.bridge}-${this.#names.indexOf(name) + 1}`).catch(() => {});
+    await this.#startSshd(await this.#boot(name, undefined), true);
+    // The others would go on sending to the old interface.
+    for (const machine of this.#machines.values())
+      if (!machine.isOff) await machine.shell("ip neigh flush all");
+    await ip([], "neigh flush all");
+  }
+
+  /** Makes these hosts the `nodes`, after `cairn cluster` has changed the members. */
+  useMembers(names: readonly string[], tls = this.tls): void {
+    this.tls = tls;
+    const old = this.nodes.splice(0);
+    for (const machine of names.map((name) => this.host(name))) {
+      const url = `https://${machine.address}:2379`;
+      const kept = old.find((node) => node.machine === machine);
+      this.nodes.push(
+        kept ?? { name: machine.name, url, machine, client: new ServiceClient({ endpoints: [url], tls }) },
+      );
+    }
+    for (const node of old) if (!this.nodes.includes(node)) node.client.close();
+  }
+
+  async #boot(name: string, programs: string | undefined): Promise<Machine> {
+    const directory = join(this.directory, `${name}-${this.#boots++}`);
+    const machine = await Machine.boot(name, this.#lan, this.#names.indexOf(name) + 1, directory, programs);
+    this.#machines.set(name, machine);
+    const hosts = this.#names.map((one, at) => `${this.#lan.address(at + 1)} ${one}\n`);
+    machine.write("/etc/hosts", `127.0.0.1 localhost\n${hosts.join("")}`);
+    return machine;
+  }
+
+  async #startSshd(machine: Machine, isBare: boolean): Promise<void> {
+    machine.write("/etc/ssh/key", this.operator.read("/root/.ssh/id_ed25519"), 0o600);
+    machine.write("/etc/ssh/key.pub", this.operator.read("/root/.ssh/id_ed25519.pub"));
+    machine.write("/etc/ssh/sshd_config", SSHD);
+    machine.write(
+      "/etc/systemd/system/ssh.service",
+      "[Service]\nExecStart=/usr/sbin/sshd -D -e\nKillMode=process\n",
+    );
+    if (isBare) await machine.shell("sed -i /^etcd:/d /etc/passwd /etc/group; sed -i /^etcd:/d /etc/gshadow");
+    await machine.shell("systemctl daemon-reload; systemctl start ssh");
+    const listens = async () => (await machine.shell("ss -Hltn sport = 22")) !== "";
+    await until(listens, `the sshd of ${machine.name}`, 30_000, 20);
+  }
+
+  async #build({
+    server,
+    executable,
+    installed,
+    spares = 0,
+    programs = dirname(ownProgram("cairn")),
+  }: Setup): Promise<void> {
+    const names = Array.from({ length: NAMES.length + spares }, (_, at) => `cp${at + 1}`);
+    this.#names = [...names, "desk"];
+    for (const name of this.#names) await this.#boot(name, executable === undefined ? programs : undefined);
+    const [operator, machines] = [this.host("desk"), NAMES.map((name) => this.host(name))];
     this.operator = operator;
-    const hosts = this.#machines.map(({ name, address }) => `${address} ${name}\n`).join("");
-    for (const machine of this.#machines) machine.write("/etc/hosts", `127.0.0.1 localhost\n${hosts}`);
+    if (executable !== undefined) await operator.install(executable);
     await operator.shell(`mount -t tmpfs -o mode=755 tmpfs /mnt; mkdir -m 700 /root/.ssh; cd /root/.ssh
-ssh-keygen -q -t ed25519 -N '' -f id_ed25519; echo "cp? $(cat id_ed25519.pub)" >known_hosts; echo 'User admin' >config
-cairn cert create-ca --dir ${KEYS}; cairn cert issue client --dir ${KEYS}
+ssh-keygen -q -t ed25519 -N '' -f id_ed25519; echo "cp? $(cat id_ed25519.pub)" >known_hosts; echo 'User admin' >config`);
+    await Promise.all(
+      names.map((name) => this.#startSshd(this.host(name), server === undefined || !NAMES.includes(name))),
+    );
+    if (server === undefined) return;
+    if (installed !== undefined) for (const machine of machines) await machine.install(installed);
+    await operator.shell(`cairn cert create-ca --dir ${KEYS}; cairn cert issue client --dir ${KEYS}
 ${machines.map(({ name, address }) => `cairn cert issue ${name} --dir ${KEYS} --hosts ${address} --days 30 &`).join("\n")}
 wait`);
     const [ca, cert, key] = ["ca.crt", "client.crt", "client.key"].map((name) =>
       operator.read(`${KEYS}/${name}`),
     );
-    this.tls = { ca: ca!, cert: cert!, key: key! };
-    for (const machine of machines) {
-      const url = `https://${machine.address}:2379`;
-      this.nodes.push({
-        name: machine.name,
-        url,
-        machine,
-        client: new ServiceClient({ endpoints: [url], tls: this.tls }),
-      });
-    }
+    this.useMembers(NAMES, { ca: ca!, cert: cert!, key: key! });
     await Promise.all(this.nodes.map((node) => this.#install(node, server)));
     await this.untilHealthy();
     if (this.hasLogins) await this.#enableLogins();
@@ -158,8 +220,6 @@ wait`);
 
   async #install({ name, url, machine }: Node, server: Server): Promise<void> {
     const files = {
-      "/etc/ssh/key": "/root/.ssh/id_ed25519",
-      "/etc/ssh/key.pub": "/root/.ssh/id_ed25519.pub",
       "/etc/etcd/ca.crt": `${KEYS}/ca.crt`,
       "/etc/etcd/member.crt": `${KEYS}/${name}.crt`,
       "/etc/etcd/member.key": `${KEYS}/${name}.key`,
@@ -185,13 +245,8 @@ wait`);
       "/etc/systemd/system/etcd.service",
       server === "etcd" ? unit.replace("/opt/cairn/bin/etcd", "/usr/bin/etcd") : unit,
     );
-    machine.write("/etc/ssh/sshd_config", SSHD);
-    machine.write(
-      "/etc/systemd/system/ssh.service",
-      "[Service]\nExecStart=/usr/sbin/sshd -D -e\nKillMode=process\n",
-    );
     await machine.shell(
-      "chown etcd /etc/etcd/member.*; systemctl daemon-reload; systemctl -q enable etcd; systemctl start --no-block ssh etcd",
+      "chown etcd /etc/etcd/member.*; systemctl daemon-reload; systemctl -q enable etcd; systemctl start --no-block etcd",
     );
   }
 
@@ -222,13 +277,13 @@ export function peerUrlOf(clientUrl: string): string {
   return clientUrl.replace(/2379$/, "2380");
 }
 
-/** Fails unless every node runs this server, as one of three voters. */
+/** Fails unless every node runs this server, and the cluster has no other member. */
 export async function requireAllRun(site: Site, server: Server): Promise<void> {
   await site.untilHealthy();
   for (const node of site.nodes) {
     equal(
       (await node.client.cluster.memberList()).members.length,
-      NAMES.length,
+      site.nodes.length,
       `the members of ${node.name}`,
     );
     equal(await site.serverOf(node), server, `the server of ${node.name}`);

@@ -69,12 +69,15 @@ export class Witness {
   }
 
   async #watch(): Promise<void> {
-    const { nodes } = this.#site;
     for (; !this.#isOver; await delay(LOOK_MILLIS)) {
+      const nodes = [...this.#site.nodes];
       const wasAccepted = this.isOutageAccepted;
-      const refusing = await Promise.all(nodes.map(({ machine }) => refuses(machine.address)));
+      const refusing = await Promise.all(
+        nodes.map(({ machine }) => machine.isOff || refuses(machine.address)),
+      );
       const down = nodes.filter((_, at) => refusing[at]).map(({ name }) => name);
-      if (down.length > 1 && !wasAccepted && !this.isOutageAccepted) this.#outages.add(down.join(" and "));
+      if (2 * down.length >= nodes.length && !wasAccepted && !this.isOutageAccepted)
+        this.#outages.add(down.join(" and "));
     }
   }
 }

@@ -1,6 +1,6 @@
 // Bundles each command into one file in dist/bin, which halves its start time compared with the five hundred files that
 // tsc writes. `npm run build` runs it; tests of commands use the bundle.
-import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -60,6 +60,7 @@ const { metafile, outputFiles } = await build({
     restore: "dist/src/tools/restore/main.js",
     "restore-keys": "dist/src/tools/restore-keys/main.js",
     member: "dist/src/tools/member/main.js",
+    cluster: "dist/src/tools/cluster/main.js",
     inspect: "dist/src/tools/inspect/main.js",
     export: "dist/src/tools/export/main.js",
     entry: "dist/src/tools/inspect/entry.js",
@@ -97,6 +98,9 @@ const made = new Set([...Object.keys(metafile.outputs), ...scripts.outputs].map(
 for (const name of readdirSync(OUT))
   if (!made.has(name)) rmSync(`${OUT}/${name}`, { force: true, recursive: true });
 writeCaches(OUT, process.execPath);
+// `cairn cluster` installs these, also from the single executable.
+for (const name of ["install.sh", "etcd.service", "cairn-backup.service"])
+  copyFileSync(`${ROOT}deploy/${name}`, `${OUT}/${name}`);
 
 const libraryLicenses = await bundleLibrary(ROOT);
 const programLicenses = licensesOf(ROOT, [...Object.keys(metafile.inputs), ...scripts.inputs]);

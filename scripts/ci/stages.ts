@@ -119,6 +119,7 @@ export function stages(seed: number): Stage[] {
       covers: [
         "src/tools/host/",
         "src/tools/fleet/",
+        "src/tools/cluster/",
         "src/tools/member/",
         "src/tools/restore/",
         "src/tools/cert/",
@@ -126,7 +127,8 @@ export function stages(seed: number): Stage[] {
         "deploy/etcd.service",
       ],
       setup: [".ci/tools procedures", "node dist/interop/peers.js etcd etcdctl etcdutl"],
-      steps: [`node dist/scripts/check/campaign.js procedures --seed ${seed} --seeds 2`],
+      // Every third seed has bare hosts, for `cairn cluster`.
+      steps: [`node dist/scripts/check/campaign.js procedures --seed ${seed} --seeds 3 --episodes 3`],
     },
     {
       name: "conformance",

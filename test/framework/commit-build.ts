@@ -1,4 +1,5 @@
 // Builds a commit from the git history into the cache, once. Its code is never modified.
+
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDir, projectRoot } from "./paths.ts";

@@ -117,7 +117,7 @@ async function debianPackage(nodes: Nodes, operator: Operator): Promise<void> {
 
   const inode = `stat -L -c %i /proc/$(${PID})/exe`;
   const before = await nodes.on("cp1", inode);
-  await nodes.on("cp1", `NEW=/shared/release\n${documented("upgrading.md", "Upgrade a cluster", "sh")}`);
+  await nodes.on("cp1", `NEW=/shared/release\n${documented("by-hand.md", "Upgrade a cluster", "sh")}`);
   check((await nodes.on("cp1", inode)) !== before, "the upgrade did not replace the member's executable");
 
   await nodes.on("cp1", `rm -r ${UNIT}.d`);

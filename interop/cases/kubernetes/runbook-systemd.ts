@@ -37,7 +37,7 @@ async function install(nodes: Nodes, node: NodeName): Promise<void> {
   ];
   await nodes.write(node, "/etc/default/etcd", settings.map((line) => `ETCD_${line}\n`).join(""));
   // The last two lines start the member, and check it without TLS.
-  const unit = documented("install.md", "systemd", "sh").trim().split("\n").slice(0, -2).join("\n");
+  const unit = documented("by-hand.md", "systemd", "sh").trim().split("\n").slice(0, -2).join("\n");
   await nodes.on(
     node,
     `systemctl disable --now kubelet; cd /shared/release/deploy\n${unit}

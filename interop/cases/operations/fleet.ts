@@ -1,9 +1,13 @@
 // Whole-cluster procedures through real systemd, sshd, sudo and Ansible, on the machines of interop/fleet.
+
 import { join } from "node:path";
 import { type Case, equal, type Suite, say } from "../../../test/framework/case.ts";
 import { programs } from "../../../test/framework/needs.ts";
 import { projectRoot } from "../../../test/framework/paths.ts";
 import { runCommand } from "../../../test/framework/process/command.ts";
+import { executableDir } from "../../../test/framework/process/own-programs.ts";
+import { LAST_RELEASE } from "../../fleet/cluster-life.ts";
+import { executableOf } from "../../fleet/executable.ts";
 import type { Scenario } from "../../fleet/run.ts";
 import { type Server, SITE } from "../../fleet/site.ts";
 
@@ -22,6 +26,8 @@ function caseOf(
     longOnly: true,
     limitMs: HOUR_MILLIS,
     async run({ rounds }) {
+      await executableDir();
+      if (scenario === "upgrades") await executableOf(LAST_RELEASE);
       const argv = [
         process.execPath,
         join(projectRoot, "dist/interop/fleet/run.js"),
@@ -41,6 +47,8 @@ export const suite: Suite = {
   needs: SITE,
   covers: [
     "src/tools/fleet/",
+    "src/tools/cluster/",
+    "docs/cluster.md",
     "src/tools/host/procedure/turn.ts",
     "src/tools/doctor/causes/",
     "interop/fleet/",
@@ -56,6 +64,11 @@ export const cases: readonly Case[] = [
     isSample: true,
   },
   caseOf("one command moves three members to Cairn under load, and one moves them back", "moves"),
+  caseOf("--ssh brings its executable to hosts that have only etcd", "onlyEtcd"),
+  caseOf("cluster create gives a cluster for Kubernetes, whose backup restores", "creation"),
+  caseOf("cluster create refuses an unfit host, and changes none", "refusals"),
+  caseOf("cluster add, remove and replace change the hosts under load", "changes"),
+  caseOf("cluster upgrade goes from the last release and back, and survives a broken executable", "upgrades"),
   ...(["cairn", "etcd"] as const).flatMap((server) => [
     caseOf(
       `one command brings Kubernetes back after the loss of all disks, on ${server}`,

@@ -81,8 +81,8 @@ function startMember(guest: Guest, ...settings: string[]): Promise<string> {
 /** Installs both units with the commands of the documents. */
 async function shippedUnits(guest: Guest): Promise<void> {
   const createKey = documented("backup.md", "Running it", "sh").split("\n")[0];
-  await guest.run(`cd /opt/cairn/deploy\n${documented("install.md", "systemd", "sh")}\n${PUT}`);
-  await guest.run(`cd /opt/cairn/deploy\n${createKey}\n${documented("backup.md", "With systemd", "sh")}
+  await guest.run(`cd /opt/cairn/deploy\n${documented("by-hand.md", "systemd", "sh")}\n${PUT}`);
+  await guest.run(`cd /opt/cairn/deploy\n${createKey}\n${documented("by-hand.md", "The backup", "sh")}
     verified() { curl -s 127.0.0.1:2384/metrics | grep '^cairn_backup_last_verified_timestamp_seconds [1-9]'; }
     eventually verified`);
   for (const unit of ["cairn-backup", "etcd"]) {

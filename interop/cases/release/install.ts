@@ -121,7 +121,7 @@ async function useUnit(container: Container, root: string): Promise<void> {
   const shell = async (script: string): Promise<string> => (await container.exec("sh", "-ec", script)).trim();
   const property = (name: string): Promise<string> => shell(`systemctl show etcd --value -p ${name}`);
   await container.until(() => shell("systemctl is-active multi-user.target"));
-  await shell(documented("install.md", "The executable", "sh") + documented("install.md", "systemd", "sh"));
+  await shell(documented("install.md", "The executable", "sh") + documented("by-hand.md", "systemd", "sh"));
   equal(
     await shell("systemd-analyze verify /etc/systemd/system/etcd.service 2>&1"),
     "",
@@ -135,7 +135,7 @@ async function useUnit(container: Container, root: string): Promise<void> {
   // Simulates an upgrade that replaces the executable of a member that has not started its worker threads yet.
   await shell(`${documented("install.md", "The executable", "sh")}etcdctl user add reader:secret`);
   await makeCertificates(join(root, "etc/etcd"));
-  writeFileSync(join(root, "etc/default/etcd"), documented("install.md", "systemd", "ini"));
+  writeFileSync(join(root, "etc/default/etcd"), documented("by-hand.md", "systemd", "ini"));
   await shell("chown -R etcd /etc/etcd; systemctl restart etcd");
   const read = await container.exec("etcdctl", ...tlsFlags("/etc/etcd", "client"), "get", "greeting");
   equal(read, "greeting\nhello\n", "the key, over TLS");
@@ -164,7 +164,7 @@ async function unfitHost(): Promise<void> {
     equal([code, left], [1, ["the earlier release"]], "the exit code and the installed files");
     return stderr;
   };
-  const upgrade = documented("upgrading.md", "Upgrade a cluster", "sh").split("\n")[0];
+  const upgrade = documented("by-hand.md", "Upgrade a cluster", "sh").split("\n")[0];
   match(await refusal(`NEW=/; ${upgrade}`), /apt-get install libatomic1/, "a host without libatomic");
   match(await refusal("sh /deploy/install.sh /bin/true"), /does not run on this host/, "another program");
 }

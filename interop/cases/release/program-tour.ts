@@ -53,8 +53,30 @@ async function commands(program: Programs): Promise<void> {
     /"hasKubectl"/,
     "the end of --ssh",
   );
+  const task = (name: string, request: object) =>
+    runCommand(program("cairn", "cluster", "task", name, "-o=json"), { input: JSON.stringify(request) });
+  match((await task("survey", {})).stdout, /"hasSystemd"|several members/, "a host's survey");
+  match(
+    (await task("tryStore", { variables: { BACKUP_STORE: "/" } })).stdout,
+    /has other files/,
+    "a store's trial",
+  );
+  match(
+    (await task("tryLinks", { own: [], others: [], members: [] })).stdout,
+    /"value": \[\]/,
+    "a trial of no links",
+  );
   // The driver refuses this name before it runs ssh.
-  for (const command of ["doctor", "restore a.db", "member restart", "cert renew"])
+  for (const command of [
+    "doctor",
+    "restore a.db",
+    "member restart",
+    "cert renew",
+    "member start",
+    "cluster create --no-backup",
+    "cluster upgrade",
+    "cluster add a",
+  ])
     await prints(program("cairn", ...command.split(" "), "--ssh=-x"), /--ssh needs hosts/);
 }
 

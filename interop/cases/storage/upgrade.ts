@@ -89,7 +89,7 @@ type Reader = {
   readonly join?: (line: string) => Promise<void>;
 };
 
-/** Runs the commands of one section of docs/upgrading.md on one member. */
+/** Runs the commands of one section of the manual on one member. */
 async function follow(heading: string, member: ClusterMember, reader: Reader): Promise<void> {
   const { name, server } = member;
   const { dataDir } = server.options;
@@ -99,7 +99,8 @@ async function follow(heading: string, member: ClusterMember, reader: Reader): P
     NAME: name,
     PEER: server.peerUrl,
   };
-  for (const text of documented("upgrading.md", heading, "sh").trim().split("\n")) {
+  const page = [UPGRADE, ROLL_BACK].includes(heading) ? "by-hand.md" : "upgrading.md";
+  for (const text of documented(page, heading, "sh").trim().split("\n")) {
     const installed = /^(?:install -m 755|sh) \$(OLD|NEW)\b/.exec(text)?.[1] as keyof Builds | undefined;
     const line = text.replace(/\$(\w+)/g, (variable, key: string) => values[key] ?? variable);
     const program = cairnOf(server.command);
