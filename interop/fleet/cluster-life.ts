@@ -189,6 +189,16 @@ export async function upgrades(): Promise<void> {
       await site.nodes[0]!.machine.shell("/opt/etcd/etcdutl snapshot status /var/backups/before-cairn-*.db");
       await machine.shell("cairn backup verify --store /var/lib/cairn-backup");
       await requireNoChange(site, upgrade);
+      match(
+        await site.run(`cairn doctor --ssh ${NAMES} --user root`),
+        /^No problem was found/m,
+        "the doctor with a login",
+      );
+      const blind = site.start(`cairn doctor --ssh ${NAMES}`);
+      check(
+        (await blind.ended) !== 1 && blind.output.includes("--user"),
+        "without a login, the doctor finds a fault, or asks for none",
+      );
       site.operator.write("/root/old", readFileSync(installed), 0o755);
       match(
         await leavingNothing(site, NAMES, () => site.run(`${upgrade} --executable /root/old`, 1)),

@@ -11,7 +11,7 @@ import type { Leaver } from "./leavers.ts";
 import { flagsOf, hostIn, initialCluster, listedBy } from "./member-flags.ts";
 import { addressesOf, memberNameOf, type Newcomer, requireBare, type Trust } from "./newcomers.ts";
 import { PORTS } from "./node/layout.ts";
-import { type Cluster, commandFor, type Entry, entryOf, type Node } from "./nodes.ts";
+import { type Cluster, commandFor, type Entry, entryOf, isMadeFor, type Node } from "./nodes.ts";
 import { mixProblem } from "./releases.ts";
 
 /** `isInPlace` means that the host is to replace its own member. */
@@ -56,11 +56,8 @@ export async function arrivalsOf(
 }
 
 function isSetUp(cluster: Cluster, node: Node): boolean {
-  const [{ member }, model] = [node, cluster.via.member!];
-  if (member === undefined || member.isDisabled) return false;
-  const originOf = ({ ports, flags }: typeof model): string =>
-    `${ports[1]!.trusted} ${flags["initial-cluster-token"]}`;
-  return entryOf(cluster, node) !== undefined || (member.isOurs && originOf(member) === originOf(model));
+  const { member } = node;
+  return member?.isDisabled === false && (entryOf(cluster, node) !== undefined || isMadeFor(cluster, member));
 }
 
 /** `earlier` is the member that this host has had, or whose name or address it takes. */

@@ -118,6 +118,9 @@ export async function backupPlan(
       key: isSet(node) ? "" : settings.key(),
     });
   };
+  // The key of a store is deleted only where a host that stays has it too.
+  const isHeld = (key: string): boolean =>
+    key !== "" && staying.some((node) => key === (isSet(node) ? node.backup!.key : settings.key()));
   const stopping = leaving.filter(({ backup }) => backup !== undefined);
   const steps: (Step | false)[] = [
     outdated.length > 0 && {
@@ -128,7 +131,7 @@ export async function backupPlan(
       text: `On ${namesOf(stopping)}: ${stopping.some(({ backup }) => backup!.isEnabled) ? "stop the backup, and delete its" : "delete the backup's"} settings. No store is deleted.`,
       run: async () =>
         void (await onAll(stopping, ({ host, backup }) =>
-          task(host, "stopBackup", { forgets: backup!.key === settings.key() }),
+          task(host, "stopBackup", { forgets: isHeld(backup!.key) }),
         )),
     },
     (isMoved || outdated.includes(runner) || runner.backup?.isBehindSettings === true) && {

@@ -12,7 +12,7 @@ import type { Flags } from "../host/settings/member-settings.ts";
 import { arrivalsOf, trustOf } from "./arrivals.ts";
 import { backupPlan, settingsOn } from "./backup.ts";
 import { recordSteps, servingStep } from "./ending.ts";
-import { goneFlag, type Leaver, leaverOf, leaveSteps } from "./leavers.ts";
+import { goneFlag, type Leaver, leaverOf, leaveSteps, retireSteps } from "./leavers.ts";
 import { listedBy } from "./member-flags.ts";
 import { checkHosts, type Newcomer, setUpSteps } from "./newcomers.ts";
 import {
@@ -143,6 +143,7 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     ...joins.flatMap(({ steps }) => steps),
     ...backup.steps,
     ...(await leaveSteps(driver, cluster, alive)),
+    ...retireSteps(leavers),
     ...recordSteps(
       [...staying, ...coming],
       fresh,

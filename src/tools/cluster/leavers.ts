@@ -7,7 +7,17 @@ import { nameOf } from "../host/cluster/peer.ts";
 import { argv, type Words } from "../host/command.ts";
 import { Refusal, type Step } from "../host/procedure/plan.ts";
 import { hostIn } from "./member-flags.ts";
-import { type Cluster, type Entry, entryOf, type Node, plannedOn, stepOn, surveyAll, task } from "./nodes.ts";
+import {
+  type Cluster,
+  type Entry,
+  entryOf,
+  isMadeFor,
+  type Node,
+  plannedOn,
+  stepOn,
+  surveyAll,
+  task,
+} from "./nodes.ts";
 
 /** `entry` is absent once the member is removed, and `node` if its host cannot be asked. */
 export type Leaver = {
@@ -41,7 +51,9 @@ export async function leaverOf(
     throw new Refusal(`the member ${nameOf(entry)} serves, but ${problem ?? `${name} has no member`}`);
   const { member } = node ?? {};
   // An earlier run may have removed the member, or set the host up without adding it.
-  const wasOwn = member?.hasData ? member.clusterId === cluster.id : member?.isOurs === true;
+  const wasOwn = member?.hasData
+    ? member.clusterId === cluster.id
+    : member !== undefined && isMadeFor(cluster, member);
   if (member !== undefined && entry === undefined && !wasOwn && !member.isDisabled)
     throw new Refusal(
       `${name} has a member that is not in this cluster, whose members are ${cluster.members.map(nameOf).join(", ")}`,
@@ -53,7 +65,7 @@ export async function leaverOf(
       `${problem}. If it comes back, run "cairn cluster remove ${destination}" to stop its units.`,
       "warning",
     );
-  return { name, entry, node: entry !== undefined || wasOwn || member === undefined ? node : undefined };
+  return { name, entry, node: entry !== undefined || wasOwn ? node : undefined };
 }
 
 /** The first member's commands are tried now. The others' depend on what that one leaves. */
@@ -81,16 +93,22 @@ export async function leaveSteps(
     )
       await plannedOn(driver, first[0], first[1]);
     steps.push(...commands.map((command) => stepOn(driver, ...command)));
-    if (node?.member === undefined) continue;
+  }
+  return steps;
+}
+
+/** These come after the backup has moved, because a repeated command knows a host by its member. */
+export function retireSteps(leavers: readonly Leaver[]): Step[] {
+  return leavers.flatMap(({ name, node }): Step | [] => {
+    if (node?.member === undefined) return [];
     const { unit, dataDirectory, isOurs } = node.member;
-    steps.push({
+    return {
       text: `On ${name}: disable ${unit}, ${isOurs ? "delete the member's keys and settings, " : ""}and rename its data.`,
       async run(report) {
         const kept = await task(node.host, "retire", { unit: unit!, dataDirectory });
         if (kept !== undefined)
           report(`Its data is in ${kept}, with all Secrets. Delete that when you no longer need it.`);
       },
-    });
-  }
-  return steps;
+    };
+  });
 }

@@ -8,7 +8,7 @@ import { type Listed, nameOf, type PeerState, sharesUrl } from "../host/cluster/
 import { argv, type Command, commandOn, type Next, type Words } from "../host/command.ts";
 import { type Print, Refusal, type Step } from "../host/procedure/plan.ts";
 import { UNCHANGED } from "../host/procedure/procedure.ts";
-import type { Survey } from "./node/survey.ts";
+import type { Found, Survey } from "./node/survey.ts";
 import type { Tasks } from "./node/tasks.ts";
 
 /** `name` is the destination without its user. `behindMillis` compares the host's clock with this machine's. */
@@ -83,6 +83,13 @@ export async function planning<T>(make: () => Promise<T>): Promise<T> {
 
 export function entryOf({ members }: Pick<Cluster, "members">, { member }: Node): Entry | undefined {
   return members.find(({ peerUrls }) => sharesUrl(peerUrls, member?.peerUrls ?? []));
+}
+
+/** Whether `cairn cluster` has set this member up for this cluster, which it may not have joined yet. */
+export function isMadeFor({ via }: Cluster, member: Found): boolean {
+  const originOf = ({ ports, flags }: Found): string =>
+    `${ports[1]!.trusted} ${flags["initial-cluster-token"]}`;
+  return member.isOurs && originOf(member) === originOf(via.member!);
 }
 
 export const namesOf = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(", ");

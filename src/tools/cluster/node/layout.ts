@@ -20,8 +20,6 @@ export const PORTS = [
   { prefix: "peer-", leaf: "peer", ca: "peer-ca" },
 ] as const;
 
-export type Port = (typeof PORTS)[number];
-
 /** Sets variables in the text of an EnvironmentFile=. If a line is too unusual to replace, the last assignment wins. */
 export function withVariables(text: string, variables: Flags): string {
   return Object.entries(variables).reduce((rest, [name, value]) => {

@@ -25,7 +25,6 @@ import { BACKUP_KEY, DATA, ENDPOINTS, HEADER, PORTS, SETTINGS } from "./layout.t
 
 export type Survey = Awaited<ReturnType<typeof survey>>;
 export type Found = NonNullable<Survey["member"]>;
-export type BackupState = NonNullable<Survey["backup"]>;
 
 /** The bridges and tunnels of container runtimes, which have addresses that no other host can use. */
 const CONTAINER_INTERFACE =
@@ -112,7 +111,7 @@ function commonNameIn(pem: string): string | undefined {
 }
 
 /** "" if the program does not name a release. */
-export async function releaseOf(program: string): Promise<string> {
+async function releaseOf(program: string): Promise<string> {
   const said = await tryProgram([program, "--as=cairn", "version"]);
   return (said.ok && /^Cairn Version: (\S+)/m.exec(said.output)?.[1]) || "";
 }
