@@ -12,7 +12,9 @@ export interface Example {
   readonly code: string;
 }
 
-const PAGES = ["README.md", "docs/client.md", "docs/testing.md", "docs/embed.md", "docs/from-etcd3.md"];
+/** Its blocks are one program. */
+const CLIENT_PAGE = "docs/client.md";
+const PAGES = ["README.md", "docs/testing.md", "docs/embed.md", "docs/from-etcd3.md"];
 const SOURCES = ["src/client", "src/testkit", "src/server/embed"];
 const IMPORT = /^import (?:[^;"]+ from )?"[^"]+";.*\n/gm;
 
@@ -45,7 +47,11 @@ export function allExamples(): Example[] {
     ),
   );
   const paths = [...PAGES, ...sources.filter((path) => path.endsWith(".ts"))];
-  return paths.flatMap(blocksOf).filter(({ language }) => language === "ts");
+  const isCode = ({ language }: Example): boolean => language === "ts";
+  const page = blocksOf(CLIENT_PAGE).filter(isCode);
+  // A reader runs it again, against the same member.
+  const code = wrap(page.map((block) => block.code).join(""), "for (const _run of [1, 2]) {", "}");
+  return [{ ...page[0]!, code }, ...paths.flatMap(blocksOf).filter(isCode)];
 }
 
 /** Puts everything except the imports between `before` and `after`. */

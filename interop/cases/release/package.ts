@@ -147,7 +147,7 @@ async function clientAlone({ subject }: Settings): Promise<void> {
   const hasServer = await runCommand(["grep", "-rl", "function startServer(", "node_modules"], { cwd });
   equal(hasServer.stdout, "", "files with the server");
   await withServer(subject, {}, async ({ clientPort }) => {
-    const code = blockBelow("docs/client.md", "A Node.js client for etcd", "ts").replace(
+    const code = ["A Node.js client for etcd", "Close the client"].map((heading) => blockBelow("docs/client.md", heading, "ts")).join("").replace(
       ":2379",
       `:${clientPort}`,
     );
