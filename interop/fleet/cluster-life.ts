@@ -62,9 +62,14 @@ export function creation(): Promise<void> {
     } finally {
       await kubernetes.stop();
     }
+    const etcdctl = `${output.match(/^ {2}export .*/gm)!.join("\n")}\n/opt/etcd/etcdctl`;
+    for (const line of ["user add root --no-password", "user grant-role root root", "auth enable"])
+      await site.operator.shell(`${etcdctl} ${line}`);
+    await requireSound(site);
+    await site.run(`cairn member restart --ssh ${NAMES} --apply`);
     match(
       await site.run(`cairn cert renew --ssh ${NAMES} --days 500 --apply`),
-      /Restart cairn-backup/,
+      /cp3: .*Replace \/etc\/etcd\/tls\/client\.crt/,
       "a renewal",
     );
     await requireSound(site);
@@ -152,7 +157,18 @@ export function changes(): Promise<void> {
       "cp3",
       "cp5",
     ]);
-    await site.run("cairn doctor --ssh cp2,cp3,cp5");
+    // cp5 has the store by now.
+    await site.run(`cairn doctor --ssh cp2,cp3,cp5 --store ${STORE}`);
+    match(
+      await site.run(`cairn backup status --store ${STORE} --ssh cp2,cp3,cp5`),
+      /^Newest point/m,
+      "the backup's status",
+    );
+    match(
+      await site.run(`cairn restore --store ${STORE} --ssh cp2,cp3,cp5`),
+      /On cp5: restore/,
+      "the host of a restore",
+    );
   });
 }
 

@@ -9,6 +9,7 @@ import { Exit, fail } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, duration, string } from "../../cli/specs.ts";
+import { orOverSsh, SSH_FLAGS } from "../fleet/flags.ts";
 import { withResult } from "../host/procedure/result.ts";
 import { Catalog } from "./catalog.ts";
 import { changeJson, changeLine, storedChanges } from "./changes.ts";
@@ -22,7 +23,7 @@ import { RUN } from "./take/command.ts";
 import { verify } from "./verify.ts";
 
 const withStore = (run: (task: Task) => Promise<void>): CommandSpec["run"] & {} =>
-  withResult(withRepository(run));
+  orOverSsh(withResult(withRepository(run)));
 
 const STATUS: CommandSpec = {
   use: "status --store STORE",
@@ -126,7 +127,13 @@ export const ROOT: CommandSpec = {
       args: args.none,
       persistentFlags: [...STORE_FLAGS, outputFlag()],
       hints: { restore: "Did you mean cairn restore or cairn restore-keys?" },
-      commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, UNPIN],
+      commands: [
+        RUN,
+        ...[STATUS, CHANGES, VERIFY, PRUNE, UNPIN].map((one) => ({
+          ...one,
+          flags: [...(one.flags ?? []), ...SSH_FLAGS],
+        })),
+      ],
       // Fail without a subcommand, because a script would mistake exit code 0 for a successful backup.
     },
   ],

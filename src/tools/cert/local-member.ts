@@ -1,5 +1,6 @@
 // Finds the member on this host and its TLS files, and knows the distributions that manage these files themselves.
-import { lstatSync } from "node:fs";
+
+import { existsSync, lstatSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
@@ -8,6 +9,7 @@ import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Distribution, MemberSettings } from "../host/settings/member-settings.ts";
+import { HOST_TLS } from "./cluster-folders.ts";
 import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
 
 export type Port = "client" | "peer";
@@ -75,7 +77,10 @@ export function withFiles(name: string, settings: MemberSettings, root = ""): Lo
       const [cert, key] = [path(`${kind}cert-file`), path(`${kind}key-file`)];
       return cert === undefined || key === undefined ? [] : { cert, key };
     });
-    return { pairs, trusted: path("trusted-ca-file") };
+    const tools = { cert: `${root}${HOST_TLS}/client.crt`, key: `${root}${HOST_TLS}/client.key` };
+    const hasTools =
+      settings.flags[`${prefix}cert-file`] === `${HOST_TLS}/server.crt` && existsSync(tools.cert);
+    return { pairs: hasTools ? [tools, ...pairs] : pairs, trusted: path("trusted-ca-file") };
   };
   return { name, settings, manager: managerOf(settings), client: filesOf(""), peer: filesOf("peer-") };
 }

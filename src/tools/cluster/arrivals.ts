@@ -91,7 +91,7 @@ function requireMeant(
 
 export function trustOf({ invocation: { flags } }: Driver, { member }: Node, newcomer: Newcomer): Trust {
   const places = flags.string("keys") === "" ? clusterFolders() : [resolve(flags.string("keys"))];
-  return PORTS.map(({ prefix }, at) => {
+  const ports = PORTS.map(({ prefix }, at) => {
     if (newcomer.flags[`${prefix}cert-file`] === undefined) return undefined;
     const { trusted, commonName } = member!.ports[at]!;
     // All members have the same name if the others allow only that, or if it is their login.
@@ -101,4 +101,5 @@ export function trustOf({ invocation: { flags } }: Driver, { member }: Node, new
       commonName: commonName === member!.name ? undefined : commonName,
     };
   });
+  return { ports, login: member!.login === member!.name ? undefined : member!.login };
 }

@@ -17,8 +17,8 @@ const S3_FLAGS = ["s3-endpoint", "s3-region", "s3-cacert", "s3-addressing"];
 
 const NEW_MEMBER_FILES: TlsFiles = {
   cacert: `${TLS}/ca.crt`,
-  cert: `${TLS}/server.crt`,
-  key: `${TLS}/server.key`,
+  cert: `${TLS}/client.crt`,
+  key: `${TLS}/client.key`,
 };
 /** The unit's sandbox hides these, or gives the backup temporary ones. */
 const HIDDEN = new RegExp(`^(/home|/root|/run|/tmp|/var/tmp|/dev|/proc|/sys|${DATA})(/|$)|^/$`);

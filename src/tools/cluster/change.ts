@@ -114,7 +114,7 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     throw new Refusal(
       "the last two members need each other for a quorum, so neither can be stopped and removed",
     );
-  const trust = arrivals.length === 0 ? [] : trustOf(driver, cluster.via, arrivals[0]!);
+  const trust = arrivals.length === 0 ? { ports: [] } : trustOf(driver, cluster.via, arrivals[0]!);
   const serving = staying.filter((node) => entryOf(cluster, node)!.state === "serving");
   await checkHosts(driver, arrivals, serving, cluster.databaseBytes);
   const endpoints = members.flatMap((member) => publicUrl(member) ?? []).sort();

@@ -88,11 +88,14 @@ async function planOf(
     endpoints,
     isNewCluster: !isFormed,
   });
-  const trust = () =>
-    PORTS.map(({ ca }) => ({
+  // As root, the backup and the commands go on working when logins are enabled.
+  const trust = () => ({
+    ports: PORTS.map(({ ca }) => ({
       trusted: trustedIn(folder, ca),
       signer: signerFor(trustedIn(folder, ca), [folder]),
-    }));
+    })),
+    login: "root",
+  });
   const keys: Step = {
     text: `Create the CAs and the clients' certificates in ${folder}.`,
     run: () => completeFolder(folder, wantsKey),

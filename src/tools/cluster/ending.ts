@@ -79,7 +79,7 @@ export function printAccess({ print, record }: Driver, folder: string, urls: rea
     "\nFor etcdctl:",
     `  ${sh`export ETCDCTL_ENDPOINTS=${endpoints.join(",")}`}`,
     `  ${sh`export ETCDCTL_CACERT=${own.cacert} ETCDCTL_CERT=${own.cert} ETCDCTL_KEY=${own.key}`}`,
-    `\nFor Kubernetes, copy ${join(folder, KUBERNETES)} to the same path on each control-plane node.`,
+    `\nFor Kubernetes, copy ${join(folder, KUBERNETES)} to each control-plane node. If it gets another path there, change these.`,
     "In kubeadm's ClusterConfiguration:",
     "  etcd:",
     "    external:",

@@ -17,11 +17,15 @@ import { type Node, namesOf, onAll, task } from "./nodes.ts";
 
 export type Newcomer = { readonly node: Node; readonly address: string; readonly flags: Flags };
 
-/** For each port: the CAs that it trusts, the one that signs, and the name that the others require, if any. */
-export type Trust = readonly (
-  | { trusted: readonly string[]; signer: Signer; commonName?: string | undefined }
-  | undefined
-)[];
+type Port = {
+  readonly trusted: readonly string[];
+  readonly signer: Signer;
+  /** The name in the certificate, if all members have the same. */
+  readonly commonName?: string | undefined;
+};
+
+/** A port without TLS is absent. `login` is the name in the certificate of the host's commands, by default the member's. */
+export type Trust = { readonly ports: readonly (Port | undefined)[]; readonly login?: string | undefined };
 
 /** etcd warns of a peer whose clock differs by more. Leases then expire at the wrong time after a change of leader. */
 const CLOCK_MILLIS_MAX = 1000;
@@ -183,8 +187,8 @@ export async function setUpSteps(newcomers: readonly Newcomer[], trustOf: () => 
       (one) => /^[a-z\d][a-z\d.-]*$/i.test(one) && /[a-z]/i.test(one),
     );
     const files = PORTS.flatMap(({ leaf, ca, prefix }, at) => {
-      if (trust[at] === undefined) return [];
-      const { signer, trusted, commonName = flags["name"]! } = trust[at];
+      if (trust.ports[at] === undefined) return [];
+      const { signer, trusted, commonName = flags["name"]! } = trust.ports[at];
       const hosts = new Set([address, ...names, ...(prefix === "" ? ["127.0.0.1", "localhost"] : [])]);
       const pem = memberCertificate(signer, commonName, keys[at]!, [...hosts]);
       return [
@@ -192,6 +196,10 @@ export async function setUpSteps(newcomers: readonly Newcomer[], trustOf: () => 
         [`${ca}.crt`, `${trusted.map((one) => one.trim()).join("\n")}\n`],
       ];
     });
+    const [client] = trust.ports;
+    const login = trust.login ?? client?.commonName ?? flags["name"]!;
+    if (client !== undefined)
+      files.push(["client.crt", memberCertificate(client.signer, login, keys.at(-1)!, [])]);
     await task(node.host, "configure", { flags, files: Object.fromEntries(files) });
   };
   return [

@@ -1,5 +1,6 @@
 // `cairn restore --ssh`: stops the members, restores the first host, and joins the others to it. When it is run again it
 // must never restore a second time, which would give up the writes made since.
+
 import { parseTime } from "../../cli/time.ts";
 import { argv, commandOn, flagOf, type Next, type Words, withFlags } from "../host/command.ts";
 import { type Plan, type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
@@ -18,10 +19,12 @@ import {
 } from "./restore-hosts.ts";
 import { consentFlags, firstLoss, laterLoss, ownRevision } from "./restore-loss.ts";
 import { Stops } from "./stops.ts";
+import { storeHostFirst } from "./store-host.ts";
 
 export const restoreCommand = withDriver(restoreFleet);
 
-export async function restoreFleet(driver: Driver): Promise<void> {
+export async function restoreFleet(given: Driver): Promise<void> {
+  const driver = { ...given, hosts: await storeHostFirst(given) };
   const [nodes, source] = await Promise.all([nodesOf(driver), sourceOn(driver, driver.hosts[0]!)]);
   await restore(driver, nodes as [Node, ...Node[]], source);
 }

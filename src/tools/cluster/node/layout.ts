@@ -1,12 +1,13 @@
 // Where `cairn cluster` puts a member's files, and how it writes their variables. These files are the only record of a
 // cluster: there is no inventory.
+import { HOST_TLS } from "../../cert/cluster-folders.ts";
 import type { Flags } from "../../host/settings/member-settings.ts";
 
 export const UNIT = "etcd.service";
 export const USER = "etcd";
 export const DATA = "/var/lib/etcd";
 export const SETTINGS = "/etc/default/etcd";
-export const TLS = "/etc/etcd/tls";
+export const TLS: string = HOST_TLS;
 export const BACKUP_KEY = "/etc/cairn/backup.key";
 export const ENDPOINTS = "ETCDCTL_ENDPOINTS";
 /** The first line of the settings that `cairn cluster` may rewrite and delete. */
@@ -19,6 +20,9 @@ export const PORTS = [
   { prefix: "", leaf: "server", ca: "ca" },
   { prefix: "peer-", leaf: "peer", ca: "peer-ca" },
 ] as const;
+
+/** The names of a host's keys. The last is for its commands and its backup. */
+export const LEAVES = ["server", "peer", "client"] as const;
 
 /** Sets variables in the text of an EnvironmentFile=. If a line is too unusual to replace, the last assignment wins. */
 export function withVariables(text: string, variables: Flags): string {

@@ -11,7 +11,7 @@ import { deployedText, install } from "../../host/procedure/install.ts";
 import { runProgram, tryProgram } from "../../host/procedure/programs.ts";
 import type { Flags } from "../../host/settings/member-settings.ts";
 import { editFile } from "../../member/configuration.ts";
-import { DATA, HEADER, PORTS, REMOVED, SETTINGS, TLS, UNIT, USER, withVariables } from "./layout.ts";
+import { DATA, HEADER, LEAVES, REMOVED, SETTINGS, TLS, UNIT, USER, withVariables } from "./layout.ts";
 
 export const UNITS = "/etc/systemd/system";
 /** systemd gives a unit 90 s to exit. */
@@ -56,7 +56,7 @@ export async function prepare({ executable }: { readonly executable: string }): 
     ]);
   }
   guarded.createDirectories(TLS, 0o755);
-  return PORTS.map(({ leaf }) => {
+  return LEAVES.map((leaf) => {
     const path = `${TLS}/${leaf}.key`;
     // No key is used twice: another user may have read or written the one that is there.
     guarded.rmSync(path, { force: true });

@@ -74,6 +74,7 @@ async function describe(member: MemberSettings) {
   const isAsked =
     hasData && (member.pid === undefined || (isOurs && flags["initial-cluster-state"] === "new"));
   const facts = isAsked ? await inspectDirectory(member) : undefined;
+  const clientFiles = clientFilesOf(member, "");
   const text = (path = ""): string => path && readText(hostPath(path));
   return {
     name: flags["name"] || "default",
@@ -94,7 +95,12 @@ async function describe(member: MemberSettings) {
     runsInstalled: launcher !== undefined && isSamePath(launcher.program, INSTALLED),
     clusterId: facts && storedIn(facts).clusterId,
     revision: facts?.revision,
-    clientFiles: clientFilesOf(member, ""),
+    clientFiles,
+    /** The name under which the host's commands log in, unless they use the member's own certificate. */
+    login:
+      clientFiles.cert === hostPath(flags["cert-file"] ?? "")
+        ? undefined
+        : commonNameIn(readText(clientFiles.cert)),
     ports: PORTS.map(({ prefix }) => ({
       // A file of certificates may have a key too, which must stay here.
       trusted:

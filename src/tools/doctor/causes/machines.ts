@@ -6,6 +6,7 @@ import { isUp } from "../../host/cluster/rules.ts";
 import { isPortClosed, nameOf } from "../facts/cluster-facts.ts";
 import { nodesHere } from "../facts/node-facts.ts";
 import type { Gap, MemberView, NodeView, Observation, PathView } from "../model/observation.ts";
+import { STORE_GAP } from "../model/observation.ts";
 import { complaintOf } from "../rules/complaint.ts";
 
 const LOOPBACK = /(^|\/\/)(127\.|localhost|\[::1\])/;
@@ -54,7 +55,11 @@ function viewOf(own: Observation, all: readonly Observation[]): Observation {
     elsewhere,
     ...(own.paths && { paths: own.paths.filter((path) => !endsAtExit(path, elsewhere)) }),
     isCutShort: all.some(({ isCutShort }) => isCutShort),
-    gaps: [...own.gaps, ...apart(all)],
+    // A store in a directory is on one machine.
+    gaps: [
+      ...own.gaps.filter(({ what }) => what !== STORE_GAP || !others.some(({ backupStore }) => backupStore)),
+      ...apart(all),
+    ],
   };
 }
 

@@ -28,6 +28,8 @@ export type { PathFailure };
 
 /** Incremented when a field is removed or changes its meaning, but not for new fields. saved/ converts the older formats. */
 export const OBSERVATION_FORMAT = 2;
+/** The `what` of the gap for a store that could not be read. */
+export const STORE_GAP = "the backup store";
 
 /** Flags that should be equal on all members, and whose values are not secret. */
 export const SHARED_FLAGS: readonly MemberFlagName[] = [

@@ -12,6 +12,7 @@ import { BACKUP_SETTINGS, storeIn } from "../../../backup/unit.ts";
 import { USUAL_PLACES } from "../../../host/copies/search.ts";
 import { variablesIn } from "../../../host/settings/systemd/syntax.ts";
 import type { BackupStoreView, Observation } from "../../model/observation.ts";
+import { STORE_GAP } from "../../model/observation.ts";
 import { ownClock } from "./own-delay.ts";
 
 /** Reads the store of --store, or else the first store in --backup-dir or, if `isHere`, in the usual directories. */
@@ -37,9 +38,7 @@ export async function readBackupStore(
   } catch (error) {
     const advice = "give --store and the other flags with which cairn backup status reads it";
     return {
-      gaps: [
-        { what: "the backup store", why: errorText(error), advice, isNeeded: flags.string("store") !== "" },
-      ],
+      gaps: [{ what: STORE_GAP, why: errorText(error), advice, isNeeded: flags.string("store") !== "" }],
     };
   }
 }
