@@ -107,6 +107,31 @@ function startKubernetes(site: Site, output: string): Promise<Kubernetes> {
   return Kubernetes.start(members, site.directory, flags);
 }
 
+/** All hosts are lost, and only the store and the operator's folder are left. */
+export function recreation(): Promise<void> {
+  return Site.with({ server: undefined, executable: ownExecutable() }, async (site) => {
+    await site.run(CREATE);
+    useCreated(site);
+    await site.nodes[0]!.client.kv.put("kept", "");
+    await requireSound(site);
+    const store = await site
+      .host("cp1")
+      .shell(`systemctl stop cairn-backup; tar -cz ${STORE} 2>/dev/null | base64`);
+    for (const name of NAMES) await site.reinstall(name);
+    site.host("cp1").write("/root/store", store);
+    await site.host("cp1").shell("base64 -d /root/store | tar -xz --no-same-owner -C /");
+    match(
+      await leavingNothing(site, NAMES, () => site.run(`${CREATE} --keys other`, 1)),
+      /with another key/,
+      "a store without its key",
+    );
+    await site.run(`${/^Next, on desk: (.*)/m.exec(await site.run(CREATE))![1]} --accept-loss --apply`);
+    site.useMembers(NAMES);
+    await requireSound(site);
+    equal((await site.nodes[1]!.client.kv.get("kept")).count, 1, "the restored keys");
+  });
+}
+
 export function changes(): Promise<void> {
   return Site.with({ server: undefined, executable: ownExecutable(), spares: 2 }, async (site) => {
     const all = [...NAMES, "cp4", "cp5"];
@@ -129,8 +154,8 @@ export function changes(): Promise<void> {
     await change("from three to five", ADD, all);
     await change("from five to three", REMOVE, NAMES);
     equal(
-      await site.host("cp4").shell("ls /etc/etcd/ /etc/cairn/"),
-      "/etc/cairn/:\n\n/etc/etcd/:\n",
+      await site.host("cp4").shell("find /etc/etcd /etc/cairn -type f"),
+      "",
       "the keys of a removed host",
     );
     // The first host has the backup.

@@ -3,7 +3,7 @@
 import { PRIVATE_NETWORK, runInPrivateNetwork } from "../../test/framework/namespaces.ts";
 import { mustRun } from "../../test/framework/process/command.ts";
 import { ansible } from "./ansible.ts";
-import { changes, creation, upgrades } from "./cluster-life.ts";
+import { changes, creation, recreation, upgrades } from "./cluster-life.ts";
 import { diagnoses } from "./diagnoses.ts";
 import { lostDisks } from "./lost-disks.ts";
 import { moves, servingCluster } from "./moves.ts";
@@ -20,6 +20,7 @@ const SCENARIOS = {
   onlyEtcd,
   refusals,
   creation,
+  recreation,
   changes,
   upgrades,
   ansible: (_, count) => ansible(count),

@@ -4,10 +4,10 @@ import { check, equal, match, say } from "../../test/framework/case.ts";
 import { CREATE, leavingNothing, requireSound, useCreated } from "./cluster-commands.ts";
 import { RENEW, SWITCH, saveFrom } from "./commands.ts";
 import { ownExecutable } from "./executable.ts";
-import { NAMES, requireAllRun, Site } from "./site.ts";
+import { KEYS, NAMES, requireAllRun, Site } from "./site.ts";
 
 export function onlyEtcd(): Promise<void> {
-  return Site.with({ server: "etcd", executable: ownExecutable() }, async (site) => {
+  return Site.with({ server: "etcd", executable: ownExecutable(), spares: 1 }, async (site) => {
     const { client } = site.nodes[0]!;
     await client.kv.put("shop/a", "kept");
     await site.run(saveFrom(site));
@@ -39,6 +39,9 @@ export function onlyEtcd(): Promise<void> {
       "an upgrade of etcd",
     );
     await site.run(SWITCH.cairn);
+    await requireAllRun(site, "cairn");
+    await site.run(`cairn cluster replace cp3 --with cp4 --ssh ${NAMES} --keys ${KEYS} --apply`);
+    site.useMembers(["cp1", "cp2", "cp4"]);
     await requireAllRun(site, "cairn");
   });
 }

@@ -66,6 +66,7 @@ export const cases: readonly Case[] = [
   caseOf("one command moves three members to Cairn under load, and one moves them back", "moves"),
   caseOf("--ssh brings its executable to hosts that have only etcd", "onlyEtcd"),
   caseOf("cluster create gives a cluster for Kubernetes, whose backup restores", "creation"),
+  caseOf("cluster create and a restore bring a cluster back on new systems", "recreation"),
   caseOf("cluster create refuses an unfit host, and changes none", "refusals"),
   caseOf("cluster add, remove and replace change the hosts under load", "changes"),
   caseOf("cluster upgrade goes from the last release and back, and survives a broken executable", "upgrades"),

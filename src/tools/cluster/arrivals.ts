@@ -1,4 +1,5 @@
 // The hosts that `cairn cluster add` and `replace` bring into a running cluster: which must be set up, and with what.
+
 import { resolve } from "node:path";
 import { CAIRN_RELEASE } from "../../base/version.ts";
 import { clusterFolders } from "../cert/cluster-folders.ts";
@@ -6,11 +7,12 @@ import type { Driver } from "../fleet/driver.ts";
 import { nameOf } from "../host/cluster/peer.ts";
 import { argv } from "../host/command.ts";
 import { Refusal } from "../host/procedure/plan.ts";
-import { signerFor } from "./keys.ts";
+import { issuersOf, signerFor } from "./keys.ts";
 import type { Leaver } from "./leavers.ts";
 import { flagsOf, hostIn, initialCluster, listedBy } from "./member-flags.ts";
 import { addressesOf, memberNameOf, type Newcomer, requireBare, type Trust } from "./newcomers.ts";
 import { PORTS } from "./node/layout.ts";
+import type { Found } from "./node/survey.ts";
 import { type Cluster, commandFor, type Entry, entryOf, isMadeFor, type Node } from "./nodes.ts";
 import { mixProblem } from "./releases.ts";
 
@@ -89,17 +91,30 @@ function requireMeant(
     );
 }
 
-export function trustOf({ invocation: { flags } }: Driver, { member }: Node, newcomer: Newcomer): Trust {
+/** The first of `nodes` is the model. */
+export function trustOf(
+  { invocation: { flags } }: Driver,
+  nodes: readonly Node[],
+  newcomer: Newcomer,
+): Trust {
   const places = flags.string("keys") === "" ? clusterFolders() : [resolve(flags.string("keys"))];
+  const members = [...new Set(nodes)].map(({ member }) => member!);
+  const model = members[0]!;
+  // A name that all members have is a login, or one that their peers require.
+  const shared = (nameIn: (member: Found) => string | undefined): string | undefined =>
+    members.every((one) => nameIn(one) === nameIn(model)) && (members.length > 1 || nameIn(model) === "root")
+      ? nameIn(model)
+      : undefined;
   const ports = PORTS.map(({ prefix }, at) => {
     if (newcomer.flags[`${prefix}cert-file`] === undefined) return undefined;
-    const { trusted, commonName } = member!.ports[at]!;
-    // All members have the same name if the others allow only that, or if it is their login.
+    const { trusted: own, leaf, commonName } = model.ports[at]!;
+    const trusted = own.length > 0 ? own : issuersOf(leaf ?? "", places);
+    const isRequired = prefix === "peer-" && Boolean(model.flags["peer-cert-allowed-cn"]);
     return {
       trusted,
       signer: signerFor(trusted, places),
-      commonName: commonName === member!.name ? undefined : commonName,
+      commonName: isRequired ? commonName : shared(({ ports }) => ports[at]!.commonName),
     };
   });
-  return { ports, login: member!.login === member!.name ? undefined : member!.login };
+  return { ports, login: shared(({ login }) => login) };
 }

@@ -11,7 +11,7 @@ import type { TlsFiles } from "../host/settings/client-access.ts";
 import type { Flags } from "../host/settings/member-settings.ts";
 import { variablesIn } from "../host/settings/systemd/syntax.ts";
 import { BACKUP_KEY, DATA, ENDPOINTS, TLS } from "./node/layout.ts";
-import { type Node, namesOf, onAll, task } from "./nodes.ts";
+import { type Node, stepsOn, task } from "./nodes.ts";
 
 const S3_FLAGS = ["s3-endpoint", "s3-region", "s3-cacert", "s3-addressing"];
 
@@ -67,77 +67,106 @@ export function settingsOn(nodes: readonly Node[]): BackupSettings | undefined {
 
 export type BackupChange = {
   readonly settings: BackupSettings | undefined;
-  /** The first takes the backup over, if none of them runs it. `fresh` are those that this command sets up. */
+  /** Variables that every host must have, even if it has settings already. */
+  readonly wanted?: Flags;
+  /** `fresh` are those that this command sets up. */
   readonly staying: readonly Node[];
   readonly fresh: readonly Node[];
   readonly leaving?: readonly Node[];
   readonly endpoints: readonly string[];
+  /** The first host that stays begins the backup, if none has it. Otherwise an operator may have disabled it. */
+  readonly mayBegin: boolean;
   /** A new cluster cannot continue the backup of an earlier one. */
   readonly isNewCluster?: boolean;
 };
 
+/** `early` decides which host has the backup, before any member goes. So a repeated command knows that too. */
+export type BackupPlan = { readonly early: Step[]; readonly late: Step[]; readonly isTaken: boolean };
+
 /** Returns the steps after which one host that stays runs the backup, with these endpoints. */
-export async function backupPlan(
-  { print }: Driver,
-  change: BackupChange,
-): Promise<{ steps: Step[]; isTaken?: boolean; runner?: Node }> {
+export async function backupPlan(driver: Driver, change: BackupChange): Promise<BackupPlan> {
   const { settings, staying, fresh, leaving = [], isNewCluster = false } = change;
-  if (settings === undefined) return { steps: [] };
-  const endpoints = change.endpoints.toSorted().join(",");
+  if (settings === undefined) return { early: [], late: [], isTaken: false };
+  const wanted = { ...change.wanted, [ENDPOINTS]: change.endpoints.toSorted().join(",") };
   const isSet = (node: Node): boolean => node.backup !== undefined && !fresh.includes(node);
-  const runner = staying.find((node) => isSet(node) && node.backup!.isEnabled) ?? staying[0]!;
-  const isMoved = !(isSet(runner) && runner.backup!.isEnabled);
-  const outdated = staying.filter((node) => !isSet(node) || node.backup!.variables[ENDPOINTS] !== endpoints);
-  const store = storeIn(settings.variables);
-  const keyFile = flagIn(settings.variables, "encryption-key-file");
-  if (isMoved && !isSet(runner) && ![BACKUP_KEY, ""].includes(keyFile))
-    throw new Refusal(
-      `the backup cannot move with its key in ${keyFile}: set it up on a host that stays, or use ${BACKUP_KEY}`,
+  const present = staying.find((node) => isSet(node) && node.backup!.isEnabled);
+  const isMoved =
+    present === undefined &&
+    (change.mayBegin || [...staying, ...leaving].some(({ backup }) => backup?.isEnabled));
+  const runner = isMoved ? staying[0]! : present;
+  const outdated = staying.filter(
+    (node) =>
+      !isSet(node) ||
+      (isMoved && node === runner) ||
+      Object.entries(wanted).some(([name, value]) => node.backup!.variables[name] !== value),
+  );
+  const hasBackup = isMoved && (await tryStoreOn(driver, runner!, settings, isSet(runner!)));
+  const [store, isTaken] = [storeIn(settings.variables), isNewCluster && hasBackup];
+  if (isMoved && !hasBackup && staying.some(isSet))
+    driver.print(
+      `${runner!.name} has no backup in ${store} yet. Earlier backups stay with the host that has made them.`,
     );
-  const found = isMoved ? await task(runner.host, "tryStore", { variables: settings.variables }) : undefined;
-  if (found?.isBesideData)
-    print(
-      `Warning: ${store} is on the same disk as the member of ${runner.name}, and is lost with it. Mount another disk there.`,
-      "warning",
-    );
-  if (found?.hasBackup === false && staying.some(isSet))
-    print(
-      `${runner.name} has no backup in ${store} yet. Earlier backups stay with the host that has made them.`,
-    );
-  const isTaken = isNewCluster && found?.hasBackup === true;
   const configure = async (node: Node): Promise<void> => {
-    const { cacert, cert, key } =
-      fresh.includes(node) && endpoints.startsWith("https:")
-        ? NEW_MEMBER_FILES
-        : (node.member?.clientFiles ?? { cacert: "", cert: "", key: "" });
+    const isTls = fresh.includes(node) && wanted[ENDPOINTS].startsWith("https:");
+    const { cacert = "", cert = "", key = "" } = isTls ? NEW_MEMBER_FILES : (node.member?.clientFiles ?? {});
     const own = isSet(node)
       ? {}
       : { ...settings.variables, ETCDCTL_CACERT: cacert, ETCDCTL_CERT: cert, ETCDCTL_KEY: key };
-    await task(node.host, "configureBackup", {
-      variables: { ...own, [ENDPOINTS]: endpoints },
+    const request = {
+      variables: { ...own, ...wanted },
       key: isSet(node) ? "" : settings.key(),
-    });
+      enables: node === runner,
+    };
+    await task(node.host, "configureBackup", request);
   };
   // The key of a store is deleted only where a host that stays has it too.
   const isHeld = (key: string): boolean =>
     key !== "" && staying.some((node) => key === (isSet(node) ? node.backup!.key : settings.key()));
-  const stopping = leaving.filter(({ backup }) => backup !== undefined);
-  const steps: (Step | false)[] = [
-    outdated.length > 0 && {
-      text: `On ${namesOf(outdated)}: write the backup's settings, with the endpoints of all members.`,
-      run: async () => void (await onAll(outdated, configure)),
-    },
-    stopping.length > 0 && {
-      text: `On ${namesOf(stopping)}: ${stopping.some(({ backup }) => backup!.isEnabled) ? "stop the backup, and delete its" : "delete the backup's"} settings. No store is deleted.`,
-      run: async () =>
-        void (await onAll(stopping, ({ host, backup }) =>
-          task(host, "stopBackup", { forgets: isHeld(backup!.key) }),
-        )),
-    },
-    (isMoved || outdated.includes(runner) || runner.backup?.isBehindSettings === true) && {
-      text: `On ${runner.name}: ${isMoved ? "start" : "restart"} the backup to ${store}${isTaken ? "" : ", and wait until it is healthy"}.`,
-      run: (report) => task(runner.host, "startBackup", { waits: !isTaken }, report),
-    },
-  ];
-  return { steps: steps.filter((step) => step !== false), isTaken, runner };
+  const stop = (node: Node): Promise<void> =>
+    task(node.host, "stopBackup", { forgets: leaving.includes(node) && isHeld(node.backup!.key) });
+  const running = [...staying, ...leaving].filter((node) => node !== runner && node.backup?.isEnabled);
+  const idle = leaving.filter((node) => node.backup?.isEnabled === false && isHeld(node.backup.key));
+  const start = (node: Node): Step => ({
+    text: `On ${node.name}: ${node.backup?.isRunning ? "restart" : "start"} the backup to ${store}${isTaken ? "" : ", and wait until it is healthy"}.`,
+    run: (report) => task(node.host, "startBackup", { waits: !isTaken }, report),
+  });
+  const isCurrent = (node: Node): boolean =>
+    !outdated.includes(node) && node.backup!.isRunning && !node.backup!.isBehindSettings;
+  return {
+    early: stepsOn(outdated, "write the backup's settings, with the endpoints of all members.", configure),
+    late: [
+      ...stepsOn(running, "stop the backup. Its store is not deleted.", stop),
+      ...stepsOn(idle, "delete the backup's settings.", stop),
+      ...(runner === undefined || isCurrent(runner) ? [] : [start(runner)]),
+    ],
+    isTaken,
+  };
+}
+
+/** Throws a Refusal unless the backup can begin on this host. Returns whether the store has one already. */
+async function tryStoreOn(
+  { print }: Driver,
+  { host, name, backup }: Node,
+  { variables, key }: BackupSettings,
+  isSet: boolean,
+): Promise<boolean> {
+  const keyFile = flagIn(variables, "encryption-key-file");
+  if (!isSet && ![BACKUP_KEY, ""].includes(keyFile))
+    throw new Refusal(
+      `the backup cannot move with its key in ${keyFile}: set it up on a host that stays, or use ${BACKUP_KEY}`,
+    );
+  const request = { variables, key: keyFile === BACKUP_KEY ? (isSet ? backup!.key : key()) : undefined };
+  const { hasBackup, isBesideData } = await task(host, "tryStore", request);
+  if (isBesideData)
+    print(
+      `Warning: ${storeIn(variables)} is on the same disk as the member of ${name}, and is lost with it. Mount another disk there.`,
+      "warning",
+    );
+  return hasBackup;
+}
+
+/** Those of a repeated `create`. The other flags of the backup may be the operator's own by then. */
+export function correctionsOf({ BACKUP_FLAGS = "", ...rest }: Flags, present: Flags): Flags {
+  const isSame = S3_FLAGS.every((name) => flagIn({ BACKUP_FLAGS }, name) === flagIn(present, name));
+  return isSame ? rest : { ...rest, BACKUP_FLAGS };
 }

@@ -5,9 +5,10 @@ import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
 import { destinationsOf, hostOf } from "../fleet/destinations.ts";
 import { type Driver, relay, withDriver } from "../fleet/driver.ts";
+import { faultTolerance } from "../host/cluster/health.ts";
 import { nameOf, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
 import { argv } from "../host/command.ts";
-import { type Plan, Refusal, runPlan } from "../host/procedure/plan.ts";
+import { type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import type { Flags } from "../host/settings/member-settings.ts";
 import { arrivalsOf, trustOf } from "./arrivals.ts";
 import { backupPlan, settingsOn } from "./backup.ts";
@@ -77,11 +78,9 @@ async function changeOf(driver: Driver, { going, isInPlace = false, ...wish }: W
   const cluster = await clusterOf(driver, staying);
   const leavers = await onAll(going, (name, at) => leaverOf(driver, cluster, name, old[at]));
   const goes = (entry: Entry | undefined): boolean => leavers.some((one) => one.entry === entry);
-  const kept = staying.find((node) => goes(entryOf(cluster, node)));
+  const kept = all.find((node) => entryOf(cluster, node) !== undefined && goes(entryOf(cluster, node)));
   if (kept !== undefined)
-    throw new Refusal(
-      `${kept.name} in --ssh has the member that is to go: name that host in the same way both times`,
-    );
+    throw new Refusal(`${kept.name} has the member that is to go: name that host in the same way both times`);
   requireAllNamed({ ...cluster, members: cluster.members.filter((entry) => !goes(entry)) }, all);
   const arrivals = await arrivalsOf(driver, cluster, coming, { leavers, isInPlace });
   // A host that has come back with another address gets another member, and its old one goes like that of a dead host.
@@ -114,7 +113,8 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     throw new Refusal(
       "the last two members need each other for a quorum, so neither can be stopped and removed",
     );
-  const trust = arrivals.length === 0 ? { ports: [] } : trustOf(driver, cluster.via, arrivals[0]!);
+  const trust =
+    arrivals.length === 0 ? { ports: [] } : trustOf(driver, [cluster.via, ...staying], arrivals[0]!);
   const serving = staying.filter((node) => entryOf(cluster, node)!.state === "serving");
   await checkHosts(driver, arrivals, serving, cluster.databaseBytes);
   const endpoints = members.flatMap((member) => publicUrl(member) ?? []).sort();
@@ -123,6 +123,10 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     wish.going.length > 0 || wish.isInPlace
       ? [...coming, ...serving, ...staying]
       : [...serving, ...staying, ...coming];
+  // A host that is dead or wiped cannot say whether it has run the backup.
+  const mayBegin =
+    leavers.some(({ entry, node }) => entry !== undefined && node?.backup === undefined) ||
+    (wish.isInPlace === true && coming[0]!.backup === undefined);
   const settings = settingsOn([...staying, ...coming, ...leaving]);
   const backup = await backupPlan(driver, {
     settings,
@@ -130,18 +134,20 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     fresh,
     leaving,
     endpoints,
+    mayBegin,
   });
   const joins = await onAll(coming, (node) => joinPlan(driver, cluster, node, fresh.includes(node), leavers));
   // A dead member goes first, because the cluster adds none while one is missing. One that serves goes last.
   const steps = [
     ...(await setUpSteps(arrivals, () => trust)),
+    ...backup.early,
     ...(await leaveSteps(
       driver,
       cluster,
       leavers.filter((one) => !alive.includes(one)),
     )),
     ...joins.flatMap(({ steps }) => steps),
-    ...backup.steps,
+    ...backup.late,
     ...(await leaveSteps(driver, cluster, alive)),
     ...retireSteps(leavers),
     ...recordSteps(
@@ -152,14 +158,13 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
   ];
   driver.record({ endpoints });
   const isWhole = remaining.every(({ state }) => state === "serving");
-  const unknown =
-    coming.length === 0 && steps.length === 0
-      ? leavers[0]
-      : leavers.find(({ entry, node }) => coming.length === 0 && !entry && !node);
-  const even =
-    members.length % 2 === 0
-      ? ` (${members.length} members tolerate no more failures than ${members.length - 1})`
-      : "";
+  const unknown = leavers.find(
+    ({ entry, node }) => !entry && !node && joins.every((join) => join.steps.length === 0),
+  );
+  if (members.length !== cluster.members.length)
+    driver.print(
+      `The cluster has ${cluster.members.length} members, and will have ${members.length}, of which ${faultTolerance(members.length, members.length)} may fail.`,
+    );
   return {
     steps: steps.length > 0 && isWhole ? [...steps, servingStep(cluster.via)] : steps,
     loss: joins.flatMap(({ loss }) => loss ?? []).join(" ") || undefined,
@@ -171,7 +176,7 @@ async function planOf(driver: Driver, wish: Wish): Promise<Plan> {
     reminder: () =>
       steps.length === 0 || (wish.isInPlace && leavers.length === 0)
         ? undefined
-        : `Give the clients, such as kube-apiserver, these endpoints: ${endpoints.join(",")}${even}`,
+        : `Give the clients, such as kube-apiserver, these endpoints: ${endpoints.join(",")}`,
     next: () => [],
   };
 }
@@ -209,6 +214,15 @@ async function joinPlan(
       : host.require(await host.ask(words, relay(host, driver.print)));
   if (planned?.plan.length === 0) return { steps: [] };
   const text = `On ${node.name}: join the cluster as a learner, and become a voter.`;
-  const step = { ...stepOn(driver, host, [...words, ...consent], text), details: planned?.plan ?? [] };
+  const { run } = stepOn(driver, host, [...words, ...consent], text);
+  const way = `To give this member up, run "cairn cluster remove ${host.name}" with the same --ssh`;
+  const step: Step = {
+    text,
+    details: planned?.plan ?? [],
+    run: (report) =>
+      run(report).catch((error: unknown) => {
+        throw error instanceof Refusal ? new Refusal(`${error.message}. ${way}`, ...error.next) : error;
+      }),
+  };
   return { steps: [step], loss: planned?.loss ?? undefined, lostKeys: planned?.lostKeys ?? [] };
 }

@@ -1,7 +1,6 @@
 // `cairn cluster create`. All hosts are set up before any member starts, and the settings say when the cluster has formed.
 // So a repeated command can tell an unfinished cluster from one that has lost a host's data, and never starts that empty.
 import { randomUUID } from "node:crypto";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Exit, fail } from "../../cli/exit.ts";
 import { readText } from "../../node/read-text.ts";
@@ -10,7 +9,7 @@ import { type Driver, withDriver } from "../fleet/driver.ts";
 import { argv } from "../host/command.ts";
 import { type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import type { Flags } from "../host/settings/member-settings.ts";
-import { backupPlan, settingsOn, variablesFrom } from "./backup.ts";
+import { backupPlan, correctionsOf, settingsOn, variablesFrom } from "./backup.ts";
 import { doctorStep, printAccess, recordSteps, servingStep } from "./ending.ts";
 import { completeFolder, folderOf, isComplete, signerFor, trustedIn } from "./keys.ts";
 import { FIRST_FLAGS, flagsOf, initialCluster, listedBy } from "./member-flags.ts";
@@ -54,14 +53,14 @@ export async function create(driver: Driver): Promise<void> {
   const variables = flags.bool("no-backup") ? undefined : variablesFrom(flags);
   const { plan, folder, endpoints } = await planning(() => planOf(driver, variables));
   await runPlan(plan, driver);
-  if ((driver.applies || plan.steps.length === 0) && existsSync(folder))
+  if ((driver.applies || plan.steps.length === 0) && folder !== undefined)
     printAccess(driver, folder, endpoints);
 }
 
 async function planOf(
   driver: Driver,
   variables: Flags | undefined,
-): Promise<{ plan: Plan; folder: string; endpoints: string[] }> {
+): Promise<{ plan: Plan; folder: string | undefined; endpoints: string[] }> {
   const nodes = await surveyAll(driver.hosts);
   const begun = nodes.find((node) => isStarted(node) || hasFormed(node));
   const isFormed = nodes.some(hasFormed);
@@ -78,15 +77,15 @@ async function planOf(
       `this cluster exists, and is backed up to ${storeIn(existing.variables)}. docs/backup.md says how to change that`,
     );
   const wantsKey = variables !== undefined && existing === undefined;
-  // The CAs of a cluster that has started cannot be made again.
-  if (begun !== undefined && wantsKey) signerFor(begun.member!.ports[0]!.trusted, [folder]);
+  const isOwnFolder =
+    begun?.member?.ports[0]?.trusted.includes(readText(join(folder, "ca.crt")).trim()) ?? true;
+  if (!isOwnFolder && (wantsKey || driver.invocation.flags.changed("keys")))
+    throw new Refusal(`this cluster exists, and ${folder} does not have its CA. Name its folder in --keys`);
   const settings = existing ?? (variables && { variables, key: () => readText(join(folder, "backup.key")) });
   const backup = await backupPlan(driver, {
-    settings,
-    staying: nodes,
-    fresh,
-    endpoints,
-    isNewCluster: !isFormed,
+    ...{ settings, staying: nodes, fresh, endpoints, isNewCluster: !isFormed },
+    wanted: existing && variables ? correctionsOf(variables, existing.variables) : {},
+    mayBegin: variables !== undefined,
   });
   // As root, the backup and the commands go on working when logins are enabled.
   const trust = () => ({
@@ -112,9 +111,10 @@ async function planOf(
     ...(await setUpSteps(newcomers, trust)),
     ...(isFormed ? [] : [start, servingStep(nodes[0]!)]),
     ...recordSteps(nodes, fresh, members.map(listedBy)),
-    ...backup.steps,
+    ...backup.early,
+    ...backup.late,
   ];
-  if (steps.length === 0) driver.print(`${namesOf(nodes)} run this cluster already.`);
+  if (steps.length === 0) driver.print(`This cluster exists already, on ${namesOf(nodes)}.`);
   else if (nodes.length % 2 === 0 || nodes.length === 1)
     driver.print(
       `Warning: ${nodes.length === 1 ? "one member tolerates no failure" : `${nodes.length} members tolerate no more failures than ${nodes.length - 1}`}.`,
@@ -128,7 +128,7 @@ async function planOf(
         next: () => [commandFor(driver, argv`restore --store=${store}`, nodes)],
       }
     : { steps: steps.length === 0 ? [] : [...steps, doctorStep(driver, nodes)], next: () => [] };
-  return { plan, folder, endpoints };
+  return { plan, folder: isOwnFolder ? folder : undefined, endpoints };
 }
 
 async function newcomersOf(driver: Driver, nodes: readonly Node[]): Promise<Newcomer[]> {

@@ -7,7 +7,7 @@ import { argv } from "../host/command.ts";
 import { type Step, waitUntil } from "../host/procedure/plan.ts";
 import { KUBERNETES } from "./keys.ts";
 import { initialCluster } from "./member-flags.ts";
-import { type Node, namesOf, onAll, task } from "./nodes.ts";
+import { type Node, stepsOn, task } from "./nodes.ts";
 
 const SERVE_SECONDS = 60;
 
@@ -39,11 +39,9 @@ export function recordSteps(
           ([name, value]) => node.member!.flags[name as keyof typeof flags] !== value,
         )),
   );
-  const run = async (): Promise<void> =>
-    void (await onAll(outdated, ({ host }) => task(host, "setFlags", { flags })));
-  return outdated.length === 0
-    ? []
-    : [{ text: `On ${namesOf(outdated)}: record the members in the settings.`, run }];
+  return stepsOn(outdated, "record the members in the settings.", ({ host }) =>
+    task(host, "setFlags", { flags }),
+  );
 }
 
 export function doctorStep({ record }: Driver, nodes: readonly Node[]): Step {

@@ -13,9 +13,9 @@ import { type Issuer, issueCertificate } from "../../node/x509/issue.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../../node/x509/verifier.ts";
 import { clusterFolders, clustersFolder } from "../cert/cluster-folders.ts";
 import { CA_DAYS, CERTIFICATE_DAYS } from "../cert/create.ts";
-import { createFile, readCertificates } from "../cert/files.ts";
+import { certificatesIn, createFile, readCertificates } from "../cert/files.ts";
 import { nameOf } from "../cert/report.ts";
-import { checkSigned, fingerprintOf, keysIn, readKey, validityOf } from "../cert/signing.ts";
+import { checkSigned, fingerprintOf, isSignedBy, keysIn, readKey, validityOf } from "../cert/signing.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import { PORTS } from "./node/layout.ts";
 
@@ -81,6 +81,14 @@ export async function completeFolder(folder: string, hasBackup: boolean): Promis
 
 export function trustedIn(folder: string, ca: string): string[] {
   return readCertificates(join(folder, `${ca}.crt`)).certificates.map(({ pem }) => pem);
+}
+
+/** The CAs in `places` that have signed the certificate. It is for a port that trusts none. */
+export function issuersOf(leaf: string, places: readonly string[]): string[] {
+  const files = places.filter((place) => existsSync(place) && leaf !== "").flatMap(certificatesIn);
+  return files
+    .flatMap(({ certificates }) => certificates.filter((ca) => ca.isCa && isSignedBy(leafInPem(leaf), ca)))
+    .map(({ pem }) => pem);
 }
 
 /** Of several CAs, as during a rotation, the newest one whose key is in `places`. */

@@ -101,13 +101,15 @@ export async function leaveSteps(
 export function retireSteps(leavers: readonly Leaver[]): Step[] {
   return leavers.flatMap(({ name, node }): Step | [] => {
     if (node?.member === undefined) return [];
-    const { unit, dataDirectory, isOurs } = node.member;
+    const { unit, dataDirectory, isOurs, flags } = node.member;
     return {
       text: `On ${name}: disable ${unit}, ${isOurs ? "delete the member's keys and settings, " : ""}and rename its data.`,
       async run(report) {
         const kept = await task(node.host, "retire", { unit: unit!, dataDirectory });
         if (kept !== undefined)
-          report(`Its data is in ${kept}, with all Secrets. Delete that when you no longer need it.`);
+          report(
+            `Its data is in ${[kept, flags["wal-dir"] ?? []].flat().join(" and ")}, with all Secrets. Delete that when you no longer need it.`,
+          );
       },
     };
   });

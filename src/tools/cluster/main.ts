@@ -139,7 +139,7 @@ on the old host, it moves.`,
     short: "Saves a snapshot of this host's member",
     hidden: true,
     args: args.exactly(1),
-    flags: [...PROCEDURE_FLAGS, APPLY],
+    flags: [...PROCEDURE_FLAGS, APPLY, bool("keep", "do nothing if the file exists")],
     run: withLocalMember("list", async (procedure) =>
       (await import("./node/snapshot.ts")).saveSnapshot(procedure),
     ),

@@ -13,7 +13,8 @@ const MODEL = {
   "initial-advertise-peer-urls": "http://10.0.0.1:12380",
   "listen-metrics-urls": "http://10.0.0.1:2381,http://10.0.0.11:2381",
   "cert-file": "/old.crt",
-  "client-crl-file": "/revoked.pem",
+  "auto-tls": "false",
+  "client-crl-file": "/etc/etcd/tls/revoked.pem",
   "auth-token": "jwt,pub-key=/jwt.pub,priv-key=/jwt.key,sign-method=ES256",
   "quota-backend-bytes": "8000000000",
   "force-new-cluster": "true",
@@ -30,12 +31,12 @@ test("a new member has the ports, the schemes and the limits of the others, at i
     "listen-metrics-urls": "http://[fd00::4]:2381,http://10.0.0.11:2381",
     "cert-file": "/etc/etcd/tls/server.crt",
     "key-file": "/etc/etcd/tls/server.key",
-    "trusted-ca-file": "/etc/etcd/tls/ca.crt",
-    "client-crl-file": "/revoked.pem",
+    "auto-tls": "false",
+    "client-crl-file": "/etc/etcd/tls/revoked.pem",
     "auth-token": MODEL["auth-token"],
     "quota-backend-bytes": "8000000000",
   });
-  assert.deepEqual(otherFilesIn(flags), ["/revoked.pem", "/jwt.pub", "/jwt.key"]);
+  assert.deepEqual(otherFilesIn(flags), ["/etc/etcd/tls/revoked.pem", "/jwt.pub", "/jwt.key"]);
 });
 
 test("a new cluster requires a certificate on both ports, from two CAs", () => {

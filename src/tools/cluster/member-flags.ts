@@ -3,12 +3,15 @@
 import { isIPv6 } from "node:net";
 import type { Listed } from "../host/cluster/peer.ts";
 import type { Flags } from "../host/settings/member-settings.ts";
-import { PORTS, TLS } from "./node/layout.ts";
+import { PORTS, TLS, TLS_FILES } from "./node/layout.ts";
 
 /** What a new cluster has in the place of a member's flags. */
 export const FIRST_FLAGS: Flags = {
   "advertise-client-urls": "https://first:2379",
   "initial-advertise-peer-urls": "https://first:2380",
+  ...Object.fromEntries(
+    PORTS.flatMap(({ prefix }) => ["cert", "trusted-ca"].map((file) => [`${prefix}${file}-file`, "first"])),
+  ),
   "client-cert-auth": "true",
   "peer-client-cert-auth": "true",
 };
@@ -46,11 +49,12 @@ export function flagsOf(name: string, address: string, model: Flags): Flags {
     .filter(([flag]) => !NOT_COPIED.test(flag))
     .map(([flag, value]) => [flag, value.replaceAll(`//${theirs}:`, `//${peer.hostname}:`)]);
   const files = PORTS.filter(
-    (_, at) => [client, peer][at]!.protocol === "https:" && !model[`${PORTS[at]!.prefix}auto-tls`],
+    (_, at) => [client, peer][at]!.protocol === "https:" && model[`${PORTS[at]!.prefix}cert-file`],
   ).flatMap(({ prefix, leaf, ca }) => [
     [`${prefix}cert-file`, `${TLS}/${leaf}.crt`],
     [`${prefix}key-file`, `${TLS}/${leaf}.key`],
-    [`${prefix}trusted-ca-file`, `${TLS}/${ca}.crt`],
+    // A port that trusts a CA also requires certificates.
+    ...(model[`${prefix}trusted-ca-file`] ? [[`${prefix}trusted-ca-file`, `${TLS}/${ca}.crt`]] : []),
   ]);
   return {
     name,
@@ -66,7 +70,7 @@ export function flagsOf(name: string, address: string, model: Flags): Flags {
 export function otherFilesIn(flags: Flags): string[] {
   const named = Object.entries(flags).flatMap(([flag, value]) => (flag.endsWith("-file") ? value : []));
   const keys = flags["auth-token"]?.match(/(?<=(pub|priv)-key=)[^,]+/g) ?? [];
-  return [...named, ...keys].filter((path) => path !== "" && !path.startsWith(`${TLS}/`));
+  return [...named, ...keys].filter((path) => path !== "" && !TLS_FILES.includes(path));
 }
 
 export function listedBy(flags: Flags): Pick<Listed, "name" | "peerUrls" | "clientUrls"> {

@@ -148,3 +148,10 @@ export async function plannedOn({ print }: Driver, host: Host, words: Words): Pr
 export function stepOn(driver: Driver, host: Host, words: Words, text: string): Step {
   return { text, run: async (report) => void host.require(await apply(driver, host, words, report)) };
 }
+
+/** One step that works on all these hosts at once, or none if there is no host. */
+export function stepsOn(nodes: readonly Node[], text: string, work: (node: Node) => Promise<void>): Step[] {
+  return nodes.length === 0
+    ? []
+    : [{ text: `On ${namesOf(nodes)}: ${text}`, run: async () => void (await onAll(nodes, work)) }];
+}

@@ -40,6 +40,7 @@ function formed(name: string, member = {}, state = "existing") {
       variables: { BACKUP_STORE: "/srv/b", ETCDCTL_ENDPOINTS: endpoints },
       key: "k",
       isEnabled: name === "a",
+      isRunning: name === "a",
     },
   };
 }
@@ -65,7 +66,7 @@ async function planOf(line: string, hosts: Record<string, Host>, links: object[]
       survey: hosts[name],
       tryHost: { fsyncMillis: 1 },
       tryLinks: links,
-      tryStore: {},
+      tryStore: { hasBackup: false },
     };
     assert.ok(verb !== "task" || task in trials, `a dry run has run ${task}`);
     return { value: trials[task] };
@@ -156,10 +157,10 @@ test("create refuses clocks that differ, and asks for one of several addresses",
 test("a wiped host is replaced, and never added", async () => {
   const wiped = { ...CLUSTER, c: bare("c") };
   assert.match(await planOf("add c --ssh=a,b", wiped), /=> cairn cluster replace c --ssh=a,b$/);
-  assert.match(await planOf("replace c --ssh=a,b,c", wiped), /^On c: install.*\nOn c: join/);
+  assert.match(await planOf("replace c --ssh=a,b,c", wiped), /^On c: install.*On c: join/s);
   assert.match(await planOf("replace d --ssh=a,b,c", CLUSTER), /^the cluster has no member at d/);
   const moved = { ...CLUSTER, c: { ...bare("c"), addresses: ["10.0.0.9"] } };
-  assert.match(await planOf("replace c --ssh=a,b", moved), /^On c: install.*\nRemove c.*\nOn c: join/);
+  assert.match(await planOf("replace c --ssh=a,b", moved), /^On c: install.*Remove c.*On c: join/s);
 });
 
 test("a dead member goes before the new one comes, and one that serves afterwards. The backup moves", async () => {
@@ -180,5 +181,28 @@ test("every host whose member serves must be named, and no stranger is removed",
   assert.match(
     await planOf("remove d --ssh=a,b,c", { ...CLUSTER, d: formed("d") }),
     /^d has a member that is not in this cluster/,
+  );
+});
+
+test("a backup that was disabled stays so, and a second one is stopped", async () => {
+  const withBackup = (name: string, isEnabled: boolean) => {
+    const host = formed(name);
+    return { ...host, backup: { ...host.backup, isEnabled, isRunning: isEnabled } };
+  };
+  assert.doesNotMatch(
+    await planOf("add d --ssh=a,b,c", { ...CLUSTER, a: withBackup("a", false) }),
+    /start the backup/,
+  );
+  assert.equal(await planOf("remove e --ssh=a,b,c", { ...CLUSTER, a: withBackup("a", false) }), "");
+  assert.match(
+    await planOf("add d --ssh=a,b,c", { ...CLUSTER, b: withBackup("b", true) }),
+    /On b: stop the backup.*On a: restart/s,
+  );
+});
+
+test("a host that is named in two ways does not replace itself", async () => {
+  assert.match(
+    await planOf("replace c --with=10.0.0.3 --ssh=a,b", { ...CLUSTER, "10.0.0.3": CLUSTER.c }),
+    /^10.0.0.3 has the member that is to go/,
   );
 });

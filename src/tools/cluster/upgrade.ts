@@ -81,7 +81,9 @@ async function planOf(driver: Driver): Promise<Plan> {
   if (restarted[0] !== undefined) await plannedOn(driver, restarted[0].node.host, wordsOf(restarted[0]));
   const steps = [
     // A repeated command keeps the snapshot from before its first change.
-    ...(restarted.length === members.length ? [await snapshotStep(driver, cluster, release)] : []),
+    ...(restarted.length > 0
+      ? [await snapshotStep(driver, cluster, release, restarted.length < members.length)]
+      : []),
     ...restarted.map((target) =>
       stepOn(
         driver,
@@ -121,11 +123,21 @@ function requireUpgradable(
   );
 }
 
-async function snapshotStep(driver: Driver, { via }: Cluster, release: string): Promise<Step> {
+async function snapshotStep(
+  driver: Driver,
+  { via }: Cluster,
+  release: string,
+  keeps: boolean,
+): Promise<Step> {
   const path = `${driver.invocation.flags.string("snapshot-dir") || RESCUE_DIRECTORY}/before-cairn-${release.replace(/[^\w.]/g, "-")}.db`;
-  const words = argv`cluster snapshot ${path}`;
+  const words = argv`cluster snapshot ${path} ${keeps ? ["--keep"] : []}`;
   await plannedOn(driver, via.host, words);
-  return stepOn(driver, via.host, words, `On ${via.name}: save a snapshot as ${path}.`);
+  return stepOn(
+    driver,
+    via.host,
+    words,
+    `On ${via.name}: save a snapshot as ${path}${keeps ? ", unless that exists" : ""}.`,
+  );
 }
 
 /** An older release cannot read what a newer one has stored, so the backup changes only when all members have. */

@@ -1,12 +1,17 @@
 // The continuous backup of a host: its store, its settings and its unit. A store is never deleted.
+
 import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { httpGet } from "../../../client/transport/http-get.ts";
 import * as guarded from "../../../node/guarded/files.ts";
 import { readText } from "../../../node/read-text.ts";
+import { Catalog } from "../../backup/catalog.ts";
+import { parseKey } from "../../backup/format/key.ts";
 import { RECORD_NAME } from "../../backup/format/records.ts";
+import { Repository } from "../../backup/repository.ts";
 import { openStore } from "../../backup/store/open.ts";
+import type { Store } from "../../backup/store/store.ts";
 import {
   BACKUP_SETTINGS,
   BACKUP_UNIT,
@@ -37,39 +42,60 @@ const isDirectory = (store: string): boolean => !store.startsWith("s3://");
 const isForBackups = (names: readonly string[]): boolean =>
   names.includes("timelines") || names.every((name) => name === "lost+found");
 
-/** Throws a Refusal if the backup could not use the store from this host. */
-export async function tryStore({ variables }: { readonly variables: Flags }) {
-  const url = storeIn(variables);
-  if (isDirectory(url)) {
-    const names = existsSync(url) ? guarded.readdirSync(url) : [];
-    if (!isForBackups(names))
-      throw new Refusal(`${url} has other files than a backup's: name a directory below it`);
-    const [own, data] = [url, DATA].map(
-      (path) => volumesOf({ dataDirectory: path, walDirectory: "" }).data.path,
-    );
-    return {
-      hasBackup: names.includes("timelines"),
-      isBesideData: statSync(own!).dev === statSync(data!).dev,
-    };
-  }
-  useCredentials(variables);
-  const [endpoint, region, caFile, addressing] = ["endpoint", "region", "cacert", "addressing"].map((name) =>
-    flagIn(variables, `s3-${name}`),
-  ) as [string, string, string, string];
-  try {
-    const store = await openStore(url, { endpoint, region, caFile, addressing });
-    const objects = await store.list().finally(() => store.close());
-    return { hasBackup: objects.some(({ name }) => RECORD_NAME.test(name)), isBesideData: false };
-  } catch (error) {
-    throw new Refusal(`it cannot read the store (${errorText(error)}). For credentials, see --backup-env`);
-  }
-}
-
-/** The unit is written last, which is the sign that the host can take the backup over. It is not enabled. */
-export async function configureBackup({
+/** Throws a Refusal if the backup could not use the store from this host. A `key` of "" is one that is still to be made. */
+export async function tryStore({
   variables,
   key,
 }: {
+  readonly variables: Flags;
+  readonly key?: string | undefined;
+}) {
+  const url = storeIn(variables);
+  if (isDirectory(url) && !isForBackups(existsSync(url) ? guarded.readdirSync(url) : []))
+    throw new Refusal(`${url} has other files than a backup's: name a directory below it`);
+  const deviceOf = (path: string): number =>
+    statSync(volumesOf({ dataDirectory: path, walDirectory: "" }).data.path).dev;
+  const isBesideData = isDirectory(url) && deviceOf(url) === deviceOf(DATA);
+  if (isDirectory(url) && !existsSync(url)) return { hasBackup: false, isBesideData };
+  useCredentials(variables);
+  const [endpoint = "", region = "", caFile = "", addressing = ""] = [
+    "endpoint",
+    "region",
+    "cacert",
+    "addressing",
+  ].map((name) => flagIn(variables, `s3-${name}`));
+  const unreadable = (error: unknown): never => {
+    throw new Refusal(
+      `it cannot read the store (${errorText(error)})${isDirectory(url) ? "" : ". For credentials, see --backup-env"}`,
+    );
+  };
+  const store = await openStore(url, { endpoint, region, caFile, addressing }).catch(unreadable);
+  try {
+    const hasBackup = (await store.list().catch(unreadable)).some(({ name }) => RECORD_NAME.test(name));
+    if (hasBackup && key !== undefined && !(key !== "" && (await opens(store, key))))
+      throw new Refusal(
+        `${url} has the backup of an earlier cluster, with another key. To restore it, name that cluster's folder in --keys. Otherwise choose another --store`,
+      );
+    return { hasBackup, isBesideData };
+  } finally {
+    store.close();
+  }
+}
+
+async function opens(store: Store, key: string): Promise<boolean> {
+  return await Catalog.existing(new Repository(store, await parseKey(BACKUP_KEY, key))).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** The unit is written last, which is the sign that the host can take the backup over. It is not started. */
+export async function configureBackup({
+  variables,
+  key,
+  enables,
+}: {
+  readonly enables: boolean;
   readonly variables: Flags;
   readonly key: string;
 }) {
@@ -89,7 +115,7 @@ export async function configureBackup({
   if (store !== undefined && isDirectory(store) && store !== USUAL_STORE)
     write(STORE_DROP_IN, `[Unit]\nRequiresMountsFor=${store}\n\n[Service]\nReadWritePaths=${store}\n`);
   if (!existsSync(`${UNITS}/${BACKUP_UNIT}`)) write(`${UNITS}/${BACKUP_UNIT}`, deployedText(BACKUP_UNIT));
-  await systemctl("daemon-reload");
+  await (enables ? systemctl("enable", BACKUP_UNIT) : systemctl("daemon-reload"));
 }
 
 /** Starts or restarts the backup. With `waits`, it throws a Refusal unless the backup becomes healthy. */
@@ -103,7 +129,6 @@ export async function startBackup({ waits }: { readonly waits: boolean }, report
     const gift = { isMeant: isForBackups, isRecursive: true, isMeantFile: () => false };
     if (statSync(store).uid !== memberUser().uid) guarded.giveTree(store, memberUser(), gift);
   }
-  await systemctl("enable", BACKUP_UNIT);
   await systemctl("restart", BACKUP_UNIT);
   const address = flagIn(variables, "listen-metrics").replace(/^(0\.0\.0\.0)?:/, "127.0.0.1:");
   const log = `"journalctl -u ${BACKUP_UNIT}" there shows why`;

@@ -24,6 +24,11 @@ export const PORTS = [
 /** The names of a host's keys. The last is for its commands and its backup. */
 export const LEAVES = ["server", "peer", "client"] as const;
 
+export const TLS_FILES: readonly string[] = [
+  ...LEAVES.flatMap((leaf) => [`${leaf}.crt`, `${leaf}.key`]),
+  ...PORTS.map(({ ca }) => `${ca}.crt`),
+].map((name) => `${TLS}/${name}`);
+
 /** Sets variables in the text of an EnvironmentFile=. If a line is too unusual to replace, the last assignment wins. */
 export function withVariables(text: string, variables: Flags): string {
   return Object.entries(variables).reduce((rest, [name, value]) => {

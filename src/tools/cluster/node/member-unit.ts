@@ -11,7 +11,18 @@ import { deployedText, install } from "../../host/procedure/install.ts";
 import { runProgram, tryProgram } from "../../host/procedure/programs.ts";
 import type { Flags } from "../../host/settings/member-settings.ts";
 import { editFile } from "../../member/configuration.ts";
-import { DATA, HEADER, LEAVES, REMOVED, SETTINGS, TLS, UNIT, USER, withVariables } from "./layout.ts";
+import {
+  DATA,
+  HEADER,
+  LEAVES,
+  REMOVED,
+  SETTINGS,
+  TLS,
+  TLS_FILES,
+  UNIT,
+  USER,
+  withVariables,
+} from "./layout.ts";
 
 export const UNITS = "/etc/systemd/system";
 /** systemd gives a unit 90 s to exit. */
@@ -109,7 +120,7 @@ export async function retire({
   for (const name of moved) guarded.renameSync(`${dataDirectory}/${name}`, `${kept}/${name}`);
   if (moved.length > 0) guarded.syncDirectory(dataDirectory);
   if (readText(SETTINGS).startsWith(HEADER)) {
-    guarded.rmSync(TLS, { recursive: true, force: true });
+    for (const path of TLS_FILES) removeWithVersions(path);
     guarded.rmSync(`${UNITS}/${UNIT}`, { force: true });
     removeWithVersions(SETTINGS);
     await systemctl("daemon-reload");

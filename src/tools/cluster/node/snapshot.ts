@@ -1,6 +1,6 @@
 // Saves the snapshot with which an upgrade begins. It has every Secret, so only root can read it.
 
-import { closeSync, fsyncSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync } from "node:fs";
 import { dirname } from "node:path";
 import { checkedSnapshot } from "../../../client/snapshot.ts";
 import * as guarded from "../../../node/guarded/files.ts";
@@ -15,6 +15,7 @@ import { LOG_BYTES, lackOfRoom } from "../../host/procedure/room.ts";
 export async function saveSnapshot(procedure: Procedure): Promise<void> {
   const { local, access, invocation } = procedure;
   const path = invocation.args[0]!;
+  if (invocation.flags.bool("keep") && existsSync(path)) return;
   const { status, endpoint, failure } = await probe(listedOf(local), access);
   if (status === undefined) throw new Refusal(`${local.name} does not serve: ${failure?.text}`);
   // The member may be on the same volume, and must keep its room.

@@ -102,14 +102,16 @@ async function describe(member: MemberSettings) {
         ? undefined
         : commonNameIn(readText(clientFiles.cert)),
     ports: PORTS.map(({ prefix }) => ({
-      // A file of certificates may have a key too, which must stay here.
-      trusted:
-        text(flags[`${prefix}trusted-ca-file`]).match(
-          /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
-        ) ?? [],
+      trusted: certificatesOf(text(flags[`${prefix}trusted-ca-file`])),
       commonName: commonNameIn(text(flags[`${prefix}cert-file`])),
+      leaf: certificatesOf(text(flags[`${prefix}cert-file`]))[0],
     })),
   };
+}
+
+/** A file of certificates may have a key too, which must stay here. */
+function certificatesOf(text: string): string[] {
+  return text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
 }
 
 function commonNameIn(pem: string): string | undefined {
@@ -134,6 +136,7 @@ async function backupState() {
     /** The key is needed where the backup moves to. No other path is read, because it could be any file of root. */
     key: flagIn(variables, "encryption-key-file") === BACKUP_KEY ? readText(BACKUP_KEY) : "",
     isEnabled: value("UnitFileState") === "enabled" || running !== undefined,
+    isRunning: running !== undefined,
     /** True if it runs with other endpoints than its settings have, as after an interrupted change. */
     isBehindSettings:
       running !== undefined &&
