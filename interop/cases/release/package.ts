@@ -147,10 +147,10 @@ async function clientAlone({ subject }: Settings): Promise<void> {
   const hasServer = await runCommand(["grep", "-rl", "function startServer(", "node_modules"], { cwd });
   equal(hasServer.stdout, "", "files with the server");
   await withServer(subject, {}, async ({ clientPort }) => {
-    const code = ["A Node.js client for etcd", "Close the client"].map((heading) => blockBelow("docs/client.md", heading, "ts")).join("").replace(
-      ":2379",
-      `:${clientPort}`,
-    );
+    const code = ["A Node.js client for etcd", "Close the client"]
+      .map((heading) => blockBelow("docs/client.md", heading, "ts"))
+      .join("")
+      .replace(":2379", `:${clientPort}`);
     for (const [file, text] of Object.entries({ "first.mjs": code, "first.cjs": commonJs(asMain(code)) })) {
       writeFileSync(join(cwd, file), text);
       equal(await mustRun([node, file], { cwd }), "hello\n", file);

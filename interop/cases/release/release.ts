@@ -73,7 +73,14 @@ async function firstDay(): Promise<void> {
     else match(outputs[step]!, patternOf(text), `the output in "${heading}"`);
   }
   equal(outputs.length - 1, step, "blocks that ran");
-  equal(outputs.slice(1).join("").match(/^(Error: |query error|.* is unhealthy).*/gm), null, "errors that the page does not announce");
+  equal(
+    outputs
+      .slice(1)
+      .join("")
+      .match(/^(Error: |query error|.* is unhealthy).*/gm),
+    null,
+    "errors that the page does not announce",
+  );
 }
 
 type Bill = {
