@@ -2,12 +2,11 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { equal, match } from "./case.ts";
-import { projectRoot } from "./paths.ts";
 import { press, withPage } from "./peers/browser.ts";
 import { killOnExit } from "./process/children.ts";
+import { ownProgram } from "./process/own-programs.ts";
 
 /** `argv` ends with the flags of the command. `body` gets the link that it prints. */
 export async function withDashboard(
@@ -28,9 +27,7 @@ export async function withDashboard(
 
 export function inBrowser(endpoints: string, body: (page: Page) => Promise<void>): Promise<void> {
   const flags = [`--cluster=c=${endpoints}`, "--listen=127.0.0.1:0", "--allow-writes"];
-  return withDashboard([join(projectRoot, "bin", "cairn"), "dashboard", ...flags], (link) =>
-    withPage(link.href, body),
-  );
+  return withDashboard([ownProgram("cairn"), "dashboard", ...flags], (link) => withPage(link.href, body));
 }
 
 export const see = (page: Page, text: string | RegExp): Promise<void> => press(page, "", text);
