@@ -54,15 +54,16 @@ export class Machine {
       programs === undefined
         ? sh``
         : sh`mkdir -p /run/.opt/project /run/.opt/cairn/bin; mount --rbind -o ro ${dirname(programs)} /run/.opt/project; ln -s project/${basename(programs)} /run/.opt/build
-lend ${process.execPath} /run/.opt/node; ln -s /opt/node /opt/cairn/bin/cairn /opt/cairn/bin/etcdctl /usr/local/bin
+lend ${process.execPath} /run/.opt/node
 for link in etcd etcdctl etcdutl; do ln -s cairn /run/.opt/cairn/bin/$link; done`;
     const beforeHiding = sh`mkdir -p ${directory} /run/.lib /run/.opt/etcd /run/.usr/upper /run/.usr/work
 mount --bind ${directory} /run/.lib
 lend() { touch "$2"; mount --bind -o ro "$1" "$2"; }
 lend ${etcd} /run/.opt/etcd/etcd; lend ${etcdctl} /run/.opt/etcd/etcdctl; lend ${etcdutl} /run/.opt/etcd/etcdutl
 mount -t overlay -o lowerdir=/usr,upperdir=/run/.usr/upper,workdir=/run/.usr/work overlay /usr
-mount -t tmpfs -o mode=755 tmpfs /usr/local/bin
 ${[cairn]}
+mount -t tmpfs -o mode=755 tmpfs /usr/local/bin
+[ ! -e /run/.opt/node ] || ln -s /opt/node /opt/cairn/bin/cairn /opt/cairn/bin/etcdctl /usr/local/bin
 rm -f /usr/bin/etcd; lend ${etcd} /usr/bin/etcd
 mount --rbind /run/.opt /opt; cp /lib/systemd/system/systemd-journald.service /lib/systemd/system/systemd-journald.socket /run/.usr`;
     const beforeStart = sh`cd /; mount --bind /run/.lib /var/lib; echo ${name} >/etc/hostname; hostname ${name}
