@@ -77,6 +77,7 @@ const CHANGES: CommandSpec = {
 const VERIFY: CommandSpec = {
   use: "verify --store STORE",
   short: "Reads the entire backup and checks that nothing is modified or missing",
+  commonFlags: ["store", "encryption-key-file", "ssh"],
   args: args.none,
   run: withStore(async ({ repository, work, print, record }) => {
     const { catalog, problems } = await verify(repository, work);
@@ -109,6 +110,7 @@ const PRUNE: CommandSpec = {
 const UNPIN: CommandSpec = {
   use: "unpin NUMBER --store STORE",
   short: "Releases the pinned restore point, and clears its alarm",
+  commonFlags: ["store", "encryption-key-file", "ssh"],
   args: args.exactly(1),
   run: withStore(async ({ repository, args: [number], print, record }) => {
     const catalog = await Catalog.existing(repository);
