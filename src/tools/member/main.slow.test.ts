@@ -84,6 +84,16 @@ test("a join prints its plan, and an unknown or empty node is refused", async (t
   assert.equal((await one.client().cluster.memberList()).members.length, 1);
 });
 
+test("a machine without a member is sent to the doctor with its endpoints, and with no directory", async () => {
+  let text = "";
+  const out = (part: string | Uint8Array): void => {
+    text += part;
+  };
+  const words = ["member", "list", "--name=none", "--endpoints=127.0.0.1:1"];
+  await execute(commandTree(ROOT), words, { out, err: out }).catch(() => {});
+  assert.match(text, /^Next, on \S+: cairn doctor --endpoints=127\.0\.0\.1:1$/m);
+});
+
 test("a command that leaves its whole job to the operator fails, but its dry run does not", async () => {
   const words = `start --bootstrap --no-copy ${NEW_NODE}`;
   assert.equal((await member(words)).code, 0);

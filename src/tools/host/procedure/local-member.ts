@@ -109,7 +109,7 @@ function lastingPath({ kind }: MemberSettings, path: string, typed: string): str
 }
 
 /** True if the flags or variables say where the data is. */
-function namesDirectory({ flags }: MemberSettings): boolean {
+export function namesDirectory({ flags }: MemberSettings): boolean {
   return Boolean(flags["data-dir"] || flags["config-file"]);
 }
 

@@ -10,6 +10,7 @@ import { variableName } from "../../../cli/connection/environment.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import { Exit, ExitError, SilentExit } from "../../../cli/exit.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
 import { outputFlag } from "../../../cli/output-flag.ts";
 import { bool, strings } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
@@ -44,7 +45,7 @@ import {
   runsOnDeletedFiles,
   stateOf,
 } from "./local-checks.ts";
-import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
+import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember, namesDirectory } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
 import { RESCUE_FILE, rescueCommand } from "./newest-data.ts";
 import { type Next, Refusal, type Run, waitUntil } from "./plan.ts";
@@ -140,7 +141,8 @@ export function withLocalMember(
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
       const { message } = error as Error;
       printError(`${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}`, invocation);
-      const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
+      const named =
+        error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local, flags)) : [];
       const again = flags.lookup("apply") === undefined ? undefined : procedure?.again();
       const next = named.length === 0 && again ? [again] : ((await procedure?.checked?.(named)) ?? named);
       // Clients may write again before it is repeated, and nobody has accepted the loss of that.
@@ -181,9 +183,14 @@ export function acceptsOutage({ flags }: Invocation): boolean {
 }
 
 /** The doctor cannot find a stopped member that no file of this node describes, and would examine another. */
-function aimed(next: Next, local: LocalMember | undefined): Next {
+function aimed(next: Next, local: LocalMember | undefined, flags: FlagSet): Next {
   if (local?.settings.kind !== "file" || local.settings.distribution !== undefined) return next;
   if (next.on !== local.name || next.command !== doctorOn(local.name).command) return next;
+  // With only --endpoints there is no member here, and its directory is merely etcd's default.
+  if (local.peerUrls.length === 0 && !namesDirectory(local.settings)) {
+    const connection = typedFlags(flags)((name) => CONNECTION.includes(name) && !name.endsWith("-timeout"));
+    return commandOn(next.on, ["cairn", "doctor", ...connection]);
+  }
   const endpoints = local.clientUrls.length === 0 ? [] : argv`--endpoints=${local.clientUrls.join(",")}`;
   return commandOn(next.on, argv`cairn doctor --data-dir=${local.dataDirectory} ${endpoints}`);
 }
