@@ -400,7 +400,7 @@ async function journal(): Promise<void> {
     const older = [await dump(), treeOf(dataDir)];
     server.spawn();
     equal(await server.ended(), 1, "the exit code of a replica on an older journal");
-    match(server.log(), /before Cairn 0\.1\.0/, "the replica's log");
+    match(server.log(), /an older Cairn wrote it/, "the replica's log");
     equal([await dump(), treeOf(dataDir)], older, "the older database and the directory");
   });
 }
