@@ -66,6 +66,8 @@ async function commands(program: Programs): Promise<void> {
     /"value": \[\]/,
     "a trial of no links",
   );
+  // Any sound request of these tasks would change this machine.
+  check((await task("setFlags", {})).code !== 0, "a task without its request fails");
   // The driver refuses this name before it runs ssh.
   for (const command of [
     "doctor",
@@ -248,6 +250,7 @@ const MEMBER_LINES: readonly (readonly [line: string, output: RegExp])[] = [
   ["set-address a..b", /not the IP address or host name/],
   ["stop", /there would be no quorum/],
   ["start", /dry run/],
+  ["restart --install=", /^Member /],
   ["switch cairn", /^Member /],
   ["repair-directory", /owner|dry run/],
   ["clean", /has no old copies/],
@@ -296,6 +299,10 @@ async function tools(program: Programs): Promise<void> {
         program("cairn", "member", ...line.split(" "), `--data-dir=${server.options.dataDir}`),
         output,
       );
+    await prints(
+      program("cairn", "cluster", "snapshot", join(dir, "none.db"), `--data-dir=${server.options.dataDir}`),
+      /dry run/,
+    );
     // Only a terminal is asked for a password.
     const asking = shellWords(program("cairn", "member", "list", ...server.clientFlags, "--user=a"));
     await prints(["script", "--quiet", "--command", asking, "/dev/null"], /Password/);
