@@ -52,7 +52,7 @@ export function variablesFrom(flags: FlagSet): Flags {
 function variablesAt(path: string): Flags {
   if (path === "") return {};
   const text = fileCall("open", path, () => decodeText(readFileOrOwnPipe(path)));
-  const variables = variablesIn(text.replace(/^\s*export\s/gm, ""));
+  const variables = variablesIn(text.replace(/^[ \t]*export[ \t]/gm, ""));
   if (!Object.keys(variables).some((name) => /^[A-Z]/.test(name)))
     fail(Exit.BadArgs, `${path} has no line such as AWS_ACCESS_KEY_ID=VALUE`);
   return variables;
