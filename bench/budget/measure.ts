@@ -140,9 +140,12 @@ async function measureGateway(
     expect((await cluster.finish(body, "the gateway's response")).split(wanted).length - 1, 1, wanted);
   };
   const [key, value] = [Buffer.from("/apisix/routes/1"), POD].map((bytes) => bytes.toString("base64"));
+  const put = post("put", { key, value }, '"revision"');
   try {
+    // The restarted follower starts its flush thread meanwhile.
+    await sample(cluster, put);
     return {
-      "put through the gateway": await sample(cluster, post("put", { key, value }, '"revision"')),
+      "put through the gateway": await sample(cluster, put),
       "get through the gateway": await sample(cluster, post("range", { key }, '"value"')),
     };
   } finally {
