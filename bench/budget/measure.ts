@@ -66,8 +66,8 @@ export async function measure(program: string, directory: string): Promise<Recor
     const start = await measureStart(cluster);
     return {
       ...requestCosts,
-      ...(await measureGateway(cluster, leader!)),
       ...(await measureLists(cluster, clients.leader, STEADY)),
+      ...(await measureGateway(cluster, leader!)),
       "start of a follower": start,
     };
   } finally {
