@@ -1,5 +1,6 @@
 // The faults of a chaos test. Each returns whether it has had the effect that it is meant to test, which another fault
 // or an election can prevent. A fault must restart the members that it has stopped; the caller heals the network.
+import { BoundSocket } from "node:net";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { SeededRandom } from "../../sim/random.ts";
 import type { CairnMember } from "../../testkit/types.ts";
@@ -28,7 +29,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     const { cluster } = scene.world;
     const leader = await cluster.leader();
     await leader[scene.random.pick(["kill", "stop"] as const)]();
-    const isReplaced = await outlasts(scene, leader);
+    const isReplaced = await holdingPorts([leader], () => outlasts(scene, leader));
     await leader.start();
     return isReplaced;
   },
@@ -44,9 +45,12 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     const spared = random.once(2) ? random.pick(members) : undefined;
     const down = members.filter((member) => member !== spared);
     await Promise.all(down.map((member) => member.kill()));
-    const reading = traffic.bystander.count("", { timeoutMillis: 300 }).catch(passing);
-    const count = await world.finish("a read without a quorum", reading);
-    await linger();
+    const count = await holdingPorts(down, async () => {
+      const reading = traffic.bystander.count("", { timeoutMillis: 300 }).catch(passing);
+      const result = await world.finish("a read without a quorum", reading);
+      await linger();
+      return result;
+    });
     for (const member of down) await member.start();
     return count === undefined;
   },
@@ -186,4 +190,12 @@ async function isRefusedAfter(
   refusals.length = 0;
   await world.finish("a write with an old token", traffic.write(bystander, random.pick(WRITE_KINDS)));
   return refusals.some((error) => error.is(refusal));
+}
+
+/** A test in another process could take the port of a member that is down. A bound socket still refuses connections. */
+async function holdingPorts<T>(down: readonly { endpoint: string }[], work: () => Promise<T>): Promise<T> {
+  using held = new DisposableStack();
+  for (const { endpoint } of down)
+    held.use(new BoundSocket({ host: "127.0.0.1", port: Number(endpoint.split(":").at(-1)) }));
+  return await work();
 }
