@@ -529,6 +529,21 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", instance="a", name="lagging", severity="critical"}', value: 1 }
 
+  - name: a member starts on a copy, and the operator ends the notice
+    interval: 1m
+    input_series:
+      - series: cairn_member_condition{job="cairn", instance="a", name="restored"}
+        values: 0x9 1x20 0x20
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnWritesDropped, exp_alerts: [] }
+      - { eval_time: 20m, alertname: CairnMemberUnhealthy, exp_alerts: [] }
+      - { eval_time: 40m, alertname: CairnWritesDropped, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnWritesDropped", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", name="restored", severity="warning"}', value: 1 }
+
   - name: one member stays degraded, and another recovers within a minute
     interval: 1m
     input_series:

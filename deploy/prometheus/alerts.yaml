@@ -353,7 +353,7 @@ groups:
 
       # The conditions that are left out have their own alerts.
       - alert: CairnMemberUnhealthy
-        expr: cairn_member_condition{job=~".*(cairn|etcd).*", name!~"degraded|diskFull|diskStalled|outOfMemory"} == 1
+        expr: cairn_member_condition{job=~".*(cairn|etcd).*", name!~"degraded|diskFull|diskStalled|outOfMemory|restored"} == 1
         for: 5m
         labels:
           severity: critical
@@ -361,6 +361,15 @@ groups:
           summary: The member {{ $labels.instance }} of {{ $labels.job }} is in the condition {{ $labels.name }}.
           description: The member runs, but cannot complete writes. Restart no other member, and run cairn doctor.
           runbook_url: docs/runbook.md#member-degraded
+
+      - alert: CairnWritesDropped
+        expr: cairn_member_condition{job=~".*(cairn|etcd).*", name="restored"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has started without acknowledged writes.
+          description: Its data directory is a copy, or its disk has lost writes. Run cairn doctor.
+          runbook_url: docs/runbook.md#data-writes-dropped
 
       - alert: CairnMemberDegraded
         expr: cairn_member_degraded{job=~".*(cairn|etcd).*"} > 0

@@ -77,8 +77,8 @@ export type Replication = {
   readonly requests: MemberRequests;
   /** The peers to connect to until the log provides the membership. */
   readonly initial: readonly ClusterMember[];
-  /** A background job that only this engine needs. */
-  readonly job?: Job;
+  /** The background jobs that only this engine needs. */
+  readonly jobs?: readonly Job[];
   /** A replica of a journal needs none, because the database has its data. */
   readonly guard?: DirectoryGuard;
   /** Peer URLs that lead back to this process, although other members may advertise them too. */
@@ -207,7 +207,7 @@ export class Member implements EngineEvents {
       "cluster-version": membership.version ?? "to_be_decided",
     });
     this.#peers.sync(initial);
-    if (replication.job !== undefined) this.#jobs.push(replication.job);
+    this.#jobs.push(...(replication.jobs ?? []));
     logRecoveredMembership(replica);
     replication.startEngine(this.#metronome);
     const { values } = replica.log;

@@ -8,8 +8,8 @@ import {
   type Disk,
   DiskError,
   type DiskFile,
+  type Flush,
   type Flushed,
-  type Mark,
   type NameState,
 } from "../ports/disk.ts";
 import { readDirectly } from "./direct-read.ts";
@@ -159,7 +159,7 @@ class NodeFile implements DiskFile {
     }
   }
 
-  flushAtOnce(chunks: readonly Uint8Array[], position: number, mark?: Mark): Promise<Flushed> | undefined {
+  flushAtOnce({ chunks, position, head, mark }: Flush): Promise<Flushed> | undefined {
     const other = mark?.file ?? this;
     if (!(other instanceof NodeFile) || this.#closed || other.#closed) return undefined;
     const result = this.#thread.run({
@@ -167,6 +167,7 @@ class NodeFile implements DiskFile {
       path: this.#absolutePath,
       chunks,
       position,
+      head,
       syncs: this.#flushes,
       mark: mark && { fd: other.#fd, bytes: mark.bytes, position: mark.position },
     });
@@ -392,17 +393,6 @@ export function nodeDisk(
     parallelReads: parallelReads(),
     open: (path, mode) => open(path, mode, shared),
     exists,
-    identify: async (path) => {
-      const stats = await fs.promises.lstat(path, { bigint: true }).catch(() => undefined);
-      return (
-        stats && {
-          inode: stats.ino,
-          bornNanos: stats.birthtimeNs,
-          changedNanos: stats.ctimeNs,
-          access: `${stats.uid} ${stats.gid} ${stats.mode}`,
-        }
-      );
-    },
     list: async (directory) => {
       const names = await call<string[]>(directory, (done) => fs.readdir(directory, done));
       return names.filter((name) => !isLockSocket(name)).sort();

@@ -47,6 +47,8 @@ test("the thread writes the bytes and the mark, and looks up the path", async (t
   const { inode, failure } = await onThread(() => thread.run(job));
   assert.deepEqual([inode, failure], [statSync(path).ino, undefined]);
   assert.deepEqual([readFileSync(path, "latin1"), readFileSync(markPath, "latin1")], ["\0\0abc", "\0M"]);
+  await thread.run({ ...job, head: bytes("H") });
+  assert.deepEqual([readFileSync(path, "latin1"), readFileSync(markPath, "latin1")], ["H\0abc", "\0M"]);
   assert.equal(thread.run({ ...job, chunks: [new Uint8Array(FLUSH_BYTES_MAX)] }), undefined);
 });
 
@@ -99,7 +101,8 @@ test("a thread that has exited for lack of work is started again", async (t) => 
 test("a flush in one job notices that its file was moved", async (t) => {
   const { path } = files(t);
   const file = await nodeDisk().open(path, "write");
-  const isNamed = async () => (await onThread(() => file.flushAtOnce!([bytes("a")], 0))).isNamed;
+  const isNamed = async () =>
+    (await onThread(() => file.flushAtOnce!({ chunks: [bytes("a")], position: 0 }))).isNamed;
   assert.deepEqual([await isNamed(), await isNamed()], [true, true]);
   renameSync(path, `${path}.moved`);
   assert.equal(await isNamed(), false);

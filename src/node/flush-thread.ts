@@ -1,4 +1,4 @@
-// Runs the four system calls of a log flush on a thread of their own: the write, the fdatasync, the write of the flush
+// Runs the system calls of a log flush on a thread of their own: the writes, the fdatasync, the write of the flush
 // mark and the stat. In the thread pool each of them would wake two threads, and could wait behind reads. The thread
 // starts when a member has flushed a few times, and exits after a minute without a flush. Whenever it is not available,
 // the caller uses the pool.
@@ -15,13 +15,13 @@ const PATH_BYTES_MAX = 4096;
 
 /** The values of `state[0]`. */
 const Phase = { starting: 0, idle: 1, busy: 2, ended: 3 } as const;
-/** The positions in `job`. The caller sets those up to `pathBytes`, and the thread the others. */
+/** The positions in `job`. The caller sets those up to `headBytes`, and the thread the others. */
 const At = {
   ...{ fd: 0, bytes: 1, position: 2, syncs: 3, markFd: 4, markBytes: 5, markPosition: 6, pathBytes: 7 },
-  ...{ writeMillis: 8, inode: 9, device: 10, failureBytes: 11 },
+  ...{ headBytes: 8, writeMillis: 9, inode: 10, device: 11, failureBytes: 12 },
 } as const;
 
-/** `data` holds the bytes to write, followed by those of the mark. The thread replaces them with its failure, as JSON. */
+/** `data` holds the bytes to write, followed by those of the mark and of the head. The thread replaces them with its failure, as JSON. */
 type Memory = {
   readonly state: Int32Array;
   readonly job: Float64Array;
@@ -35,6 +35,7 @@ export type FlushJob = {
   readonly path: string;
   readonly chunks: readonly Uint8Array[];
   readonly position: number;
+  readonly head?: Uint8Array | undefined;
   readonly syncs: boolean;
   readonly mark: { readonly fd: number; readonly bytes: Uint8Array; readonly position: number } | undefined;
 };
@@ -70,6 +71,7 @@ function serve(fs: typeof Fs, { state, job, data, path }: Memory, { phase, at, i
     try {
       const began = performance.now();
       write(job[at.fd]!, 0, job[at.bytes]!, job[at.position]!);
+      write(job[at.fd]!, job[at.bytes]! + job[at.markBytes]!, job[at.headBytes]!, 0);
       job[at.writeMillis] = performance.now() - began;
       step = "sync";
       if (job[at.syncs] === 1) fs.fdatasyncSync(job[at.fd]!);
@@ -109,7 +111,7 @@ export class FlushThread {
   }
 
   /** Returns undefined if the thread cannot take the job now. The descriptors must stay open until the result. */
-  run({ fd, path, chunks, position, syncs, mark }: FlushJob): Promise<FlushResult> | undefined {
+  run({ fd, path, chunks, position, head, syncs, mark }: FlushJob): Promise<FlushResult> | undefined {
     if (this.#running === undefined && ++this.#flushes >= this.#startsAfter) this.#start();
     if (this.#running === undefined || this.#resolve !== undefined) return undefined;
     const { worker, memory } = this.#running;
@@ -117,13 +119,16 @@ export class FlushThread {
     if (Atomics.load(state, 0) !== Phase.idle || !this.#setPath(memory, path)) return undefined;
     let bytes = 0;
     for (const chunk of chunks) bytes += chunk.length;
-    if (bytes + (mark?.bytes.length ?? 0) > data.length) return undefined;
+    const headAt = bytes + (mark?.bytes.length ?? 0);
+    if (headAt + (head?.length ?? 0) > data.length) return undefined;
     bytes = 0;
     for (const chunk of chunks) {
       data.set(chunk, bytes);
       bytes += chunk.length;
     }
     if (mark !== undefined) data.set(mark.bytes, bytes);
+    if (head !== undefined) data.set(head, headAt);
+    job[At.headBytes] = head?.length ?? 0;
     job[At.fd] = fd;
     job[At.bytes] = bytes;
     job[At.position] = position;

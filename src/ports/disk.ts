@@ -25,6 +25,15 @@ export type NameState = "kept" | "moved" | "deleted";
 /** A small write that follows an fsync. */
 export type Mark = { readonly file: DiskFile; readonly bytes: Uint8Array; readonly position: number };
 
+/** What one flush writes. */
+export type Flush = {
+  readonly chunks: readonly Uint8Array[];
+  readonly position: number;
+  /** Replaces the start of the file, after the chunks and before the fsync. */
+  readonly head?: Uint8Array | undefined;
+  readonly mark?: Mark | undefined;
+};
+
 /** The outcome of a write, an fsync, a mark's write and a check of the name, in that order. */
 export type Flushed = {
   /** The time that the first write took. */
@@ -48,10 +57,10 @@ export interface DiskFile {
   sync(): Promise<void>;
   fsyncBlocking(): void;
   /**
-   * Does `write`, `sync`, the write of `mark` and `name` as one job, which is cheaper. Returns undefined if it cannot do
+   * Does the writes, `sync`, the write of the mark and `name` as one job, which is cheaper. Returns undefined if it cannot do
    * that now, and has then done nothing.
    */
-  flushAtOnce?(chunks: readonly Uint8Array[], position: number, mark?: Mark): Promise<Flushed> | undefined;
+  flushAtOnce?(flush: Flush): Promise<Flushed> | undefined;
   /**
    * Reads up to `into.length` bytes from `position`. Returns the number read, which is smaller only at the
    * end of the file.
@@ -72,14 +81,6 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-export type FileIdentity = {
-  readonly inode: bigint;
-  readonly bornNanos: bigint;
-  readonly changedNanos: bigint;
-  /** Its owner, group and mode. */
-  readonly access: string;
-};
-
 type OpenMode = "read" | "write" | "create";
 
 export interface Disk {
@@ -91,8 +92,6 @@ export interface Disk {
    */
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
-  /** Undefined if it cannot be read. */
-  identify?(path: string): Promise<FileIdentity | undefined>;
   /** Sorted names. A missing directory gives a DiskError with code ENOENT. */
   list(directory: string): Promise<string[]>;
   /** Replaces `to` atomically. Durable only after syncDirectory of both parent directories. */

@@ -2,7 +2,7 @@
 // while unsynced sectors and directory entries survive at random. It must never be safer than a real disk: a directory
 // entry is durable only after syncDirectory, and file contents only after sync.
 import { type Clock, sleep } from "../ports/clock.ts";
-import { type Disk, DiskError, type DiskFile, type FileIdentity, type NameState } from "../ports/disk.ts";
+import { type Disk, DiskError, type DiskFile, type NameState } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 import { Inode } from "./disk-inode.ts";
 import { DiskNames, directoryOf } from "./disk-names.ts";
@@ -48,7 +48,6 @@ export class SimDisk implements Disk {
   /** Counts crashes and kills: handles and locks from an earlier generation are invalid. */
   #generation = 0;
   #crashed = false;
-  #identity: FileIdentity = { inode: 0n, bornNanos: 0n, changedNanos: 0n, access: "" };
   #operations = 0;
   readonly #locks = new Map<string, number>();
 
@@ -107,7 +106,6 @@ export class SimDisk implements Disk {
       parallelReads: 4,
       open: (path, mode) => alive(path, () => this.open(path, mode, generation)),
       exists: (path) => alive(path, () => this.exists(path)),
-      identify: () => this.identify(),
       list: (path) => alive(path, () => this.list(path)),
       rename: (from, to) => alive(from, () => this.rename(from, to, generation)),
       remove: (path) => alive(path, () => this.remove(path, generation)),
@@ -121,20 +119,6 @@ export class SimDisk implements Disk {
   /** Replaces the disk of a machine that is off with an empty one. */
   wipe(): void {
     this.names.wipe();
-  }
-
-  /** Makes every file a copy of the one that it was. */
-  renumber(): void {
-    this.reidentify({ inode: this.#identity.inode + 1n });
-  }
-
-  /** Changes what `identify` reports, for all files. */
-  reidentify(change: Partial<FileIdentity>): void {
-    this.#identity = { ...this.#identity, ...change };
-  }
-
-  async identify(): Promise<FileIdentity> {
-    return this.#identity;
   }
 
   /** Empties the page cache. */

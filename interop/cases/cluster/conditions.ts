@@ -25,6 +25,8 @@ import { withVolume } from "../../../test/framework/volume.ts";
 import { Clients } from "./condition-clients.ts";
 import { fill, LIMIT_BYTES } from "./small-member.ts";
 
+/** Only a single member can be `restored`, as in the case `starts:`. */
+type Name = Exclude<ConditionName, "restored">;
 /** The programs of m1 and m2, and that of m3. */
 type Programs = readonly [others: ServerCommand, m3: ServerCommand];
 type Scene = { readonly cluster: Cluster; readonly repair: () => void | Promise<void> } & Readonly<
@@ -63,7 +65,7 @@ const ALL: readonly Observer[] = [
   "member list",
 ];
 
-const ROWS: Readonly<Record<ConditionName, Row>> = {
+const ROWS: Readonly<Record<Name, Row>> = {
   outOfMemory: {
     setup: ([others, unlimited], body) =>
       withMemoryLimit(unlimited, LIMIT_BYTES, (small) =>
@@ -310,7 +312,7 @@ async function write(member: ClusterMember, count: number, bytes = 1): Promise<v
     );
 }
 
-async function has(member: ClusterMember, name: ConditionName): Promise<boolean> {
+async function has(member: ClusterMember, name: Name): Promise<boolean> {
   return (await member.server.metrics(probeUrl(member)))[`cairn_member_condition{name="${name}"}`] === 1;
 }
 
@@ -383,7 +385,7 @@ async function checkRestarts({ cluster, m1, m2 }: Scene, { allowsRestarts }: Row
     equal(await roll(cluster, [m1, m2]), allowsRestarts ? 2 : 0, `restarts of ${roll.name}`);
 }
 
-function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<void> {
+function onCairn({ subject }: Settings, name: Name, row: Row): Promise<void> {
   return row.setup([subject, subject], async (scene) => {
     const { cluster, m3 } = scene;
     await row.fault(scene);
@@ -444,7 +446,7 @@ function rolesOf(name: string, row: Row): Role[] {
 
 async function inMixedCluster(
   { subject }: Settings,
-  name: ConditionName,
+  name: Name,
   role: Role,
   release?: "etcd-3.5" | "etcd-3.6",
 ): Promise<void> {
@@ -521,7 +523,7 @@ export const cases: readonly Case[] = [
     {
       ...LONG,
       name: `conditions: ${name} on Cairn, for clients, probes, tools and rolling restarts`,
-      run: (settings) => onCairn(settings, name as ConditionName, row),
+      run: (settings) => onCairn(settings, name as Name, row),
     },
     ...(row.passesOnEtcd
       ? [{ ...LONG, name: `conditions: ${name} on etcd, for comparison`, run: () => onEtcd(row) }]
@@ -531,7 +533,7 @@ export const cases: readonly Case[] = [
         ...LONG,
         name: `conditions: ${name} on ${role} of a mixed cluster, for writes, events, leases and hashes`,
         longOnly: name !== "diskStalled" || role !== "a Cairn follower",
-        run: (settings) => inMixedCluster(settings, name as ConditionName, role),
+        run: (settings) => inMixedCluster(settings, name as Name, role),
       }),
     ),
   ]),

@@ -81,6 +81,11 @@ export class Membership {
     return this.#members.size > 0;
   }
 
+  /** Whether the cluster has one member, and no learner. */
+  get isSingle(): boolean {
+    return (this.#members.size || this.#expected.length) === 1;
+  }
+
   /** Ascending by id. */
   members(): ClusterMember[] {
     const known = this.#members.size === 0 ? this.#expected : this.#members.values();

@@ -97,6 +97,14 @@ export class Store implements ReadView {
     return this.#compactor.compact(revision);
   }
 
+  /** Continues at a higher revision, which counts as compacted, so that every watcher has to list again. */
+  raise(revision: Revision): void {
+    assert(revision > this.currentRevision, "a revision only rises");
+    this.#tables.current = revision;
+    this.#tables.tip = revision;
+    this.compact(revision);
+  }
+
   /**
    * Processes about `rowsMax` rows. Returns true when nothing is left to do for now. With `values` it also
    * computes etcd's compaction hash. Does nothing while a hash, a checkpoint or a hold is active.

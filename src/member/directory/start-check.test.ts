@@ -65,23 +65,25 @@ test("another member's log is rejected until the operator chooses it, and so is 
   await assert.rejects(serves(disk, "/wal"), /two logs/);
 });
 
-test("a copy written over the log gives its own state after another start, and never a mix of both", async () => {
+test("a copy written over the log gives its own keys at a raised revision, and never a mix of both", async () => {
   for (const keys of [1, 40, 200]) {
     for (const isRestarted of [false, true]) {
       const disk = newDisk();
       await serves(disk);
       const member = await open(disk);
       await fill(member, "old", 5);
-      const states = [describe(member)];
+      const copied = member.replica.store.keysAlive;
       const put = await copyOf(disk, DIRECTORY);
       await putKeys(member, "new", keys);
-      states.push(describe(member));
+      const [newest, revision] = [describe(member), member.replica.store.currentRevision];
       await member.close();
       if (isRestarted) await serves(disk);
       put(DIRECTORY);
-      const outcome = await serves(disk).catch(String);
-      if (isRestarted) assert.equal(outcome, states[0]);
-      else if (!states.includes(outcome)) assert.match(outcome, /is corrupt/);
+      const started = await open(disk);
+      const { keysAlive, compactedRevision } = started.replica.store;
+      if (isRestarted || describe(started) !== newest)
+        assert.deepEqual([keysAlive, compactedRevision > revision], [copied, true]);
+      await started.close();
     }
   }
 });

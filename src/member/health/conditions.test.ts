@@ -56,6 +56,7 @@ test("the conditions have this order of precedence, and these messages", () => {
       "applyBlocked: this member cannot apply the next entry until damaged data is repaired",
       "commitStalled: writes are not being committed, because no quorum stores them",
       "degraded: this member is much slower than a quorum of the others",
+      "restored: this member has started without acknowledged writes",
       "starting: this member has not caught up with the cluster since it started",
     ],
   );
@@ -73,14 +74,14 @@ test("only the conditions of the disk explain a timeout, with a code that client
   );
 });
 
-test("a full disk is an alarm, and health checks pass on a degraded or starting member", () => {
+test("a full disk is an alarm, and health checks pass on a degraded, restored or starting member", () => {
   assert.deepEqual(
     CONDITION_NAMES.filter((name) => EFFECTS[name].isAlarm),
     ["diskFull"],
   );
   assert.deepEqual(
     CONDITION_NAMES.filter((name) => active(name).failure === undefined),
-    ["diskFull", "degraded", "starting"],
+    ["diskFull", "degraded", "restored", "starting"],
   );
 });
 

@@ -27,6 +27,8 @@ export type Effects = {
   readonly check?: string;
   /** The last two report it as the alarm NOSPACE, which a probe can exclude. */
   readonly isAlarm?: true;
+  /** Status names it, although no check fails. */
+  readonly isNotice?: true;
   readonly leadership: Leadership;
 };
 
@@ -102,6 +104,13 @@ const ROWS = {
     canFlush: true,
     countsForQuorum: true,
     leadership: "lastResort",
+  },
+  restored: {
+    summary: "this member has started without acknowledged writes",
+    canFlush: true,
+    countsForQuorum: true,
+    isNotice: true,
+    leadership: "fit",
   },
   // Its reads wait for the leader, and so do the probes. A report of this is soon outdated, so it does not affect ranking.
   starting: {

@@ -45,7 +45,8 @@ export function localProblems(replica: ReplicaHealth): string[] {
   if (replica.engine.leader === 0n) found.push(errors.noLeader.message);
   const { problem } = replica.engine;
   if (problem !== undefined) found.push(problem.text);
-  for (const { check, message } of replica.conditions.active) if (check !== undefined) found.push(message);
+  for (const { check, isNotice, message } of replica.conditions.active)
+    if (check !== undefined || isNotice) found.push(message);
   return found;
 }
 

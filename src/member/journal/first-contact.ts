@@ -7,7 +7,7 @@ import { type Journal, JournalError, type JournalIdentity } from "../../ports/jo
 import type { Random } from "../../ports/random.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
-import { recover } from "../../storage/log/recovery/recover.ts";
+import { recover } from "../../storage/log/recovery/copy.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
 import { layoutOf } from "../directory/start-check.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";

@@ -28,6 +28,7 @@ import { type Log, type LogOptions, openLog } from "../../storage/log/log.ts";
 import { fencedDisk } from "../../storage/log/repair/file-names.ts";
 import { confStateFromBytes } from "../checkpoint/conf-state.ts";
 import { restoreTables, type Tables } from "../checkpoint/tables.ts";
+import { setAsideDirectory } from "../damage/rebuild/set-aside.ts";
 import { isOverlaid } from "../directory/start-stamp.ts";
 import { Member, type MemberParts } from "../member.ts";
 import { checkVersion } from "../membership/version-monitor.ts";
@@ -68,6 +69,7 @@ export async function openOnLog(
     expected: undefined,
     tolerates,
     isOverlaid: await isOverlaid(world.disk, directory),
+    setAside: world.journal === undefined ? setAsideDirectory(options) : undefined,
     cpu: world.cpu,
     limits: {
       ...limits,

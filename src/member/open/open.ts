@@ -13,7 +13,7 @@ import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
-import { readSkipped } from "../apply/skipped-entries.ts";
+import { readSkipped, type SkippedEntry } from "../apply/skipped-entries.ts";
 import { NO_MEMORY_PRESSURE } from "../consensus/engine.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
@@ -34,6 +34,7 @@ import { DirectoryGuard } from "../damage/repair/directory-guard.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
 import { refuseGardenerVolume, refuseIncomplete, refuseReplica } from "../directory/start-check.ts";
 import { refuseEmptiedLog, stampStart } from "../directory/start-stamp.ts";
+import { watchRestoreNote } from "../health/restore-notice.ts";
 import { WriteProbe } from "../health/write-probe.ts";
 import type { Member, MemberParts } from "../member.ts";
 import { rejoiningOf } from "../membership/advice.ts";
@@ -61,6 +62,7 @@ import {
   type RecoveredState,
   recoverState,
 } from "./assembly.ts";
+import { beginRestore } from "./earlier-state.ts";
 import { refuseOtherFormats } from "./formats.ts";
 import { openJournalMember } from "./open-journal.ts";
 import { MemberPeerService } from "./peer-service.ts";
@@ -124,6 +126,7 @@ type Recovered = OpenedLog & {
   readonly start: Start;
   readonly state: RecoveredState;
   readonly votes: VoteKeeper;
+  readonly skippedEntries: readonly SkippedEntry[];
   /** The members until the log provides them. */
   readonly expected: readonly ClusterMember[];
 };
@@ -134,11 +137,10 @@ async function openOn(
   options: MemberOptions,
   world: World,
 ): Promise<Member> {
-  const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const recovered = await recover(opened, imported, options, world);
   const lineage = await checkHistory(recovered, options, world);
   if (!isFirst(recovered.start)) await prepareRestart(recovered, options, world);
-  return startMember(recovered, { options, lineage, skippedEntries }, world);
+  return startMember(recovered, { options, lineage }, world);
 }
 
 function isFirst(start: Start): boolean {
@@ -171,18 +173,24 @@ async function recover(
       throw new NoDataError(`${directory} contains no data yet`);
   }
   const membership = new Membership(identity.clusterId, identity.memberId, options.learnersMax);
-  const state = await recoverState(log, membership, options, world, imported);
+  const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
+  const checkpointed = await recoverState(log, membership, options, world, imported);
   if (isEmpty(log)) log.dropEntriesWithoutHardState();
   if (start !== "restart") membership.expect(expected);
-  await log.start(identity);
+  const restore =
+    start === "restart"
+      ? await beginRestore(opened, checkpointed, skippedEntries, world).catch(cannotOpen(directory))
+      : undefined;
+  await log.start(identity, () => membership.isSingle);
+  const state = (await restore?.finish().catch(cannotOpen(directory))) ?? checkpointed;
   const votes = await keepVotes(found, log, membership, world.logger).catch(cannotOpen(directory));
   await stampStart(directory, options, world);
-  return { ...opened, start, state, votes, expected };
+  return { ...opened, start, state, votes, expected, skippedEntries };
 }
 
 async function startMember(
-  { log, directory, timeBudget, start, state, votes, expected }: Recovered,
-  parts: Pick<MemberParts, "options" | "lineage" | "skippedEntries">,
+  { log, directory, timeBudget, start, state, votes, expected, skippedEntries }: Recovered,
+  parts: Pick<MemberParts, "options" | "lineage">,
   world: World,
 ): Promise<Member> {
   const { options } = parts;
@@ -194,6 +202,7 @@ async function startMember(
     ...parts,
     log,
     timeBudget,
+    skippedEntries,
     firstRequestId,
     onFatal: world.onFatal,
     takeCopy: (why) => rebuilder.takeCopy(why),
@@ -206,6 +215,7 @@ async function startMember(
   });
   const { replica } = member;
   replica.conditions.set("rebuilding", start === "rebuild");
+  const notice = await watchRestoreNote(replica, world.disk, directory);
   votes.onFailure = (error) => replica.fatal(error);
   const guard = new DirectoryGuard(replica, {
     disk: world.disk,
@@ -247,7 +257,7 @@ async function startMember(
     changes: raftChanges(replica, engine),
     requests,
     initial: expected,
-    job: rebuilder,
+    jobs: [rebuilder, notice],
     guard,
   });
   return member;

@@ -18,6 +18,7 @@ import {
   propose,
   putKeys,
   Raft,
+  receivedFiles,
   snapshotOf,
   source,
   stateOn,
@@ -102,7 +103,7 @@ test("a copy of valid records in a wrong order or with wrong content is rejected
   const { message, body } = await source("copy");
   const disk = newDisk();
   const member = await open(disk);
-  const files = await disk.list(DIRECTORY);
+  const files = await receivedFiles(disk);
   const snapshots = newSnapshots(member, disk, new Raft());
   const records = recordsOf(body);
   const indexOf = (kind: number): number => records.findIndex((record) => record.kind === kind);
@@ -145,7 +146,7 @@ test("a copy of valid records in a wrong order or with wrong content is rejected
       return error.message.includes(reason) || assert.fail(`${error.message} does not say: ${reason}`);
     });
   }
-  assert.deepEqual(await disk.list(DIRECTORY), files);
+  assert.deepEqual(await receivedFiles(disk), files);
   await snapshots.receive(
     message,
     chunksOf(Buffer.concat(replace(0, records[0]!.bytes).toSpliced(0, 0, MAGIC))),

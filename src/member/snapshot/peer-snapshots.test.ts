@@ -26,6 +26,7 @@ import {
   propose,
   putKeys,
   Raft,
+  receivedFiles,
   seed,
   snapshotOf,
   source,
@@ -171,7 +172,7 @@ for (const form of FORMS)
     const member = await open(disk);
     await fill(member, "old/", 5);
     const before = describe(member);
-    const files = await disk.list(DIRECTORY);
+    const files = await receivedFiles(disk);
     const snapshots = newSnapshots(member, disk, new Raft());
     for (let length = 0; length < body.length; length += 4096) {
       const cut = body.subarray(0, length);
@@ -189,7 +190,7 @@ for (const form of FORMS)
       /connection lost/,
       "an error of the network is passed on",
     );
-    assert.deepEqual(await disk.list(DIRECTORY), files);
+    assert.deepEqual(await receivedFiles(disk), files);
     assert.equal(describe(member), before);
     member.stop();
   });
@@ -247,11 +248,11 @@ for (const form of FORMS)
     const member = await open(disk);
     await fill(member, "old/", 5);
     const before = describe(member);
-    const files = await disk.list(DIRECTORY);
+    const files = await receivedFiles(disk);
     const snapshots = newSnapshots(member, disk, new Raft());
     disk.capacityBytes = disk.usedBytes + (8 << 20);
     await assert.rejects(snapshots.receive(message, chunksOf(body)), /no space left on the device/);
-    assert.deepEqual(await disk.list(DIRECTORY), files);
+    assert.deepEqual(await receivedFiles(disk), files);
     assert.equal(describe(member), before);
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await snapshots.receive(message, chunksOf(body));
@@ -263,15 +264,15 @@ for (const form of FORMS)
     const { message, body } = await source(form);
     const disk = newDisk();
     const member = await open(disk);
-    const files = await disk.list(DIRECTORY);
+    const files = await receivedFiles(disk);
     const raft = new Raft();
     raft.takes = false;
     const snapshots = newSnapshots(member, disk, raft);
     await snapshots.receive(message, chunksOf(body));
-    assert.deepEqual(await disk.list(DIRECTORY), files);
+    assert.deepEqual(await receivedFiles(disk), files);
     raft.takes = true;
     await snapshots.receive(message, chunksOf(body));
-    assert.notDeepEqual(await disk.list(DIRECTORY), files, "this one is kept");
+    assert.notDeepEqual(await receivedFiles(disk), files, "this one is kept");
     await snapshots.receive(message, chunksOf(body));
     await install(snapshots, message);
     member.stop();

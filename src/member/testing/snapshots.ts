@@ -227,3 +227,8 @@ export async function stateOn(disk: SimDisk): Promise<string> {
   disk.killProcess();
   return state;
 }
+
+/** The log's files, without those that it prepares in the background. */
+export async function receivedFiles(disk: SimDisk): Promise<string[]> {
+  return (await disk.list(DIRECTORY)).filter((name) => !/\.segment|WITNESS/.test(name));
+}

@@ -133,7 +133,7 @@ async function checkAfterCrash(disk: SimDisk, acknowledged: Acknowledged, what: 
     assert.equal(entry.index, log.raft.firstIndex() + i, what);
     assert.equal(new DataView(entry.data.buffer, entry.data.byteOffset).getUint32(2), entry.index, what);
   });
-  await log.start(identity);
+  await log.start(identity, () => true);
   await work(log, model, disk, { last: 0, commit: 0, snapshot: 0 }, 12);
   assert.equal(model.wrongRow(log), undefined, what);
   await log.close();
@@ -150,7 +150,7 @@ async function historyCutAt(operation: number): Promise<boolean> {
   const acknowledged: Acknowledged = { last: 0, commit: 0, snapshot: 0 };
   try {
     const log = await open(disk);
-    await log.start(identity);
+    await log.start(identity, () => true);
     await work(log, new LogModel(), disk, acknowledged, 32);
     await log.close();
   } catch (error) {
@@ -194,7 +194,7 @@ async function historyDuringCheckpoints(operation: number): Promise<boolean> {
   };
   try {
     const log = await open(disk, limits);
-    await log.start(identity);
+    await log.start(identity, () => true);
     for (let round = 0; round < 12; round++) {
       append(log);
       await flush(log, round % 2 === 0, disk);
@@ -226,7 +226,7 @@ async function historyDuringCheckpoints(operation: number): Promise<boolean> {
     const what = `crash at operation ${operation}, ${time} start, FUZZ_SEED=${seed}`;
     const log = await open(disk, limits);
     assert.ok(log.raft.lastIndex() >= acknowledged, `${what}: lost an acknowledged entry`);
-    await log.start(identity);
+    await log.start(identity, () => true);
     append(log);
     log.writer.flushSync();
     acknowledged = log.raft.lastIndex();
@@ -245,7 +245,7 @@ async function historyKilledAtFlush(flushes: number): Promise<boolean> {
     kind === "sync" && path.endsWith(".segment") && --left === 0 ? { code: "EIO" } : undefined;
   try {
     const log = await open(disk);
-    await log.start(identity);
+    await log.start(identity, () => true);
     await work(log, new LogModel(), disk, { last: 0, commit: 0, snapshot: 0 }, 16);
     await log.close();
   } catch (error) {
@@ -254,7 +254,7 @@ async function historyKilledAtFlush(flushes: number): Promise<boolean> {
   disk.killProcess();
   disk.fault = undefined;
   const next = await open(disk);
-  await next.start(identity);
+  await next.start(identity, () => true);
   const first = next.raft.lastIndex() + 1;
   next.writer.append([entryFor(first, 1, 100)], { term: term(1), vote: 11n, commit: index(first - 1) });
   next.writer.flushSync();

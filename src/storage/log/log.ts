@@ -29,15 +29,16 @@ import type { EntryTable } from "./files/entry-table.ts";
 import { FileSet } from "./files/file-set.ts";
 import type { LogFile } from "./files/log-file.ts";
 import { filePath } from "./files/paths.ts";
+import { removeIfPresent } from "./files/replace-file.ts";
 import { SupersededFiles } from "./files/superseded.ts";
 import { JobQueue } from "./job-queue.ts";
 import { RaftView } from "./read/raft-view.ts";
 import { ValueCopier } from "./read/value-copier.ts";
-import { dropLaterFiles } from "./recovery/copy.ts";
+import { dropLaterFiles, recover } from "./recovery/copy.ts";
+import { keepCut } from "./recovery/cut.ts";
 import { syncRecovered } from "./recovery/durable.ts";
 import type { Tolerance } from "./recovery/gaps.ts";
 import { asOpenError, lockDirectory } from "./recovery/open-error.ts";
-import { recover } from "./recovery/recover.ts";
 import type { Recovered } from "./recovery/recovered.ts";
 import { FileNames, fencedDisk } from "./repair/file-names.ts";
 import { LogRepair } from "./repair/log-repair.ts";
@@ -58,8 +59,10 @@ import { SmallRuns } from "./runs/small-runs.ts";
 import { Appender } from "./write/appender.ts";
 import { FlushMark } from "./write/flush-mark.ts";
 import { FlushPace } from "./write/flush-pace.ts";
+import { HeadMarks } from "./write/head-mark.ts";
 import { Space } from "./write/space.ts";
 import { SpareSegments } from "./write/spare-segments.ts";
+import { Witnesses } from "./write/witnesses.ts";
 
 export type LogOptions = {
   /** <data-dir>/member/cairn */
@@ -79,6 +82,8 @@ export type LogOptions = {
   readonly tolerates?: Tolerance | undefined;
   /** Whether a copy of this single member was put over the files of another of its starts. */
   readonly isOverlaid?: boolean;
+  /** The directory in which a start keeps what it cuts off. Only a log whose entries are stored elsewhere has none. */
+  readonly setAside?: string | undefined;
   /** Called when a flush fails. It is then unknown which bytes are on disk, so the process must exit. */
   readonly onFatal: (error: Error) => void;
   /** Called when the disk becomes full (true) or has free space again (false). The member updates its NOSPACE alarm. */
@@ -118,7 +123,7 @@ type DamageAtOpen = {
   readonly gap: CorruptionError | undefined;
   /** The term in which the log was opened, if it then ended in an incomplete record or had no flush mark. */
   readonly tornInTerm: Term | undefined;
-  /** True if the log was opened as a copy, whose later writes are left out. */
+  /** True if the log was opened as a copy, and lacks writes that its files prove were acknowledged. */
   readonly isEarlierCopy: boolean;
 };
 
@@ -128,6 +133,7 @@ type Running = {
   readonly space: Space;
   readonly checkpointer: Checkpointer;
   readonly mark: FlushMark;
+  readonly witnesses: Witnesses;
   readonly repair: LogRepair;
 };
 
@@ -225,13 +231,13 @@ export class Log {
   }
 
   get damageAtOpen(): DamageAtOpen {
-    const { cut, hardState, flushMark, repaired, gap, later } = this.#recovered;
+    const { cut, hardState, flushMark, repaired, gap, copy } = this.#recovered;
     const isTorn = flushMark === undefined || (cut !== undefined && cut.to > cut.from);
     return {
       repaired,
       gap,
       tornInTerm: isTorn ? hardState?.term : undefined,
-      isEarlierCopy: later !== undefined,
+      isEarlierCopy: copy?.lacksWrites === true,
     };
   }
 
@@ -276,33 +282,36 @@ export class Log {
     }
   }
 
-  /** Repairs the directory and makes the log writable. `identity` is only used for a new log. */
-  async start(identity: Identity): Promise<void> {
+  /**
+   * Repairs the directory and makes the log writable. `identity` is only used for a new log. While `isAlone` returns true,
+   * the log writes what lets a later start tell a copy of it from damage.
+   */
+  async start(identity: Identity, isAlone = (): boolean => false): Promise<void> {
     assert(this.#running === undefined, "a log is started once");
     const space = this.#makeSpace();
     try {
-      await this.#start(identity, space);
+      await this.#start(identity, space, isAlone);
     } catch (error) {
       await space.close();
       throw asOpenError(error, this.#options.directory);
     }
   }
 
-  async #start(identity: Identity, space: Space): Promise<void> {
+  async #start(identity: Identity, space: Space, isAlone: () => boolean): Promise<void> {
     const { disk } = this.#options;
-    const { active, untrimmed, leftovers, later } = this.#recovered;
-    if (later !== undefined) {
-      this.#options.logger.warn("this directory is a copy; the member continues without later writes", {
-        path: this.#options.directory,
+    const { active, untrimmed, leftovers, copy } = this.#recovered;
+    const kept = await space.retrying(() => keepCut(this.#recovered, this.#options));
+    if (kept !== undefined)
+      this.#options.logger.warn("kept the records behind the end of the log", {
+        path: kept,
         "last-index": this.#table.lastIndex,
-        "set-aside": later.length,
+        "next-step": "cairn inspect shows what that path has, and cairn member clean deletes it",
       });
-      await space.retrying(() => dropLaterFiles(this.#recovered, this.#options));
-    }
+    if (copy !== undefined) await space.retrying(() => dropLaterFiles(this.#recovered, this.#options));
     const wasShort = active !== undefined && active.diskBytes < active.allocatedBytes;
     await space.retrying(() => syncRecovered(this.#recovered, this.#options));
     for (const { file, size } of untrimmed) this.#files.trim(file, size);
-    for (const path of leftovers) await disk.remove(path);
+    for (const path of leftovers) await removeIfPresent(disk, path);
     const { unlisted, repaired } = this.#recovered;
     if (repaired.length === 0) await this.#deleteUnlisted();
     const spares = this.#makeSpares(space);
@@ -324,14 +333,23 @@ export class Log {
         },
       );
     const mark = await space.retrying(() =>
-      FlushMark.open(this.#unfenced, later ? undefined : this.#recovered.flushMark, file.number),
+      FlushMark.open(this.#unfenced, copy ? undefined : this.#recovered.flushMark, file.number),
     );
     // Even an overwrite needs space on a copy-on-write file system. Give up the reserve now if there is none, because
     // the member's other writes during a start cannot. Without a reserve, the first flush waits for space.
     if (await space.isLow()) await space.retrying(() => mark.overwrite()).catch(() => undefined);
     await mark.recovered(file);
-    const appender = this.#makeAppender(file, spares, space, identity, mark);
-    const checkpointer = this.#makeCheckpointer(appender, must(appender.identity, "the log has an identity"));
+    const prepared = (this.#recovered.spare ?? file).number;
+    const witnesses = new Witnesses({ ...this.#options, mark, prepared });
+    const heads = new HeadMarks({
+      digest: this.#options.digest,
+      mark,
+      isAlone,
+      damaged: file.damage && file,
+      onBegun: () => void this.#jobs.run(() => witnesses.tryAdd()),
+    });
+    const appender = this.#makeAppender(file, { spares, space, mark, heads }, identity);
+    const checkpointer = this.#makeCheckpointer(appender, witnesses);
     const lockAgain = (): Promise<void> => this.#lockAgain();
     for (const error of repaired) checkpointer.noteDamage(error);
     if (repaired.length > 0) checkpointer.deleteAfterNext(unlisted);
@@ -349,7 +367,7 @@ export class Log {
       reclaimOptions: () => this.#reclaimOptions(),
       checkpoint: (source) => this.#checkpoint(source),
     });
-    this.#running = { appender, spares, space, checkpointer, mark, repair };
+    this.#running = { appender, spares, space, checkpointer, mark, witnesses, repair };
     if (file.damage !== undefined) {
       // New records must not share a page with a damaged one.
       if (!spares.ready) await spares.prepare();
@@ -586,7 +604,7 @@ export class Log {
 
   #makeSpares(space: Space): SpareSegments {
     const { directory, disk, digest, limits } = this.#options;
-    const { spare } = this.#recovered;
+    const { spare, successor } = this.#recovered;
     const sizes = this.#files.files.map((file) => file.allocatedBytes);
     return new SpareSegments(
       {
@@ -596,7 +614,8 @@ export class Log {
         clock: this.#options.clock,
         firstBytes: limits.segmentBytesFirst,
         bytesMax: () => this.#budget.segmentBytes,
-        nextNumber: () => this.#nextNumber(),
+        nextNumber: () => (successor > 0 && !this.#running ? (successor as FileNumber) : this.#nextNumber()),
+        onCreated: async (number) => await this.#running?.witnesses.add(number),
         onFailure: async (error) => {
           this.#spareFailure = error;
           const fields = { error: errorText(error), "next-step": diskStep(error) };
@@ -618,10 +637,13 @@ export class Log {
 
   #makeAppender(
     file: LogFile,
-    spares: SpareSegments,
-    space: Space,
+    {
+      spares,
+      space,
+      mark,
+      heads,
+    }: Pick<Running, "spares" | "space" | "mark"> & { readonly heads: HeadMarks },
     identity: Identity,
-    mark: FlushMark,
   ): Appender {
     const known = this.#recovered.identity;
     const fresh = file.dataEnd === 0;
@@ -632,6 +654,7 @@ export class Log {
         cache: this.#cache,
         table: this.#table,
         mark,
+        heads,
         pace: new FlushPace(this.#options.limits.inlineFlushBytesMax),
         takeSpare: () => {
           const next = spares.take();
@@ -643,7 +666,6 @@ export class Log {
         },
         onSealed: (sealed, size) => {
           this.#files.trim(sealed, size);
-          // In a copy of the directory, the footer's copy shows that the next segment must be there too.
           void this.#jobs.run(async () => await this.#running?.checkpointer.writeCopies());
         },
         onNoSpace: () => space.makeRoom((error) => this.#onStuck?.(error)),
@@ -661,7 +683,7 @@ export class Log {
     return appender;
   }
 
-  #makeCheckpointer(appender: Appender, identity: Identity): Checkpointer {
+  #makeCheckpointer(appender: Appender, witnesses: Witnesses): Checkpointer {
     const { directory, disk, digest, clock, logger, limits } = this.#options;
     const applied = this.#recovered.image?.appliedIndex ?? 0;
     return new Checkpointer(
@@ -675,11 +697,12 @@ export class Log {
         table: this.#table,
         files: this.#files,
         superseded: this.#superseded,
-        identity,
+        identity: must(appender.identity, "the log has an identity"),
         nextNumber: () => this.#nextNumber(),
         peekNumber: () => this.#nextFile,
         safe: () => appender.safe,
         flushed: (waitsForSpace) => this.#flushed(appender, waitsForSpace),
+        onCommitted: () => witnesses.tryAdd(),
         appendedBytes: () => appender.appendedBytes,
         checkpointEntries: limits.checkpointEntries,
         catchUpEntries: limits.catchUpEntries,

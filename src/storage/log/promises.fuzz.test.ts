@@ -144,7 +144,7 @@ class History {
       limits: this.#limits,
     };
     this.#log = await this.#wait(openTestLog(options));
-    await this.#wait(this.#log.start(identity));
+    await this.#wait(this.#log.start(identity, () => true));
   }
 
   /** The process dies with records that only the page cache has. Its successor may acknowledge them without a flush. */

@@ -68,7 +68,7 @@ const GROUPS = [
     "backup.same-disk", "backup.store", "client.rejected", "client.stuck", "config.differs", "config.etcd-returns",
     "cpu.starved", "data.checks-off", "data.corrupt-alarm", "data.damaged", "data.directory-lost", "data.emptied",
     "data.hash-differs", "data.no-snapshot-db", "data.repaired", "data.revision-fell", "data.unsafe-flags",
-    "data.values-lost", "data.wal-broken", "disk.cold-reads", "disk.commit-slow", "disk.fsync-slow",
+    "data.values-lost", "data.wal-broken", "data.writes-dropped", "disk.cold-reads", "disk.commit-slow", "disk.fsync-slow",
     "disk.fsync-stall", "disk.full", "disk.inodes", "disk.lock", "disk.read-only", "disk.wal-growth",
     "events.flood", "fd.limit", "leader.flapping", "lease.storm", "load.apply-lag", "load.apply-slow",
     "load.grpc-errors", "load.heartbeat-late", "load.proposals-failed", "load.shedding", "log.repeated-error",

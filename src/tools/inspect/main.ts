@@ -162,7 +162,7 @@ function textOf(facts: Inspected): string {
       facts.condition === "damaged" && facts.format === "cairn" && !facts.isReplica
         ? STARTS[startOnDamage(facts)]
         : facts.isEarlierCopy
-          ? "serves this copy, without the writes that were made after it"
+          ? "serves this copy without its last writes, and raises the revision as a restore does"
           : undefined,
     format: facts.format,
     journal: facts.isReplica

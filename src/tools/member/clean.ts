@@ -16,11 +16,16 @@ export async function clean(procedure: Procedure): Promise<void> {
   const { local, print } = procedure;
   if (local.peerUrls.length === 0) throw new Refusal("this node's member was not found: name its --data-dir");
   requireOwnDirectories(local, procedure.invocation.flags);
-  const { superseded, linked, ...kept } = fileCall("open", local.dataDirectory, () => oldCopiesOf(local));
+  const { superseded, linked, notes, ...kept } = fileCall("open", local.dataDirectory, () =>
+    oldCopiesOf(local),
+  );
   const setAside = [...kept.setAside, ...kept.later];
   const steps = [
     ...superseded.map((path) => deletion(path, "which the member's present data has replaced")),
     ...setAside.map((path) => deletion(path, "which a repair has kept")),
+    ...notes.map((path) =>
+      deletion(path, "which makes the member report a start without acknowledged writes"),
+    ),
   ];
   const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local })];
   for (const path of outside)

@@ -76,7 +76,7 @@ for (const [name, end, damage] of DAMAGES) {
 }
 
 for (const laterWrites of [0, 20]) {
-  test(`a rebuilt member reports what a majority has lost, ${laterWrites} writes later`, async () => {
+  test(`a rebuilt member reports and keeps what a majority has lost, ${laterWrites} writes later`, async () => {
     const { cluster, leader, victim, third } = await prepared();
     const majority = [leader, third];
     const volumes = await Promise.all(majority.map(copyVolume));
@@ -89,6 +89,16 @@ for (const laterWrites of [0, 20]) {
     for (const machine of majority) await cluster.finish("a start", machine.start());
     for (let n = 0; n < laterWrites; n++) await cluster.put(await cluster.leader(majority), "later", "v");
     await rebuilt(cluster, true);
+    await cluster.finish("a stop", victim.stop());
+    await flipManifests(victim);
+    await rebuilt(cluster, true);
+    const kept = [...victim.disk.inodes.keys()].filter(
+      (path) => path.endsWith(".segment") && path.includes("/set-aside/"),
+    );
+    assert.ok(
+      kept.some((path) => Buffer.from(victim.disk.bytesOf(path)).includes("lost")),
+      "the next rebuild keeps them",
+    );
   });
 }
 

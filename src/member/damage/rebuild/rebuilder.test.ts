@@ -98,8 +98,8 @@ test("a set-aside log is deleted only if it was sound and the cluster has all th
     for (const lostCommit of [undefined, 7]) {
       const { disk, step } = await prepared({ term: 5, index: 20, slot: 1, isSound }, lostCommit);
       assert.deepEqual(
-        [await step(), await disk.exists(ASIDE)],
-        [false, !isSound || lostCommit !== undefined],
+        [await step(), await disk.exists(ASIDE), await disk.exists(ASIDE.replace("damaged", "lost-writes"))],
+        [false, !isSound && lostCommit === undefined, lostCommit !== undefined],
       );
     }
 });

@@ -17,7 +17,7 @@ import { LIST_ALARMS, RequestField } from "../../requests/request.ts";
 import type { RepairHistory } from "../repair/repair-history.ts";
 import { type LogInventory, logEndOf } from "./log-inventory.ts";
 import { Reassembler } from "./reassembler.ts";
-import { cleanUpRebuild, planMove, setAsidePath } from "./set-aside.ts";
+import { cleanUpRebuild, keepLostWrites, planMove, setAsidePath } from "./set-aside.ts";
 import { hasOtherVoters, type LostLog } from "./vote-file.ts";
 import type { VoteKeeper } from "./vote-keeper.ts";
 
@@ -191,7 +191,10 @@ export class Rebuilder implements Job {
       await this.#reassembler.retire();
       const lostCommit = await holder.lostCommit();
       if (replica.stopped) return;
-      const path = setAsidePath(replica.options, slot);
+      const path =
+        lostCommit === undefined
+          ? setAsidePath(replica.options, slot)
+          : await keepLostWrites(disk, replica.options, slot);
       if (lostCommit !== undefined)
         replica.logger.error("the cluster has lost writes that this member's damaged log had committed", {
           "commit-index": lostCommit,

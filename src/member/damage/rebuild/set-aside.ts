@@ -1,11 +1,12 @@
 // Moves a damaged log into a numbered directory on the same volume, which the tools can read as a data directory. The
 // vote file records each move first, so that the next start completes an interrupted one. A set-aside log is never
-// deleted before a later rebuild has finished.
+// deleted before a later rebuild has finished, and only by an operator if it has writes that the cluster has lost.
 import { coversLostLog, type LogEnd } from "../../../core/raft/lost-log.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { MANIFEST_NAME } from "../../../storage/log/files/manifest.ts";
 import { FLUSH_MARK_NAME, logDirectory, parseCopyName, parseName } from "../../../storage/log/files/paths.ts";
 import { removeIfPresent } from "../../../storage/log/files/replace-file.ts";
+import { witnessesIn } from "../../../storage/log/write/witnesses.ts";
 import { namesIn, SET_ASIDE } from "../../directory/layout.ts";
 import { advice, BeyondRepairError } from "../../membership/advice.ts";
 import type { MemberOptions } from "../../options.ts";
@@ -20,8 +21,12 @@ export const SLOTS: readonly number[] = [1, 2, 3, 4];
 
 export type MemberDirectories = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
 
+export function setAsideDirectory(directories: MemberDirectories): string {
+  return `${volumeOf(directories)}/${SET_ASIDE}`;
+}
+
 export function setAsidePath(directories: MemberDirectories, slot: number): string {
-  return `${volumeOf(directories)}/${SET_ASIDE}/${slot}-damaged`;
+  return `${setAsideDirectory(directories)}/${slot}-damaged`;
 }
 
 function volumeOf({ dataDirectory, walDirectory }: MemberDirectories): string {
@@ -42,7 +47,7 @@ export async function planMove(
   }
   throw new BeyondRepairError(
     "this member's data is damaged again and again, so it has stopped repairing it",
-    advice(`${volumeOf(directories)}/${SET_ASIDE} already has ${SLOTS.length} damaged logs`, [
+    advice(`${setAsideDirectory(directories)} already has ${SLOTS.length} damaged logs`, [
       "check dmesg, smartctl and the memory of this node, and replace what has failed",
       "move the damaged logs to another disk, and start the member",
     ]),
@@ -57,14 +62,14 @@ export async function moveLog(disk: Disk, directories: MemberDirectories, slot: 
   await (await disk.open(`${from}/${REBUILDING_NAME}`, "write")).close();
   await disk.makeDirectory(to);
   const volume = volumeOf(directories);
-  for (const directory of [from, `${path}/member`, path, `${volume}/${SET_ASIDE}`, volume])
+  for (const directory of [from, `${path}/member`, path, setAsideDirectory(directories), volume])
     await disk.syncDirectory(directory);
   await moveFiles(disk, from, to);
 }
 
 /** The directory in which a reassembled log is written. */
 export function draftPath(directories: MemberDirectories): string {
-  return `${volumeOf(directories)}/${SET_ASIDE}/reassembly`;
+  return `${setAsideDirectory(directories)}/reassembly`;
 }
 
 /** Moves the reassembled log into the log's directory, which has no other log. The caller holds the lock. */
@@ -92,11 +97,27 @@ async function moveFiles(disk: Disk, from: string, to: string): Promise<void> {
     if (
       (parseName(name) ?? parseCopyName(name)) !== undefined ||
       name === MANIFEST_NAME ||
-      name === FLUSH_MARK_NAME
+      name === FLUSH_MARK_NAME ||
+      witnessesIn([name]).length > 0
     )
       await disk.rename(`${from}/${name}`, `${to}/${name}`);
   }
   for (const directory of [to, from]) await disk.syncDirectory(directory);
+}
+
+/** Moves a set-aside log out of its slot, so that no later rebuild deletes it. Returns its new path. */
+export async function keepLostWrites(
+  disk: Disk,
+  directories: MemberDirectories,
+  slot: number,
+): Promise<string> {
+  const directory = setAsideDirectory(directories);
+  let count = 1;
+  while (await disk.exists(`${directory}/${count}-lost-writes`)) count++;
+  const path = `${directory}/${count}-lost-writes`;
+  await disk.rename(setAsidePath(directories, slot), path);
+  await disk.syncDirectory(directory);
+  return path;
 }
 
 /** Call when the new log is complete and durable. Deletes the set-aside logs that are obsolete. */

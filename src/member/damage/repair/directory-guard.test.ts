@@ -15,7 +15,9 @@ test("a request to write the files again does not count for a later deletion", a
 
 test("a member creates no file during a slow deletion", async () => {
   const { cluster, leader } = await prepared(1);
-  for (const path of [...leader.disk.inodes.keys()].sort()) {
+  // The member notices a deletion by the files that it has open, so it begins with a segment.
+  const paths = [...leader.disk.inodes.keys()].sort();
+  for (const path of new Set([paths.find((each) => each.endsWith(".segment"))!, ...paths])) {
     await cluster.finish("a deletion", leader.disk.remove(path));
     await cluster.pass(3000);
     await cluster.finish("a checkpoint", leader.member.housekeeping.checkpointNow());

@@ -3,6 +3,7 @@
 //
 //   segment = header (64 bytes) · records · zeros up to the allocated size
 //             when sealed: header · records · seal record · trailer (16 bytes), and the file is truncated there
+//             a single member's header has a head mark, and its first record fills the first page
 //   run     = header · values · seal record · trailer
 //   image   = header · head · tables · chunks · end, each as a record
 //   record  = crc32 u32 · check u32 · length u32 · batch u32 · kind u8 · body · END u8   (little endian)

@@ -47,6 +47,8 @@ export class LogFile {
   slots: Int32Array;
   /** Set once damage has been found. The file is then replaced. */
   damage: FileDamage | undefined = undefined;
+  /** Set while flushes rewrite the header. Reads return these bytes in its place, because they could see half a write. */
+  steadyHeader: Uint8Array | undefined = undefined;
 
   constructor(
     number: FileNumber,
@@ -74,14 +76,24 @@ export class LogFile {
       throw this.#unreadable(error, into, position);
     }
     this.#requireAll(read, into, position);
+    if (position === 0 && this.steadyHeader !== undefined) into.set(this.steadyHeader);
   }
 
   /** Like `readSync`. Rejects with a DiskError if the file has been closed. */
   async read(into: Uint8Array, position: number): Promise<void> {
-    const read = await this.disk.read(into, position).catch((error: unknown) => {
+    const read = await this.readUpTo(into, position).catch((error: unknown) => {
       throw this.#unreadable(error, into, position);
     });
     this.#requireAll(read, into, position);
+  }
+
+  /** Like `DiskFile.read`. */
+  async readUpTo(into: Uint8Array, position: number): Promise<number> {
+    const before = this.steadyHeader;
+    const read = await this.disk.read(into, position);
+    const header = before ?? this.steadyHeader;
+    if (position === 0 && header !== undefined) into.set(header);
+    return read;
   }
 
   checksumMismatch(offset: number, length: number): CorruptionError {

@@ -3,7 +3,7 @@ import type { Disk } from "../../../ports/disk.ts";
 import { removeIfPresent, unlessMissing } from "./replace-file.ts";
 
 export const DAMAGED_SUFFIX = ".damaged";
-/** Marks the files that lay beyond the end of a copy. They may have its member's newest writes, so they are never pruned. */
+/** With this, 0.3.0 marked the files beyond the end of a copy. They may have its member's newest writes, so they are never pruned. */
 export const LATER_SUFFIX = ".later";
 /** A segment or run has about 64 MiB at most. */
 const DAMAGED_FILES_MAX = 4;

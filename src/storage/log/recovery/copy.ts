@@ -1,6 +1,6 @@
-// Opens a copy of a running single member as an earlier state. A copying program lists the directory and then reads
-// each file from its start, so the files, and the parts of one file, are of different moments. Such a log ends where it
-// breaks off. A log that is not a copy must never end there, because its disk has then lost acknowledged writes.
+// Opens a log as an original or, failing that, as a copy of a running single member. A copying program lists the
+// directory and then reads each file from its start, so the files, and the parts of one file, are of different moments.
+// Such a log ends where it breaks off, if end-rule.ts shows that it lacks nothing from before the copy began.
 import { CorruptionError } from "../errors.ts";
 import type { LogFiles } from "../files/log-file.ts";
 import {
@@ -10,93 +10,140 @@ import {
   readManifest,
   writeManifest,
 } from "../files/manifest.ts";
-import { filePath, parseCopyName, parseName } from "../files/paths.ts";
-import { unlessMissing } from "../files/replace-file.ts";
-import { LATER_SUFFIX } from "../files/set-aside.ts";
+import { FLUSH_MARK_NAME, filePath, parseCopyName, parseName } from "../files/paths.ts";
+import { removeIfPresent } from "../files/replace-file.ts";
 import { asDamage, unlessDamaged } from "../files/unreadable.ts";
-import { verifyCheckpoint } from "./checkpoints.ts";
-import { closeRecovered, type Recovered } from "./recovered.ts";
+import { type FlushPosition, isAfter, readFlushMark } from "../write/flush-mark.ts";
+import { witnessesIn } from "../write/witnesses.ts";
+import { recoverFromBest, verifyCheckpoint } from "./checkpoints.ts";
+import { cutHasEntries } from "./cut.ts";
+import { type EndRule, requireReached, ruleOfCopy, ruleOfOriginal } from "./end-rule.ts";
+import { type RecoverOptions, recoverFrom } from "./recover.ts";
+import { closeRecovered, endOf, type Recovered } from "./recovered.ts";
 
-/** How a directory differs from one that only its member has written. */
-export type Copy = {
-  /** It was copied while its member ran, or after that was killed. */
-  readonly isLive: boolean;
-  /** It was copied over the files of another start, and some of those remain. */
-  readonly isOverlaid: boolean;
-};
+/** `isOverlaid` says that the directory has the files of two starts of a single member. */
+export async function recover(
+  options: RecoverOptions & { readonly isOverlaid?: boolean },
+): Promise<Recovered> {
+  const { disk, directory, digest, tolerates, isOverlaid } = options;
+  const names = await disk.list(directory);
+  const mark = names.includes(FLUSH_MARK_NAME) ? await readFlushMark(disk, directory, digest) : undefined;
+  // A member with other voters must not forget records. It copies the leader's data instead.
+  const isSingle = tolerates === "applied entries";
+  const witnesses = isSingle ? witnessesIn(names) : [];
+  const asOriginal = () =>
+    recoverFromBest(options, (manifest) => reach(manifest, options, ruleOfOriginal(mark, witnesses)));
+  if (!isSingle || mark === undefined || !(mark.hasHeads || mark.wasRunning || isOverlaid))
+    return await asOriginal();
+  const asCopy = () => recoverCopy({ ...options, tolerates: undefined }, ruleOfCopy(mark, witnesses), names);
+  // The newest checkpoint may be one that the operator has rolled back.
+  if (isOverlaid) return (await asCopy()) ?? (await asOriginal());
+  const reading = asOriginal();
+  const original = await unlessDamaged(reading);
+  if (original !== undefined && isSound(original)) return original;
+  const copy = await asCopy();
+  if (copy !== undefined && original !== undefined) await closeRecovered(original);
+  return copy ?? (await reading);
+}
 
-/** `recoverFrom` reads the log as a manifest describes it. Returns undefined if no checkpoint gives a sound state. */
-export async function recoverCopy(
-  files: LogFiles,
-  recoverFrom: (manifest: Manifest | undefined) => Promise<Recovered>,
+async function reach(
+  manifest: Manifest | undefined,
+  options: RecoverOptions,
+  rule: EndRule,
+): Promise<Recovered> {
+  const found = await recoverFrom(manifest, options, rule);
+  try {
+    requireReached(rule, endOf(found), options.directory);
+  } catch (error) {
+    await closeRecovered(found);
+    throw error;
+  }
+  return found;
+}
+
+/** Returns undefined if no checkpoint gives a sound state. */
+async function recoverCopy(
+  options: RecoverOptions,
+  rule: EndRule,
+  names: readonly string[],
 ): Promise<Recovered | undefined> {
-  const { disk, directory, digest } = files;
-  const named = await unlessDamaged(readManifest(disk, directory, digest));
-  const earlier = (await manifestCopies(files)).filter(({ sequence }) => sequence < (named?.sequence ?? 0));
+  const { disk, directory, digest } = options;
+  const named = await readManifest(disk, directory, digest).catch(asDamage);
+  if (named instanceof CorruptionError) return undefined;
+  const copies = await manifestCopies(options);
+  const earlier = copies.filter(({ sequence }) => sequence < (named?.sequence ?? 0));
+  const applied = Math.max(named?.appliedIndex ?? 0, ...copies.map(({ appliedIndex }) => appliedIndex));
   const hasWholeLog = named?.appliedIndex !== 0 && (await disk.exists(filePath(directory, 1, "segment")));
   for (const manifest of [...(named ? [named] : []), ...earlier, ...(hasWholeLog ? [undefined] : [])]) {
-    const found = await verifyCheckpoint(manifest, earlier.at(-1) ?? manifest, files)
-      .then(() => recoverFrom(manifest))
+    const found = await verifyCheckpoint(manifest, earlier.at(-1) ?? manifest, options)
+      .then(() => reach(manifest, options, rule))
       .catch(asDamage);
     if (found instanceof CorruptionError) continue;
-    // The log of an import does not begin with the first entry.
-    const hasState = manifest !== undefined || found.table.lastIndex > 0;
-    if (hasState && found.hardState !== undefined && isSound(found)) return found;
-    await closeRecovered(found);
+    if (!isEarlierState(found) || (named !== undefined && passesSnapshot(found, named))) {
+      await closeRecovered(found);
+      continue;
+    }
+    const later = laterFiles(found, names, directory);
+    const isBeyond = (position: FlushPosition | undefined) => position && isAfter(position, endOf(found));
+    const lacksWrites =
+      [rule.mark, ...witnessesIn(names)].some(isBeyond) ||
+      found.laterSegments.length > 0 ||
+      applied > found.table.lastIndex ||
+      (await cutHasEntries(found, digest));
+    const unlisted = found.unlisted.filter((path) => !later.includes(path));
+    return { ...found, unlisted, copy: { later, lacksWrites } };
   }
   return undefined;
 }
 
-/**
- * Whether the segment after the `sealed` one may have been created after the copying program listed `names`. The copy
- * of a footer is written when that segment is already in use.
- */
-export function mayBeUnlisted(names: readonly string[], sealed: number): boolean {
-  return !names.map(parseCopyName).some((copy) => copy?.kind === "footer" && copy.number === sealed);
-}
-
-type CopiedLog = {
-  readonly manifest: Manifest | undefined;
-  /** The segment in which the log ends. */
-  readonly last: number;
-  readonly segments: readonly number[];
-  /** The paths that the manifest does not list. */
-  readonly unlisted: readonly string[];
-};
-
-/** The paths of the checkpoints and footers that were written after the point at which a copy's log ends. */
-export function laterFiles(
-  directory: string,
-  names: readonly string[],
-  { manifest, last, segments, unlisted }: CopiedLog,
-): string[] {
-  const listed = manifest?.segments.find(({ file }) => file > last);
-  if (listed !== undefined)
-    throw new CorruptionError(filePath(directory, listed.file, "segment"), 0, "the log ends before it");
-  const isLater = (name: string): boolean => {
-    const { kind, number } = parseCopyName(name) ?? parseName(name) ?? { number: 0 };
-    if (kind === "footer" && segments.includes(number)) return number >= last;
-    return unlisted.includes(`${directory}/${name}`) && number > (manifest?.image ?? 0);
-  };
-  return names.filter(isLater).map((name) => `${directory}/${name}`);
-}
-
-export function isSound({ files, active }: Recovered): boolean {
+function isSound({ files, active }: Recovered): boolean {
   return [...files, active].every((file) => file?.damage === undefined);
 }
 
+function isEarlierState(found: Recovered): boolean {
+  const { manifest, table, hardState, active, flushMark, laterSegments } = found;
+  const { file: last } = endOf(found);
+  // The log of an import does not begin with the first entry.
+  const hasState = hardState !== undefined && (manifest !== undefined || table.lastIndex > 0);
+  // Only its seal shortens a segment while it is copied.
+  const wasSealed = laterSegments.length > 0 || (flushMark?.file ?? 0) > last;
+  const isCutOff = active !== undefined && active.diskBytes < active.allocatedBytes && !wasSealed;
+  return hasState && !isCutOff && isSound(found) && !manifest?.segments.some(({ file }) => file > last);
+}
+
+/** A snapshot replaces the log without leaving a record, so a log that passes its place lacks what it has brought. */
+function passesSnapshot(found: Recovered, named: Manifest): boolean {
+  const { table } = found;
+  const { replayFile: file, replayOffset: offset, startIndex, startTerm } = named;
+  if (startIndex <= table.startIndex || isAfter({ file, offset }, endOf(found))) return false;
+  return !table.has(startIndex) || table.termOf(startIndex) !== startTerm;
+}
+
+/** The paths of the segments, checkpoints and footers that were written after the point at which a copy's log ends. */
+function laterFiles(found: Recovered, names: readonly string[], directory: string): string[] {
+  const { manifest, unlisted, laterSegments } = found;
+  const isLater = (name: string): boolean => {
+    const { kind, number } = parseCopyName(name) ?? parseName(name) ?? { number: 0 };
+    const isOfSegment = kind === "footer" && names.includes(name.replace("footer", "segment"));
+    if (isOfSegment && number >= endOf(found).file) return true;
+    return unlisted.includes(`${directory}/${name}`) && number > (manifest?.image ?? 0);
+  };
+  return [...laterSegments, ...names.filter(isLater).map((name) => `${directory}/${name}`)];
+}
+
 /**
- * Leaves only the files of the recovered state. Until its flush mark is replaced, the directory still counts as a copy,
- * so an interrupted start is repeated.
+ * Leaves only the files of the recovered state. `keepCut` has moved those away that may have writes. The witnesses go
+ * last, and the flush mark after them, so that an interrupted start finds the same state again.
  */
-export async function dropLaterFiles(
-  { manifest, later = [] }: Recovered,
-  { disk, directory, digest }: LogFiles,
-): Promise<void> {
-  const setAside = (path: string) => unlessMissing(disk.rename(path, path + LATER_SUFFIX));
+export async function dropLaterFiles(found: Recovered, { disk, directory, digest }: LogFiles): Promise<void> {
+  const { manifest, copy, spare, active, previous } = found;
   // A start goes by the newest copy of a manifest.
-  for (const path of later) await setAside(path);
+  for (const path of copy?.later ?? []) await removeIfPresent(disk, path);
   await disk.syncDirectory(directory);
-  if (manifest === undefined) await setAside(`${directory}/${MANIFEST_NAME}`);
+  if (manifest === undefined) await removeIfPresent(disk, `${directory}/${MANIFEST_NAME}`);
   else await writeManifest(disk, directory, manifest, digest);
+  const newest = (spare ?? active)?.number ?? previous;
+  for (const witness of witnessesIn(await disk.list(directory)))
+    if (isAfter(witness, endOf(found)) || witness.prepared > newest)
+      await disk.remove(`${directory}/${witness.name}`);
 }

@@ -12,11 +12,11 @@ import { scanRecords } from "./scan.ts";
 
 /** Clears a torn flush, and writes and fsyncs every record that is not known to be durable. */
 export async function syncRecovered(
-  { manifest, files, active, cut, untrimmed, later }: Recovered,
+  { manifest, files, active, cut, untrimmed, copy }: Recovered,
   { disk, directory, digest }: { readonly disk: Disk; readonly directory: string; readonly digest: Digest },
 ): Promise<void> {
   // The mark of a copy says nothing about this disk.
-  const flushMark = later ? undefined : await unlessMissing(readFlushMark(disk, directory, digest));
+  const flushMark = copy ? undefined : await unlessMissing(readFlushMark(disk, directory, digest));
   const listed = new Set(manifest?.segments.filter(({ bytes }) => bytes > 0).map(({ file }) => file));
   for (const file of active === undefined ? files : [...files, active]) {
     if (file.kind !== "segment" || listed.has(file.number) || file.number < (flushMark?.file ?? 0)) continue;

@@ -3,8 +3,7 @@
 // leftover files) are returned for Log.start to perform.
 
 import type { Index, Term } from "../../../base/brand.ts";
-import type { Digest } from "../../../ports/digest.ts";
-import type { Disk, DiskFile } from "../../../ports/disk.ts";
+import type { DiskFile } from "../../../ports/disk.ts";
 import type { HardState, Identity } from "../contract.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
 import { EntryTable } from "../files/entry-table.ts";
@@ -21,22 +20,22 @@ import {
   RecordKind,
   TRAILER_BYTES,
 } from "../files/format.ts";
-import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
+import { BLOCK_SHIFT, type LogFile, type LogFiles } from "../files/log-file.ts";
 import { hexOfId, type Manifest } from "../files/manifest.ts";
 import {
   type CopyKind,
-  FLUSH_MARK_NAME,
   filePath,
   type NumberedKind,
   parseCopyName,
   parseName,
   TEMPORARY_SUFFIX,
 } from "../files/paths.ts";
-import { asDamage, readAround, unlessDamaged } from "../files/unreadable.ts";
+import { readableBytes } from "../files/records.ts";
+import { asDamage, readAround } from "../files/unreadable.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
-import { type FlushPosition, isLiveCopy, readFlushMark } from "../write/flush-mark.ts";
-import { recoverFromBest } from "./checkpoints.ts";
-import { type Copy, isSound, laterFiles, mayBeUnlisted, recoverCopy } from "./copy.ts";
+import { readHeadMark } from "../write/head-mark.ts";
+import { hasEntries } from "./cut.ts";
+import type { EndRule } from "./end-rule.ts";
 import {
   findSuccessor,
   openDespiteHeader,
@@ -45,34 +44,22 @@ import {
   sealFromRecords,
 } from "./file-ends.ts";
 import { Gaps, type Tolerance } from "./gaps.ts";
-import { closeRecovered, type Recovered } from "./recovered.ts";
+import type { Recovered } from "./recovered.ts";
 import { type ScanResult, scanRecords } from "./scan.ts";
-import { classifyTail, copiedTail } from "./tail.ts";
+import { classifyTail } from "./tail.ts";
 
-export type RecoverOptions = {
-  readonly directory: string;
-  readonly disk: Disk;
-  readonly digest: Digest;
+export type RecoverOptions = LogFiles & {
   readonly expected: Identity | undefined;
   readonly tolerates?: Tolerance | undefined;
-  readonly isOverlaid?: boolean | undefined;
 };
 
-export async function recover(options: RecoverOptions): Promise<Recovered> {
-  const asOriginal = () => recoverFromBest(options, (manifest) => new Recovery(options, manifest).run());
-  const isOverlaid = options.isOverlaid === true;
-  // A member with other voters must not forget records. It copies the leader's data instead.
-  const isLive = options.tolerates === "applied entries" && (await isLiveCopy(options));
-  if (!isLive && !isOverlaid) return await asOriginal();
-  if (!isOverlaid) {
-    const found = await unlessDamaged(asOriginal());
-    if (found !== undefined && isSound(found)) return found;
-    if (found !== undefined) await closeRecovered(found);
-  }
-  const strict = { ...options, tolerates: undefined };
-  const copy = { isLive, isOverlaid };
-  const found = await recoverCopy(options, (manifest) => new Recovery(strict, manifest, copy).run());
-  return found ?? (await asOriginal());
+/** Reads the log as `manifest` describes it, or from its first entry. `rule` says where it may end. */
+export function recoverFrom(
+  manifest: Manifest | undefined,
+  options: RecoverOptions,
+  rule: EndRule,
+): Promise<Recovered> {
+  return new Recovery(options, manifest, rule).run();
 }
 
 class Recovery {
@@ -92,20 +79,18 @@ class Recovery {
   #previous = 0;
   /** The segment that follows the last sealed one, or 0. */
   #successor = 0;
-  #flushMark: FlushPosition | undefined;
   #cut: Recovered["cut"];
   #untrimmed: { file: LogFile; size: number }[] = [];
   #leftovers: string[] = [];
   #nextFile = 1;
   #gaps: Gaps | undefined;
-  readonly #copy: Copy | undefined;
+  readonly #rule: EndRule;
   /** Whether segments with records may follow the last one that is read. */
-  #breaksOff: boolean;
+  #breaksOff = false;
   readonly #later: string[] = [];
 
-  constructor(options: RecoverOptions, manifest: Manifest | undefined, copy?: Copy) {
-    this.#copy = copy;
-    this.#breaksOff = copy?.isOverlaid === true;
+  constructor(options: RecoverOptions, manifest: Manifest | undefined, rule: EndRule) {
+    this.#rule = rule;
     this.#manifest = manifest;
     this.#options = options;
   }
@@ -127,15 +112,16 @@ class Recovery {
       active: this.#active,
       previous: this.#previous,
       spare: this.#spare,
-      flushMark: this.#flushMark,
-      ...(this.#copy && { later: this.#later }),
+      successor: this.#active === undefined ? this.#successor : 0,
+      flushMark: this.#rule.mark,
+      laterSegments: this.#later,
       gap: this.#gaps?.first,
       cut: this.#cut,
       untrimmed: this.#untrimmed,
       leftovers: this.#leftovers,
-      unlisted: this.#unlisted.filter((path) => !this.#later.includes(path)),
+      unlisted: this.#unlisted,
       repaired: this.#repaired,
-      nextFile: this.#nextFile,
+      nextFile: Math.max(this.#nextFile, this.#successor + 1),
     };
   }
 
@@ -149,7 +135,6 @@ class Recovery {
       this.#nextFile = manifest.nextFile;
     }
     if (tolerates !== undefined) this.#gaps = new Gaps(this.#table, manifest, tolerates);
-    if (names.includes(FLUSH_MARK_NAME)) this.#flushMark = await readFlushMark(disk, directory, digest);
     this.#segments = this.#sort(names, manifest);
     for (const { file, bytes } of manifest?.runs ?? []) await this.#openRun(file, bytes);
     if (manifest !== undefined && manifest.image !== 0) {
@@ -165,12 +150,7 @@ class Recovery {
       const replayed = manifest === undefined || number >= manifest.replayFile;
       await this.#openSegment(number, replayed);
     }
-    this.#checkEnd(manifest, names);
-    if (this.#copy === undefined) return;
-    const last = this.#active?.number ?? this.#successor;
-    this.#later.push(
-      ...laterFiles(directory, names, { manifest, last, segments: this.#segments, unlisted: this.#unlisted }),
-    );
+    this.#checkEnd(manifest);
   }
 
   /**
@@ -336,8 +316,9 @@ class Recovery {
     if (file.number === this.#manifest?.replayFile && end < this.#manifest.replayOffset)
       throw this.#corrupt(file, end, "a record that the checkpoint includes is invalid or missing");
     const allocatedBytes = file.allocatedBytes;
-    const segment = { file: file.disk, number: file.number, end, allocatedBytes };
-    const copied = this.#copy?.isLive ? await copiedTail(segment, this.#flushMark, digest) : undefined;
+    const head = await readHeadMark(file.disk, digest);
+    const segment = { file: file.disk, number: file.number, end, allocatedBytes, head };
+    const copied = await this.#rule.breakOf(segment);
     if (copied !== undefined) this.#breaksOff = true;
     const tailEnd =
       copied ?? (await classifyTail({ ...segment, flushed: this.#flushedIn(file, end) }, digest));
@@ -370,7 +351,7 @@ class Recovery {
 
   /** The offset up to which the last non-empty segment is known to be durable; undefined without a flush mark. */
   #flushedIn(file: LogFile, end: number): number | undefined {
-    const mark = this.#flushMark;
+    const { mark } = this.#rule;
     if (mark === undefined) return undefined;
     if (mark.file > file.number) {
       throw this.#corrupt(
@@ -387,8 +368,7 @@ class Recovery {
    * file.
    */
   async #skipUnused(file: LogFile): Promise<void> {
-    const { end } = await scanRecords(file.disk, file.number, this.#options.digest, () => {}, undefined);
-    if (end > HEADER_BYTES)
+    if (await this.#wasUsed(file))
       throw this.#corrupt(
         file,
         HEADER_BYTES,
@@ -400,12 +380,13 @@ class Recovery {
 
   /** Checks that the segment after the newest one is prepared but unused. */
   async #checkUnused(file: LogFile): Promise<void> {
-    const result = await scanRecords(file.disk, file.number, this.#options.digest, () => {}, undefined);
-    if (result.end > HEADER_BYTES && this.#breaksOff) {
+    const isBlank = await isZero(file.disk, HEADER_BYTES);
+    const wasUsed = !isBlank && (await this.#wasUsed(file));
+    if (wasUsed && this.#breaksOff) {
       this.#later.push(file.disk.path);
       return await file.disk.close();
     }
-    if (result.end > HEADER_BYTES) {
+    if (wasUsed) {
       const broken = this.#active!;
       throw this.#corrupt(
         broken,
@@ -414,11 +395,18 @@ class Recovery {
       );
     }
     const whole = file.damage === undefined && file.diskBytes >= file.allocatedBytes;
-    if (this.#spare === undefined && whole && (await isZero(file.disk, HEADER_BYTES))) this.#spare = file;
+    if (this.#spare === undefined && whole && isBlank) this.#spare = file;
     else {
       this.#leftovers.push(file.disk.path);
       await file.disk.close();
     }
+  }
+
+  /** Whether a segment has records, also behind a hole. */
+  async #wasUsed(file: LogFile): Promise<boolean> {
+    const { digest } = this.#options;
+    const { end } = await scanRecords(file.disk, file.number, digest, () => {}, undefined);
+    return end > HEADER_BYTES || hasEntries(await readableBytes(file.disk), file.number, 0, digest);
   }
 
   #visit(
@@ -493,7 +481,7 @@ class Recovery {
     table.put(index, getU64(bytes, start + 1), bytes[start]!, file.number, at, end - start - 17);
   }
 
-  #checkEnd(manifest: Manifest | undefined, names: readonly string[]): void {
+  #checkEnd(manifest: Manifest | undefined): void {
     const { directory } = this.#options;
     this.#gaps?.end(this.#hardState?.term);
     const damage = [...this.#files, this.#active].find((file) => file?.damage !== undefined)?.damage;
@@ -504,7 +492,7 @@ class Recovery {
       } as Identity;
     if (damage !== undefined && this.#identity === undefined) throw damage.error;
     this.#hardState = raiseHardState(this.#hardState, this.#table.startIndex, this.#table.startTerm);
-    const mark = this.#flushMark;
+    const { mark } = this.#rule;
     const hasNoEnd = this.#active === undefined && this.#successor === 0;
     // Without its first segment, a young log would begin with the prepared one, and look empty.
     const hasNoStart =
@@ -512,15 +500,8 @@ class Recovery {
     if (mark !== undefined && (hasNoEnd || hasNoStart)) {
       throw new CorruptionError(filePath(directory, mark.file, "segment"), 0, "the segment is missing");
     }
-    const isUnlisted =
-      this.#copy?.isLive === true &&
-      this.#successor >= this.#nextFile &&
-      mayBeUnlisted(names, this.#previous);
-    // The start creates that segment again.
-    if (this.#active === undefined && isUnlisted) this.#nextFile = this.#successor;
-    else if (this.#active === undefined && this.#successor !== 0) {
+    if (this.#active === undefined && this.#successor !== 0 && !this.#rule.mayLack(this.#successor))
       throw new CorruptionError(filePath(directory, this.#successor, "segment"), 0, "the segment is missing");
-    }
     if (manifest !== undefined && this.#table.lastIndex < manifest.appliedIndex) {
       throw new CorruptionError(
         filePath(directory, manifest.replayFile, "segment"),

@@ -2,6 +2,7 @@
 import type { HardState, Identity } from "../contract.ts";
 import type { CorruptionError } from "../errors.ts";
 import type { EntryTable } from "../files/entry-table.ts";
+import { HEADER_BYTES } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
 import type { Manifest } from "../files/manifest.ts";
 import type { ImageHead } from "../runs/image.ts";
@@ -21,12 +22,14 @@ export type Recovered = {
   /** The segment sealed before an empty `active`, or 0. */
   readonly previous: number;
   readonly spare: LogFile | undefined;
+  /** Without `active`, the segment that a seal names and that a copy lacks, or 0. The start creates it. */
+  readonly successor: number;
   /** The flush mark: the position up to which the log is known to be durable. */
   readonly flushMark: FlushPosition | undefined;
   /** The first damaged record that was tolerated. */
   readonly gap: CorruptionError | undefined;
   /**
-   * The byte range of a torn flush, which was never acknowledged. Before the next append, the range must be zeroed, and
+   * The byte range of a torn flush, or of what follows the break in a copy. Before the next append, the range must be zeroed, and
    * a shortened file must be extended to its allocated size.
    */
   readonly cut: { readonly file: LogFile; readonly from: number; readonly to: number } | undefined;
@@ -40,10 +43,22 @@ export type Recovered = {
   readonly repaired: CorruptionError[];
   /** The newest manifest, if its files are damaged and `manifest` is an earlier one. */
   readonly abandoned?: Manifest;
-  /** Set if the directory was opened as a copy: the paths of the files that lie beyond the recovered state. */
-  readonly later?: readonly string[];
+  /** The paths of the segments with records that follow the point at which a copy breaks off. */
+  readonly laterSegments: readonly string[];
+  /** Set if the directory was opened as a copy. */
+  readonly copy?: {
+    /** The paths of all files that lie beyond the recovered state. */
+    readonly later: readonly string[];
+    /** True if the files prove that writes after the recovered state were acknowledged. */
+    readonly lacksWrites: boolean;
+  };
   readonly nextFile: number;
 };
+
+/** The position after the last record. */
+export function endOf({ active, successor }: Recovered): FlushPosition {
+  return { file: active?.number ?? successor, offset: Math.max(HEADER_BYTES, active?.dataEnd ?? 0) };
+}
 
 export async function closeRecovered({ files, active, spare }: Recovered): Promise<void> {
   for (const file of [...files, active, spare]) await file?.disk.close();

@@ -129,7 +129,7 @@ class Store {
 async function youngStore(): Promise<Store> {
   const store = new Store();
   await store.open();
-  await store.log.start(identity);
+  await store.log.start(identity, () => true);
   await store.put(100);
   return store;
 }
@@ -173,7 +173,7 @@ test("a start restores the redundancy that it has used, and keeps the damaged im
     for (const name of await store.names(pattern))
       store.change(name, (bytes) => bytes.fill(0, 0, PAGE_BYTES));
     await store.reopen();
-    await store.log.start(identity);
+    await store.log.start(identity, () => true);
     if (store.log.checkpointDue) await store.log.checkpoint(store.model);
     await store.passTime();
     assert.equal(await store.log.repair.verifyCheckpoint(async () => true), undefined);
@@ -192,7 +192,7 @@ test("a reclaim whose files never reached the disk loses nothing", async () => {
       if (!before.includes(name))
         store.change(name, name.endsWith("run") ? (bytes) => bytes.fill(0, 100, 200) : empty);
     await store.reopen();
-    await store.log.start(identity);
+    await store.log.start(identity, () => true);
     assert.ok(store.log.checkpointDue);
     await store.log.checkpoint(store.model);
     await store.passTime();

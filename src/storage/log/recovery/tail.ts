@@ -3,12 +3,13 @@
 // what a crash and a failing disk can do; see docs/design/storage.md.
 //
 //   1. The bad record is before the position of the flush mark, so it was fsynced: damage. The mark is exact,
-//      unless the power failed before the mark itself was fsynced.
+//      unless the power failed before the mark itself was fsynced. A file that ends before its head mark is damaged too.
 //   2. A later good record belongs to a flush that started after the bad record, so the bad one was durable:
 //      damage.
 //   3. The next record is a good seal, but its trailer is torn: only the seal is lost.
 //   4. The flush mark cannot be read, which no crash causes. Nothing then shows that the bad record was not
-//      acknowledged: damage. So are zeros that begin exactly at a page, because they may have replaced whole records.
+//      acknowledged: damage. So are zeros that begin exactly at a page, or before the head mark, because they
+//      may have replaced whole records.
 //   5. A sector of the bad record is all zeros. Segments are filled with zeros first, so this sector never
 //      reached the disk: torn.
 //   6. Flipping one bit makes the record good, and the record is short or everything after it is good. No
@@ -19,16 +20,7 @@ import { compareBytes } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
-import {
-  FRAME_BYTES,
-  frameLength,
-  getU32,
-  HARD_STATE_BYTES,
-  PAGE_BYTES,
-  placeSeed,
-  SECTOR_BYTES,
-} from "../files/format.ts";
-import type { FlushPosition } from "../write/flush-mark.ts";
+import { FRAME_BYTES, frameLength, getU32, PAGE_BYTES, placeSeed, SECTOR_BYTES } from "../files/format.ts";
 import { sizeWithOneFlip } from "./bit-flip.ts";
 
 const WINDOW_BYTES = 1 << 20;
@@ -47,6 +39,8 @@ export type SegmentEnd = {
   /** Everything before this offset was flushed; undefined when the flush mark could not be read. */
   readonly flushed: number | undefined;
   readonly allocatedBytes: number;
+  /** The end of the last flush that was begun, if the segment has a head mark. */
+  readonly head?: number | undefined;
 };
 
 /**
@@ -54,7 +48,7 @@ export type SegmentEnd = {
  * CorruptionError when acknowledged data is damaged.
  */
 export async function classifyTail(segment: SegmentEnd, digest: Digest): Promise<number> {
-  const { file, number, end, flushed, allocatedBytes } = segment;
+  const { file, number, end, flushed, allocatedBytes, head = 0 } = segment;
   if (flushed !== undefined && end < flushed) {
     throw new CorruptionError(
       file.path,
@@ -63,7 +57,7 @@ export async function classifyTail(segment: SegmentEnd, digest: Digest): Promise
     );
   }
   const size = file.sizeSync();
-  if (flushed === undefined && size < allocatedBytes) {
+  if ((flushed === undefined || head > size) && size < allocatedBytes) {
     throw new CorruptionError(
       file.path,
       size,
@@ -71,7 +65,7 @@ export async function classifyTail(segment: SegmentEnd, digest: Digest): Promise
     );
   }
   const tail = new Uint8Array(Math.max(0, (await lastNonZero(file, end, size)) - end));
-  if (tail.length === 0 && (flushed !== undefined || end % PAGE_BYTES !== 0)) return end;
+  if (tail.length === 0 && (flushed !== undefined || (end % PAGE_BYTES !== 0 && head <= end))) return end;
   await file.read(tail, end);
   rejectFlushedLoss(file.path, tail, number, end, digest);
   if (goodSize(tail, 0, number, end, digest) > 0) return end + tail.length;
@@ -91,34 +85,6 @@ export async function classifyTail(segment: SegmentEnd, digest: Digest): Promise
     );
   }
   return end + tail.length;
-}
-
-/**
- * Like `classifyTail`, for a segment that was copied while it was written. Returns undefined unless it breaks off as only
- * such a copy does, or a lost flush: the copying program has read zeros where the member wrote a moment later.
- */
-export async function copiedTail(
-  { file, number, end, allocatedBytes }: Omit<SegmentEnd, "flushed">,
-  mark: FlushPosition | undefined,
-  digest: Digest,
-): Promise<number | undefined> {
-  const size = file.sizeSync();
-  const last = await lastNonZero(file, end, size);
-  // A file that ends in its data, and before its allocated size, was not copied to its end.
-  if (last === size && size < allocatedBytes) return undefined;
-  if (last === end) return end;
-  const tail = new Uint8Array(Math.max(FRAME_BYTES, last - end));
-  await file.read(tail, end);
-  // The member has overtaken the program, whose next read began at a sector. A disk's damage also begins at one.
-  const first = tail.findIndex((byte) => byte !== 0);
-  const inSector = (end + first) % SECTOR_BYTES;
-  const resumes =
-    inSector === 0 || (inSector < FRAME_BYTES && goodSize(tail, first, number, end, digest) === 0);
-  if (resumes && inSector < first && end % SECTOR_BYTES !== 0) return last;
-  // The program has overtaken a write. If the member wrote nothing after it, that record may be damaged instead.
-  const recordEnd = end + FRAME_BYTES + Math.max(0, frameLength(tail, 0, placeSeed(number, end)));
-  const hasGoneOn = mark?.file === number && mark.offset > recordEnd + FRAME_BYTES + HARD_STATE_BYTES + 1;
-  return last < recordEnd && hasGoneOn ? last : undefined;
 }
 
 /**
@@ -149,7 +115,7 @@ function goodSize(tail: Uint8Array, at: number, number: number, end: number, dig
 }
 
 /** The offset after the last non-zero byte in [from, size), or `from`. */
-async function lastNonZero(file: DiskFile, from: number, size: number): Promise<number> {
+export async function lastNonZero(file: DiskFile, from: number, size: number): Promise<number> {
   const chunk = new Uint8Array(Math.min(WINDOW_BYTES, 4 * Math.ceil(Math.max(1, size - from) / 4)));
   const words = new Int32Array(chunk.buffer);
   const zeros = new Uint8Array(chunk.length);

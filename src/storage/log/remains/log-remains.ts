@@ -21,10 +21,10 @@ import type { LogFiles } from "../files/log-file.ts";
 import { LogFile, type LogFileKind } from "../files/log-file.ts";
 import { type Manifest, manifestCopies, readManifest } from "../files/manifest.ts";
 import { FLUSH_MARK_NAME, filePath, type NumberedKind, parseName } from "../files/paths.ts";
+import { readableBytes, recordsOf } from "../files/records.ts";
 import { unlessDamaged } from "../files/unreadable.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
-import { type FlushPosition, readFlushMark } from "../write/flush-mark.ts";
-import { readableBytes, recordsOf } from "./records.ts";
+import { type FlushPosition, readFlushMark, type StoredMark } from "../write/flush-mark.ts";
 
 /** An entry whose record is valid. `offset` and `length` are those of its data, in bytes. */
 export type FoundEntry = Omit<Entry, "data"> & {
@@ -78,7 +78,7 @@ export class LogRemains implements ValueReader {
   async survey(directories: readonly string[]): Promise<void> {
     const { disk, digest } = this.#world;
     const found = new Map<number, Found>();
-    let mark: FlushPosition | undefined;
+    let mark: StoredMark | undefined;
     for (const directory of directories) {
       for (const name of (await unlessDamaged(disk.list(directory))) ?? []) {
         const parsed = parseName(name);
@@ -87,9 +87,9 @@ export class LogRemains implements ValueReader {
       const current = await unlessDamaged(readManifest(disk, directory, digest));
       if (current !== undefined) this.manifests.unshift(current);
       this.manifests.push(...((await unlessDamaged(manifestCopies({ disk, directory, digest }))) ?? []));
-      this.#laggingMark ??= await unlessDamaged(readFlushMark(disk, directory, digest, "lagging"));
       mark ??= await unlessDamaged(readFlushMark(disk, directory, digest));
     }
+    this.#laggingMark = mark?.lagging;
     if (this.manifests.length > 0) this.#noteManifest(this.manifests[0]!, directories[0]!, found);
     for (const { number, kind, path } of [...found.values()].sort((a, b) => a.number - b.number)) {
       this.hadCheckpoint ||= kind !== "segment";

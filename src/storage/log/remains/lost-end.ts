@@ -17,11 +17,11 @@ import {
 import type { LogFiles } from "../files/log-file.ts";
 import { MANIFEST_NAME, readManifest } from "../files/manifest.ts";
 import { filePath, type NumberedKind, parseName } from "../files/paths.ts";
+import { readableBytes, recordsOf } from "../files/records.ts";
 import { unlessDamaged } from "../files/unreadable.ts";
 import { classifyTail } from "../recovery/tail.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
 import { readFlushMark } from "../write/flush-mark.ts";
-import { readableBytes, recordsOf } from "./records.ts";
 
 export type LostEnd = {
   readonly identity: Identity | undefined;

@@ -23,10 +23,10 @@ import type { LogFiles } from "../files/log-file.ts";
 import { LogFile, type LogFileKind } from "../files/log-file.ts";
 import { type FileEntry, type Manifest, manifestCopies, readManifest } from "../files/manifest.ts";
 import { filePath, parseName } from "../files/paths.ts";
+import { readableBytes, SLICE_BYTES, searchSegment } from "../files/records.ts";
 import { unlessDamaged } from "../files/unreadable.ts";
 import { verifyImage } from "../recovery/checkpoints.ts";
 import { newestFirst } from "./lost-end.ts";
-import { readableBytes, SLICE_BYTES, searchSegment } from "./records.ts";
 
 export type PacedFiles = LogFiles & { readonly clock: Clock; readonly limits: LogLimits };
 

@@ -33,7 +33,7 @@ export async function readRaw(
 ): Promise<Uint8Array | undefined> {
   const bytes = into.subarray(0, length);
   try {
-    return (await file.disk.read(bytes, offset)) === length ? bytes : undefined;
+    return (await file.readUpTo(bytes, offset)) === length ? bytes : undefined;
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     return undefined;
@@ -81,7 +81,8 @@ function isSound(
 ): boolean {
   if (cache.isPinned(file, offset)) {
     const staged = cache.peekValue(file.number, offset, bytes.length);
-    return staged !== undefined && equalBytes(bytes, staged);
+    const from = offset === 0 ? (file.steadyHeader?.length ?? 0) : 0;
+    return staged !== undefined && equalBytes(bytes.subarray(from), staged.subarray(from));
   }
   // If the page has grown since the verification began, its checksum covers more than was read.
   const hasGrown = bytes.length < Math.min(PAGE_BYTES, file.dataEnd - offset);

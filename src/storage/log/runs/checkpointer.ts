@@ -63,6 +63,8 @@ export type CheckpointerOptions = {
    * rejects, or waits if `waitsForSpace` is set.
    */
   readonly flushed: (waitsForSpace: boolean) => Promise<void>;
+  /** Called when a checkpoint is committed, and before any file that it supersedes is deleted. */
+  readonly onCommitted: () => Promise<void>;
   /** Bytes appended since the log was opened. */
   readonly appendedBytes: () => number;
   /**
@@ -209,6 +211,7 @@ export class Checkpointer {
     this.#sinceMillis = this.#options.clock.now();
     this.#sinceIndex = input.appliedIndex;
     snapshot?.installed?.();
+    await this.#options.onCommitted();
     for (const path of damaged) await this.#attempt("set aside", path, setFileAside(disk, path));
     await superseded.add(old, image.bytes);
     files.retire(drop);

@@ -37,6 +37,7 @@ import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "../file
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
 import { chunksOf, completeBlocks, type FlushPart, flushInSteps, wholePagesOf } from "./flush-part.ts";
+import type { HeadMarks } from "./head-mark.ts";
 import { spareOffset } from "./spare-segments.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
@@ -48,6 +49,7 @@ export type AppenderOptions = {
   readonly cache: BlockCache;
   readonly table: EntryTable;
   readonly mark: FlushMark;
+  readonly heads: HeadMarks;
   readonly pace: FlushPace;
   /** Returns the next segment, or undefined if none is ready. The current segment then grows beyond its allocation. */
   readonly takeSpare: () => LogFile | undefined;
@@ -299,6 +301,7 @@ export class Appender implements LogWriter {
     const started = this.#options.clock.now();
     try {
       part.file.disk.writeSync(bytesOf(part, this.#options.cache), part.from);
+      this.#options.heads.writeSync(part);
     } catch (error) {
       if (mayDefer && isDiskErrorCode(error, "ENOSPC")) return false;
       throw error;
@@ -339,8 +342,11 @@ export class Appender implements LogWriter {
     this.#isAlone = false;
     this.#noteSafe(parts, end);
     const behind = this.#behind;
-    // This flush may have replaced the mark of a synchronous flush that has overtaken it.
-    if (behind.length > 0) this.#options.mark.writeNewestSync();
+    // This flush may have replaced the marks of a synchronous flush that has overtaken it.
+    if (behind.length > 0) {
+      this.#options.heads.renew(behind);
+      this.#options.mark.writeNewestSync();
+    }
     this.#inFlight = [];
     this.#behind = [];
     if (parts.length > 0) this.#options.pace.notePooled(this.#options.clock.now() - started, bytes);
@@ -362,13 +368,15 @@ export class Appender implements LogWriter {
    * nothing is acknowledged until there is space. Retrying is safe, because no fsync of these bytes has failed.
    */
   async #flushPart(part: FlushPart, isLast: boolean): Promise<number> {
-    const { cache, clock, mark: flushMark, onNoSpace } = this.#options;
+    const { cache, clock, heads, mark: flushMark, onNoSpace } = this.#options;
     const chunks = (this.#isAlone ? wholePagesOf : chunksOf)(part, cache);
     for (;;) {
       const { disk, number } = part.file;
+      const head = heads.headerFor(part);
       const mark = isLast ? flushMark.newestAfter(number, part.to) : undefined;
-      const { writeMillis, isNamed, failure } = await (disk.flushAtOnce?.(chunks, part.from, mark) ??
-        flushInSteps(disk, { chunks, position: part.from, mark }, clock));
+      const flush = { chunks, position: part.from, head, mark };
+      const { writeMillis, isNamed, failure } = await (disk.flushAtOnce?.(flush) ??
+        flushInSteps(disk, flush, clock));
       if (failure === undefined || failure.step === "mark") {
         if (mark !== undefined) flushMark.written(failure?.error);
         if (!isNamed) this.hasLostName = true;
@@ -419,6 +427,7 @@ export class Appender implements LogWriter {
       this.#stagedBytes -= part.to - part.from;
       part.file.diskBytes = Math.max(part.file.diskBytes, part.to);
       if (!part.sealed) continue;
+      part.file.steadyHeader = undefined;
       this.#options.onSealed(part.file, part.to);
     }
     if (this.#position > this.#spareOffset) this.#options.wantSpare();
@@ -483,7 +492,7 @@ export class Appender implements LogWriter {
     putBig(this.#scratch, FRAME_BYTES + 8, identity.clusterId);
     putU64(this.#scratch, FRAME_BYTES + 16, previous);
     putU64(this.#scratch, FRAME_BYTES + 24, this.#options.table.lastIndex + 1);
-    this.#stageRecord(RecordKind.Metadata, FRAME_BYTES + METADATA_BYTES, EMPTY);
+    this.#stageRecord(RecordKind.Metadata, FRAME_BYTES + METADATA_BYTES, this.#options.heads.padding());
     if (this.#hardState !== undefined) this.#stageHardState(this.#hardState);
   }
 

@@ -6,7 +6,7 @@
 // acknowledged record. The other lags by a second or two. It takes the place of a damaged newest mark, and shows a
 // salvage which writes were the last.
 //
-// While the member runs, its marks have an origin, which shows a later start whether it has the same files or a copy.
+// A mark also says whether its flush has written a head mark (head-mark.ts).
 
 import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
@@ -16,17 +16,15 @@ import type { Disk, DiskFile, Mark } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import { isDiskErrorCode } from "../errors.ts";
 import { FORMAT_VERSION, getU32, getU64, putU32, putU64 } from "../files/format.ts";
-import type { LogFile, LogFiles } from "../files/log-file.ts";
+import type { LogFile } from "../files/log-file.ts";
 import { FLUSH_MARK_NAME } from "../files/paths.ts";
-import { removeIfPresent, unlessMissing } from "../files/replace-file.ts";
-import { isCopied, type Origin, originOf } from "./origin.ts";
+import { removeIfPresent } from "../files/replace-file.ts";
 
 const MAGIC = 0x4d464e43; // "CNFM"
 export const MARK_BYTES = 32;
 const STAMP_AT = 24;
-/** The parts of the origin that a mark has no room for. They follow the marks, and are written at each start. */
-const FILES_AT = 2 * MARK_BYTES;
-const FILES_BYTES = 8;
+/** Any other stamp but 0 is a checksum, which 0.3.0 wrote while it ran. */
+const STAMP_OF_HEADS = 1;
 const CRC_AT = MARK_BYTES - 4;
 /** A flush is recorded one to two intervals later. By then the clients have received their responses. */
 const LAG_MILLIS = 1_000;
@@ -37,31 +35,30 @@ const SYNC_SHARE = 0.02;
 /** Everything in the log before this position was flushed. */
 export type FlushPosition = { readonly file: number; readonly offset: number };
 
-/** The stamp is 0 after a clean stop. */
-type StoredMark = FlushPosition & Origin;
-
-/** Whether the directory is a copy of one whose member had not stopped. */
-export async function isLiveCopy(files: LogFiles): Promise<boolean> {
-  const { disk, directory, digest } = files;
-  const stored = await unlessMissing(readFlushMark(disk, directory, digest));
-  return stored !== undefined && isCopied(stored, await originOf(files));
-}
+export type StoredMark = FlushPosition & {
+  /** The position of a second or two earlier. */
+  readonly lagging: FlushPosition;
+  /** False if the newest mark is unreadable, and the lagging one has taken its place. */
+  readonly isExact: boolean;
+  readonly hasHeads: boolean;
+  /** True if 0.3.0 wrote it, and had not stopped. */
+  readonly wasRunning: boolean;
+};
 
 /** Returns undefined if both marks are damaged. */
 export async function readFlushMark(
   disk: Disk,
   directory: string,
   digest: Digest,
-  which: "lagging" | "newest" = "newest",
 ): Promise<StoredMark | undefined> {
   const file = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "read");
   try {
-    const bytes = new Uint8Array(FILES_AT + FILES_BYTES);
+    const bytes = new Uint8Array(2 * MARK_BYTES);
     await file.read(bytes, 0);
     const lagging = decode(bytes, 0, digest);
     const newest = decode(bytes, MARK_BYTES, digest);
-    if (lagging === undefined || newest === undefined) return lagging ?? newest;
-    return which === "newest" && isAfter(newest, lagging) ? newest : lagging;
+    const found = newest === undefined || (lagging && isAfter(lagging, newest)) ? lagging : newest;
+    return found && { ...found, lagging: lagging ?? found, isExact: newest !== undefined };
   } catch (error) {
     if (!isDiskErrorCode(error, "EIO")) throw error;
     return undefined;
@@ -70,20 +67,24 @@ export async function readFlushMark(
   }
 }
 
-function decode(content: Uint8Array, at: number, digest: Digest): StoredMark | undefined {
+function decode(
+  content: Uint8Array,
+  at: number,
+  digest: Digest,
+): Omit<StoredMark, "lagging" | "isExact"> | undefined {
   const bytes = content.subarray(at);
   if (getU32(bytes, 0) !== MAGIC || getU32(bytes, 4) !== FORMAT_VERSION) return undefined;
   if (digest.crc32(bytes.subarray(0, CRC_AT)) !== getU32(bytes, CRC_AT)) return undefined;
+  const stamp = getU32(bytes, STAMP_AT);
   return {
     file: getU64(bytes, 8),
     offset: getU64(bytes, 16),
-    stamp: getU32(bytes, STAMP_AT),
-    markFile: getU32(content, FILES_AT),
-    lockFile: getU32(content, FILES_AT + 4),
+    hasHeads: stamp === STAMP_OF_HEADS,
+    wasRunning: stamp > STAMP_OF_HEADS,
   };
 }
 
-function isAfter(one: FlushPosition, other: FlushPosition): boolean {
+export function isAfter(one: FlushPosition, other: FlushPosition): boolean {
   return one.file > other.file || (one.file === other.file && one.offset > other.offset);
 }
 
@@ -98,7 +99,8 @@ export type FlushMarkOptions = {
 export class FlushMark {
   readonly #options: FlushMarkOptions;
   #disk: DiskFile;
-  #stamp = 0;
+  /** Whether the newest flush has written a head mark. */
+  hasHeads = false;
   /** Flushes run one at a time, so they can share a buffer. */
   readonly #newest = new Uint8Array(MARK_BYTES);
   /** The newest durable position, the position at the last timer tick, and the position that is written to the file. */
@@ -130,21 +132,14 @@ export class FlushMark {
     if (found === undefined) await removeIfPresent(disk, `${directory}/${FLUSH_MARK_NAME}`);
     const handle = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "write");
     const mark = new FlushMark(options, handle, found ?? { file, offset: 0 });
-    const { stamp, markFile, lockFile } = await originOf(options);
-    const files = new Uint8Array(FILES_BYTES);
-    putU32(files, 0, markFile);
-    putU32(files, 4, lockFile);
-    mark.#stamp = stamp;
-    if (found !== undefined) await handle.write([files], FILES_AT).catch((error) => mark.#failed(error));
-    else {
-      try {
-        await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES), files], 0);
-        await handle.sync();
-        await disk.syncDirectory(directory);
-      } catch (error) {
-        await handle.close();
-        throw error;
-      }
+    if (found !== undefined) return mark;
+    try {
+      await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES)], 0);
+      await handle.sync();
+      await disk.syncDirectory(directory);
+    } catch (error) {
+      await handle.close();
+      throw error;
     }
     return mark;
   }
@@ -171,7 +166,6 @@ export class FlushMark {
     const old = this.#disk;
     const made = await FlushMark.open(this.#options, undefined, this.#noted.file as FileNumber);
     this.#disk = made.#disk;
-    this.#stamp = made.#stamp;
     await this.#write(this.#noted, 0);
     await this.#write(this.#latest, MARK_BYTES);
     await old.close();
@@ -211,6 +205,13 @@ export class FlushMark {
     } catch (error) {
       this.written(error);
     }
+  }
+
+  /** Fsyncs the file now, and returns a position that it keeps after a power loss. */
+  async durable(): Promise<FlushPosition> {
+    const latest = this.#latest;
+    await this.#disk.sync().catch((error: unknown) => this.#failed(error));
+    return this.#hasFailed ? { file: 0, offset: 0 } : latest;
   }
 
   /** Records that everything before this position is durable. */
@@ -270,21 +271,17 @@ export class FlushMark {
     putU32(bytes, 4, FORMAT_VERSION);
     putU64(bytes, 8, file);
     putU64(bytes, 16, offset);
-    putU32(bytes, STAMP_AT, this.#stamp);
+    putU32(bytes, STAMP_AT, this.hasHeads ? STAMP_OF_HEADS : 0);
     putU32(bytes, CRC_AT, this.#options.digest.crc32(bytes.subarray(0, CRC_AT)));
     return bytes;
   }
 
-  /**
-   * Writes the flush mark without its usual lag, because no responses are in flight any more. The files are now of
-   * one moment, so it has no origin.
-   */
+  /** Writes the flush mark without its usual lag, because no responses are in flight any more. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#syncTimer?.cancel();
     this.#timer?.cancel();
     await this.#noting;
-    this.#stamp = 0;
     await this.#note(this.#latest);
     await this.#syncing;
     if (this.#isDirty) await this.#sync();

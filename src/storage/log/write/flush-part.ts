@@ -2,7 +2,7 @@
 // has ended.
 
 import type { Clock } from "../../../ports/clock.ts";
-import type { DiskFile, Flushed, Mark } from "../../../ports/disk.ts";
+import type { DiskFile, Flush, Flushed } from "../../../ports/disk.ts";
 import type { BlockCache } from "../files/block-cache.ts";
 import { PAGE_BYTES } from "../files/format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
@@ -49,13 +49,14 @@ export function wholePagesOf(part: FlushPart, cache: BlockCache): Uint8Array[] {
 /** Does the work of `DiskFile.flushAtOnce` with one call for each step. */
 export async function flushInSteps(
   file: DiskFile,
-  { chunks, position, mark }: { chunks: readonly Uint8Array[]; position: number; mark: Mark | undefined },
+  { chunks, position, head, mark }: Flush,
   clock: Clock,
 ): Promise<Flushed> {
   const began = clock.now();
   let writeMillis: number | undefined;
   try {
     await file.write(chunks, position);
+    if (head !== undefined) await file.write([head], 0);
     writeMillis = clock.now() - began;
     await file.sync();
   } catch (error) {

@@ -23,6 +23,8 @@ export type SpareOptions = {
   readonly firstBytes: number;
   readonly bytesMax: () => number;
   readonly nextNumber: () => FileNumber;
+  /** Called when the segment has its name, and before it can be used. */
+  readonly onCreated: (number: FileNumber) => Promise<void>;
   /** Called when the preparation fails. Returning true retries immediately. */
   readonly onFailure: (error: unknown) => Promise<boolean>;
 };
@@ -138,6 +140,7 @@ export class SpareSegments {
       await made.close();
       await disk.rename(temporary, path);
       renamed = true;
+      await this.#options.onCreated(number);
       await disk.syncDirectory(directory);
       return new LogFile(number, "segment", await disk.open(path, "write"), bytes, bytes);
     } catch (error) {

@@ -4,6 +4,11 @@
 
 import { createHash } from "node:crypto";
 import { type ClusterId, clusterId } from "../../../base/brand.ts";
+import {
+  ROUNDED_REVISION,
+  revisionAbove,
+  revisionByClock,
+} from "../../../member/membership/restored-revision.ts";
 import { BUMPED_REVISION_MAX } from "../../../storage/etcdfile/key-row.ts";
 
 /** The restored data before the bump. A snapshot file has no cluster id. */
@@ -21,22 +26,12 @@ export type RestoredIdentity = {
 const CHECKSUM_BITS = 20n;
 const NONCE_BITS = 16n;
 const REVISION_BITS = 28n;
-/** More revisions than a cluster makes in a week at 1,000 writes per second: etcd's advice for --bump-revision. */
-const BUMP = 1_000_000_000;
-/** Lua prints numbers with 14 digits, so from here on lua-resty-etcd starts its watches at a rounded revision. */
-const ROUNDED_REVISION = 1e14;
 /** This many revisions last for three years at 10,000 writes per second. */
 const ROUNDED_MARGIN = 1e12;
-const REVISIONS_PER_MILLISECOND = 50;
-/** A clock outside these years counts as wrong. Their end is at revision 9.5e13. */
-const CLOCK_MILLIS_MIN = Date.UTC(2026, 0);
-const CLOCK_MILLIS_MAX = Date.UTC(2086, 0);
-const WRONG_CLOCK_PERIOD_MILLIS = 2 ** 32;
 
 /**
- * The new revision follows the clock, so it is above what an earlier restore has reached even if no trace of that restore
- * is left. With a `bump`, it is the origin's revision plus that number instead. `highest` is the highest revision known
- * from other copies, or 0. Throws a RangeError if the result is not above it, or is above 2^52.
+ * The new revision follows the clock. With a `bump`, it is the origin's revision plus that number instead. `highest` is the
+ * highest revision known from other copies, or 0. Throws a RangeError if the result is not above it, or is above 2^52.
  */
 export function restoredIdentity(
   origin: Origin,
@@ -71,21 +66,6 @@ export function restoredIdentity(
     );
   const nonce = BigInt.asUintN(Number(NONCE_BITS), BigInt(millis));
   return { clusterId: clusterId(encode(origin, nonce)), revision, warnings };
-}
-
-/** Returns undefined if the clock is wrong, or gives no revision above `known`. */
-function revisionByClock(known: number, millis: number): number | undefined {
-  if (millis < CLOCK_MILLIS_MIN || millis > CLOCK_MILLIS_MAX) return undefined;
-  const revision = BUMP + (millis - CLOCK_MILLIS_MIN) * REVISIONS_PER_MILLISECOND;
-  return revision > known ? revision : undefined;
-}
-
-function revisionAbove(known: number, millis: number): number {
-  // Even a wrong clock advances, which usually puts a second restore of the same file above the first.
-  const bump = BUMP + (Math.max(0, millis) % WRONG_CLOCK_PERIOD_MILLIS);
-  return (
-    known + (known < ROUNDED_REVISION ? Math.min(bump, Math.ceil((ROUNDED_REVISION - known) / 2)) : bump)
-  );
 }
 
 /**

@@ -59,7 +59,7 @@ export type Contents = {
   readonly hasAuthentication?: boolean;
   /** Data that neither an import nor a snapshot carries over, as a noun phrase such as "3 keys of the v2 API". */
   readonly uncarried?: string | undefined;
-  /** True if this is a copy of a single member, which starts without that member's later writes. */
+  /** True if a single member starts here without writes that its files prove were acknowledged. */
   readonly isEarlierCopy?: boolean;
 };
 

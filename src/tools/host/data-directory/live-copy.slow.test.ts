@@ -2,14 +2,17 @@
 // loses what was acknowledged before it began. Method: a simulated member works between any two files of the copy.
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
 import { test } from "node:test";
+import { crc32 } from "node:zlib";
+import { localProblems } from "../../../member/health/problems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import type { Machine } from "../../../sim/machine.ts";
 import { type Cluster, started } from "../../../sim/testing/cluster.ts";
 import { encodeCompactionRequest } from "../../../wire/generated/etcdserverpb.ts";
 import { startOnDamage } from "./facts.ts";
 import { inspectDirectory } from "./inspect.ts";
+import { oldCopiesOf } from "./old-copies.ts";
 import { withSalvaged } from "./salvage.ts";
 
 type Work = (cluster: Cluster, machine: Machine) => Promise<unknown>;
@@ -57,17 +60,20 @@ function copyOf({ disk }: Machine, paths: readonly string[]): Copy {
 function putBack(machine: Machine, copy: Copy, isOverFiles = false): void {
   machine.kill();
   if (!isOverFiles) machine.disk.wipe();
-  machine.disk.renumber();
   for (const [path, bytes] of copy) machine.disk.place(path, bytes);
 }
 
-async function predict(copy: Copy): Promise<string> {
+function placed(copy: Copy): string {
   const top = temporaryDirectory();
   for (const [path, bytes] of copy) {
     mkdirSync(dirname(top + path), { recursive: true });
     writeFileSync(top + path, bytes);
   }
-  const facts = await inspectDirectory({ dataDirectory: `${top}/data`, walDirectory: "" });
+  return top;
+}
+
+async function predict(copy: Copy): Promise<string> {
+  const facts = await inspectDirectory({ dataDirectory: `${placed(copy)}/data`, walDirectory: "" });
   if (facts.condition === "whole") return "starts";
   assert.ok(facts.isSalvageable);
   const { loss } = await withSalvaged(facts);
@@ -87,7 +93,7 @@ async function start(cluster: Cluster, machine: Machine): Promise<string> {
   }
   const { conditions } = machine.member.replica;
   const outcome = conditions.has("rebuilding") ? "rebuilds" : "starts";
-  await cluster.until("it serves", () => conditions.active.length === 0);
+  await cluster.until("it serves", () => conditions.active.every(({ isNotice }) => isNotice));
   assert.equal(await cluster.get(machine, "before"), VALUE);
   return outcome;
 }
@@ -153,7 +159,7 @@ for (const works of [
     assert.equal(await predict(copyOf(leader, pathsOf(leader))), "starts");
     assert.equal(await start(cluster, leader), "starts");
     if (works.includes(restart)) assert.equal(await cluster.get(leader, "during"), undefined);
-    for (const path of written) assert.ok(pathsOf(leader).some((each) => each.startsWith(path)));
+    for (const path of written) assert.ok(pathsOf(leader).some((each) => each.endsWith(basename(path))));
     await keepsWriting(cluster, leader);
   });
 
@@ -162,49 +168,109 @@ type Change = (segment: Uint8Array, from: number, to: number) => Uint8Array;
 const sector = (offset: number): number => Math.ceil(offset / 512) * 512;
 const lateWrites: Change = (bytes, from) => bytes.fill(0, from);
 
-const IDENTITIES = {
-  "a copy": { inode: 9n },
-  "a copy in the same inodes": { changedNanos: 9n },
-  "a copy in reused inodes": { bornNanos: 9n, changedNanos: 9n },
-  "an original": {},
-  "an original with a new owner": { changedNanos: 9n, access: "other" },
-};
+const overtaken: Change = (bytes, from) => bytes.fill(0, from, sector(from + 4000));
 
-for (const [what, kind, outcome, change] of [
-  ["lacks the last writes", "a copy", "starts", lateWrites],
-  ["lacks the last writes", "a copy in the same inodes", "starts", lateWrites],
-  ["lacks the last writes", "a copy in reused inodes", "starts", lateWrites],
-  ["lacks the last writes", "an original", "refuses", lateWrites],
-  ["lacks the last writes", "an original with a new owner", "refuses", lateWrites],
-  [
-    "was overtaken by the member",
-    "a copy",
-    "starts",
-    (bytes, from) => bytes.fill(0, from, sector(from + 4000)),
-  ],
-  ["has overtaken a write", "a copy", "starts", (bytes, from) => bytes.fill(0, from + 1000)],
-  [
-    "has a zeroed sector",
-    "a copy",
-    "refuses",
-    (bytes, from) => bytes.fill(0, sector(from), sector(from) + 512),
-  ],
-  ["has lost the end of its last write", "a copy", "refuses", (bytes, _, to) => bytes.fill(0, to - 1000)],
-  ["has a garbled write", "a copy", "refuses", (bytes, _, to) => bytes.fill(1, to - 1000, to - 996)],
-  ["is truncated", "a copy", "refuses", (bytes, from) => bytes.slice(0, from)],
-] satisfies [string, keyof typeof IDENTITIES, string, Change][])
+/** Kills a single member after three writes, and changes its segment. A copy has the header from before those writes. */
+async function changed(kind: "a copy" | "an original", change: Change) {
+  const { cluster, leader } = await prepared(1);
+  const { disk } = leader;
+  await reclaim(cluster, leader);
+  await fillSegments(cluster, leader);
+  const mark = (at: number) => new DataView(disk.bytesOf(`${LOG}/FLUSHED`).buffer).getUint32(at, true);
+  while (mark(48) < 4096 || mark(48) > 30_000) await write(cluster, leader);
+  const [from, path] = [mark(48), `${LOG}/${String(mark(40)).padStart(10, "0")}.segment`];
+  const [listed, header] = [pathsOf(leader), disk.bytesOf(path).slice(0, 64)];
+  for (let i = 0; i < 3; i++) await cluster.put(leader, `late-${i}`, VALUE);
+  const revision = leader.member.replica.store.currentRevision;
+  const bytes = change(disk.bytesOf(path), from, mark(48));
+  if (kind === "a copy") bytes.set(header);
+  putBack(
+    leader,
+    copyOf(leader, kind === "a copy" ? listed.filter((each) => disk.inodes.has(each)) : pathsOf(leader)).set(
+      path,
+      bytes,
+    ),
+  );
+  return { cluster, leader, revision };
+}
+
+for (const [kind, what, outcome, change] of [
+  ["a copy", "lacks the last writes", "starts", lateWrites],
+  ["an original", "lacks the last writes", "refuses", lateWrites],
+  ["a copy", "was overtaken by the member", "starts", overtaken],
+  ["an original", "has a stale page", "refuses", overtaken],
+  ["a copy", "has overtaken a write", "starts", (bytes, from) => bytes.fill(0, from + 1000)],
+  ["a copy", "has lost the end of an earlier write", "refuses", (bytes, from) => bytes.fill(0, from - 1000)],
+  ["an original", "has a garbled write", "refuses", (bytes, _, to) => bytes.fill(1, to - 1000, to - 996)],
+  ["a copy", "is cut off at a record", "refuses", (bytes, from) => bytes.slice(0, from)],
+  ["a copy", "is cut off in its zeros", "refuses", (bytes, from) => bytes.fill(0, from).slice(0, from + 700)],
+] satisfies ["a copy" | "an original", string, string, Change][])
   test(`${kind} that ${what} ${outcome}`, async () => {
-    const { cluster, leader } = await prepared(1);
-    await fillSegments(cluster, leader);
-    const mark = () => new DataView(leader.disk.bytesOf(`${LOG}/FLUSHED`).buffer);
-    const from = mark().getUint32(48, true);
-    for (let i = 0; i < 3; i++) await write(cluster, leader);
-    const path = `${LOG}/${String(mark().getUint32(40, true)).padStart(10, "0")}.segment`;
-    leader.kill();
-    leader.disk.place(path, change(leader.disk.bytesOf(path), from, mark().getUint32(48, true)));
-    leader.disk.reidentify(IDENTITIES[kind]);
+    const { cluster, leader } = await changed(kind, change);
     assert.equal(await start(cluster, leader), outcome);
     if (outcome === "starts") await keepsWriting(cluster, leader);
+  });
+
+test("a start that lacks writes is a restore, and keeps their records for the salvage", async () => {
+  const { cluster, leader, revision } = await changed("a copy", overtaken);
+  const top = placed(copyOf(leader, pathsOf(leader)));
+  assert.equal(
+    (await inspectDirectory({ dataDirectory: `${top}/data`, walDirectory: "" })).isEarlierCopy,
+    true,
+  );
+  await start(cluster, leader);
+  const replica = () => leader.member.replica;
+  const { currentRevision, compactedRevision } = replica().store;
+  assert.ok(currentRevision > revision + 1e9 && compactedRevision === currentRevision);
+  await restart(cluster, leader);
+  assert.equal(replica().store.currentRevision, currentRevision);
+  const message = `its data ended at revision ${revision - 3}, and continues at ${currentRevision}`;
+  assert.ok(localProblems(replica()).join().endsWith(message));
+  const directories = { dataDirectory: `${placed(copyOf(leader, pathsOf(leader)))}/data`, walDirectory: "" };
+  const { later, notes } = oldCopiesOf(directories);
+  const { loss } = await withSalvaged(await inspectDirectory({ dataDirectory: later[0]!, walDirectory: "" }));
+  assert.deepEqual([loss.laterKeys, loss.gap?.isCrossed], [["late-2"], true]);
+  await leader.disk.remove(`${LOG}/${basename(notes[0]!)}`);
+  await cluster.until("the notice ends", () => localProblems(replica()).length === 0);
+});
+
+test("a restore is finished by the next start, at whichever operation the power fails", async () => {
+  for (let at = 1, hasFailed = true; hasFailed; at++) {
+    const { cluster, leader, revision } = await changed("a copy", overtaken);
+    let count = 0;
+    leader.fault = (kind) => (kind !== "read" && kind !== "open" && ++count === at ? "crash" : undefined);
+    hasFailed = !(await cluster.finish("a start", leader.start()));
+    leader.fault = undefined;
+    assert.equal(await restart(cluster, leader), "starts");
+    assert.ok(leader.member.replica.store.compactedRevision > revision, `operation ${at}`);
+    const kept = pathsOf(leader).filter((path) => path.includes("/set-aside/"));
+    assert.ok(
+      kept.some((path) => Buffer.from(leader.disk.bytesOf(path)).includes("late-2")),
+      `operation ${at}`,
+    );
+  }
+});
+
+for (const [seconds, outcome] of [
+  [0, "starts"],
+  [3, "refuses"],
+] as const)
+  test(`a copy of a running 0.3.0 whose mark was read ${seconds} s after its segment ${outcome}`, async () => {
+    const { cluster, leader } = await prepared(1);
+    const copy = copyOf(
+      leader,
+      pathsOf(leader).filter((path) => !path.includes("WITNESS")),
+    );
+    await cluster.put(leader, "late", "v");
+    await cluster.pass(1000 * seconds);
+    const marks = Buffer.from(leader.disk.bytesOf(`${LOG}/FLUSHED`));
+    // That release wrote a checksum of inodes there.
+    for (const at of [0, 32]) {
+      marks.writeUInt32LE(0xc0ffee, at + 24);
+      marks.writeUInt32LE(crc32(marks.subarray(at, at + 28)), at + 28);
+    }
+    putBack(leader, copy.set(`${LOG}/FLUSHED`, marks));
+    assert.equal(await start(cluster, leader), outcome);
   });
 
 test("a copy that has lost its newest segments is refused", async () => {

@@ -3,10 +3,12 @@
 import { basename, dirname, join } from "node:path";
 import { sh } from "../../../base/shell.ts";
 import { DATABASE, FROZEN_DATABASE, MARKER, SET_ASIDE } from "../../../member/directory/layout.ts";
+import { restoreNotesIn } from "../../../member/directory/restore-note.ts";
 import { lstatSync, readdirSync, realpathSync } from "../../../node/guarded/files.ts";
 import { codeOf } from "../../../node/guarded/walk.ts";
 import { logDirectory, parseName } from "../../../storage/log/files/paths.ts";
 import { DAMAGED_SUFFIX, LATER_SUFFIX } from "../../../storage/log/files/set-aside.ts";
+import { CUT_NAME } from "../../../storage/log/recovery/cut.ts";
 import type { MemberDirectories } from "./facts.ts";
 
 export type OldCopies = {
@@ -14,8 +16,10 @@ export type OldCopies = {
   readonly superseded: readonly string[];
   /** These may have writes that the cluster has given up. */
   readonly setAside: readonly string[];
-  /** The files of writes that were given up when the member started on a copy. */
+  /** What a start has cut off the end of the log. None of it is a whole copy. */
   readonly later: readonly string[];
+  /** The notes of starts that have given up acknowledged writes. */
+  readonly notes: readonly string[];
   /** The directories to which set-aside copies link. The member's user may have chosen them, so they are never deleted. */
   readonly linked: readonly string[];
 };
@@ -49,7 +53,7 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDi
   const copies = [...new Set([data, wal || data])]
     .flatMap((volume) => [
       ...pathsIn(volume, (name) => COPY.test(name)),
-      ...pathsIn(join(volume, SET_ASIDE), (name) => /^\d+-/.test(name)),
+      ...pathsIn(join(volume, SET_ASIDE), (name) => /^\d+-/.test(name) && !CUT_NAME.test(name)),
     ])
     .filter(isUnused);
   const linksOf = (copy: string): string[] =>
@@ -61,7 +65,11 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDi
     ],
     // A link stays as long as its target exists, because it is the only trace of that data.
     setAside: copies.filter((copy) => linksOf(copy).length === 0),
-    later: pathsIn(log, (name) => name.endsWith(LATER_SUFFIX)),
+    later: [
+      ...pathsIn(join(wal || data, SET_ASIDE), (name) => CUT_NAME.test(name)).filter(isUnused),
+      ...pathsIn(log, (name) => name.endsWith(LATER_SUFFIX)),
+    ],
+    notes: pathsIn(log, (name) => restoreNotesIn([name])[0]?.raisedTo),
     linked: copies.flatMap(linksOf).flatMap(realOf),
   };
 }
@@ -69,13 +77,15 @@ export function oldCopiesOf({ dataDirectory: data, walDirectory: wal }: MemberDi
 /** A sentence for the reports of other commands; undefined if no old copy can be seen. */
 export function oldCopiesNotice(directories: MemberDirectories): string | undefined {
   try {
-    const { superseded, setAside, later, linked } = oldCopiesOf(directories);
+    const { superseded, setAside, later, notes, linked } = oldCopiesOf(directories);
     const clean = sh`cairn member clean --data-dir=${directories.dataDirectory}`;
     const kept = setAside[0] ?? linked[0];
     if (kept !== undefined)
       return `Old files such as ${kept} may be the only copy of writes that a repair has given up, so keep them for now: cairn restore-keys --set-aside brings keys back. They also have values that were deleted since. Once the cluster has worked for a day and no key is missing, "${clean}" removes them.`;
     if (later.length > 0)
-      return `The member has started on a copy, and files such as ${later[0]} are left of its later writes. Once no key is missing, "${clean}" removes them.`;
+      return `A start has cut writes off the end of the log, and has kept them in ${later[0]}: cairn inspect shows what can be salvaged from there. Once no key is missing, "${clean}" removes them.`;
+    if (notes.length > 0)
+      return `The member has started without acknowledged writes, and has raised its revision. Once no key is missing, "${clean}" ends this notice.`;
     if (superseded.length === 0) return undefined;
     return `Old files such as ${superseded.at(-1)} still have values that were deleted since. To remove them, run "${clean}", and likewise on the other nodes.`;
   } catch (error) {

@@ -266,7 +266,9 @@ test("every condition of a member leads to a finding", () => {
       name === "degraded"
         ? 'cairn_member_degraded{resource="cpu"}'
         : `cairn_member_condition{name="${name}"}`;
-    const expected = name === "commitStalled" ? "quorum.lost" : "member.degraded b";
+    const expected =
+      { commitStalled: "quorum.lost", restored: "data.writes-dropped b" }[name as string] ??
+      "member.degraded b";
     assert.equal(first(withMetrics(healthy("cairn"), "b", { [series]: 1 })), expected, name);
   }
 });

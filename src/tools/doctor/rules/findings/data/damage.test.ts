@@ -57,6 +57,16 @@ testFinding("data.repaired", [
   ["after a day", repaired(25), "info", "25 h ago"],
 ]);
 
+testFinding("data.writes-dropped", [
+  ["after an ordinary start", onB({ 'cairn_member_condition{name="restored"}': 0 }), "fine"],
+  [
+    "until the note is deleted",
+    onB({ 'cairn_member_condition{name="restored"}': 1 }),
+    "warning",
+    { subject: "b" },
+  ],
+]);
+
 testFinding("data.damaged", [
   ["if damage stays", onB({ cairn_damaged_files: 1 }), "warning"],
   ["if it was just found", onB({ cairn_damaged_files: [0, 1] }), "fine"],

@@ -28,6 +28,7 @@ import { HARDWARE } from "../../../model/signatures.ts";
 
 const REPAIRS = "cairn_repairs_total";
 const LAST_REPAIR = "cairn_last_repair_timestamp_seconds";
+const CONDITION = "cairn_member_condition";
 const DAMAGED = "cairn_damaged_files";
 const LOST = "cairn_lost_values";
 /** The period during which a repair counts towards the member's limit of repairs. */
@@ -40,6 +41,15 @@ export const damageFindings: readonly Finding[] = [
     symptom: "Clients notice nothing. The log of Cairn says `found damaged data`.",
     cause: "The node's disk or memory is failing, or another program has written to the member's files.",
     check: withMetrics(repaired),
+  },
+  {
+    id: "data.writes-dropped",
+    title: "A member has started without acknowledged writes",
+    symptom:
+      "The newest changes are missing, the revision has jumped, and watches end with `required revision has been compacted`.",
+    cause:
+      "A single member of Cairn was started on a copy that was made while it ran, or its disk has lost writes that it had reported as flushed.",
+    check: withMetrics(dropped),
   },
   {
     id: "data.damaged",
@@ -94,6 +104,25 @@ function repaired(observation: Observation, member: MemberView): Judgement {
     evidence: [counted("files replaced", "file"), counted("whole copies taken", "copy")],
     fix: [damageLogStep(observation, name, "see which files were damaged."), { text: HARDWARE, on: name }],
     verify: sh`${[showMetric(observation, member, REPAIRS)]}   # no longer grows; this warning ends 24 hours after the last repair`,
+  };
+}
+
+function dropped(observation: Observation, member: MemberView): Judgement {
+  if (gauge(member.metrics, CONDITION, { name: "restored" }) !== 1) return undefined;
+  const name = nameOf(member);
+  return {
+    severity: "warning",
+    subject: name,
+    summary: `${name} has started on files that lack acknowledged writes, and has raised its revision as a restore does`,
+    evidence: [evidence(`${CONDITION}{name="restored"}`, "1", "0")],
+    fix: [
+      { text: `if nobody has put a copy of the data directory back, ${HARDWARE}`, on: name },
+      {
+        text: "once no key is missing, end this warning. The plan names the files in which the start has kept later writes.",
+        ...cairnCommand(observation, name, argv`member clean`),
+      },
+    ],
+    verify: showMetric(observation, member, CONDITION),
   };
 }
 

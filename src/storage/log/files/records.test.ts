@@ -2,15 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeDigest } from "../../../node/digest.ts";
-import {
-  END_BYTE,
-  FRAME_BYTES,
-  HEADER_BYTES,
-  placeSeed,
-  putFrame,
-  putU32,
-  RecordKind,
-} from "../files/format.ts";
+import { END_BYTE, FRAME_BYTES, HEADER_BYTES, placeSeed, putFrame, putU32, RecordKind } from "./format.ts";
 import { recordsOf, SLICE_BYTES, searchSegment } from "./records.ts";
 
 const NUMBER = 7;

@@ -1,5 +1,5 @@
 // Searches a damaged segment for its records. Every reader of a log that cannot be opened uses this search, so that all of
-// them find the same records. A start uses the strict reader in recovery/scan.ts instead.
+// them find the same records. A start reads its log with recovery/scan.ts, and searches only what it cuts off.
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import {
@@ -10,8 +10,8 @@ import {
   PAGE_BYTES,
   placeSeed,
   RecordKind,
-} from "../files/format.ts";
-import { unlessDamaged } from "../files/unreadable.ts";
+} from "./format.ts";
+import { unlessDamaged } from "./unreadable.ts";
 
 /** Searching this many bytes takes about a millisecond. */
 export const SLICE_BYTES: number = 256 << 10;
@@ -54,8 +54,15 @@ export function* recordsOf(bytes: Uint8Array, number: number, digest: Digest): G
   for (const records of searchSegment(bytes, number, digest)) yield* records;
 }
 
-function recordAt(bytes: Uint8Array, number: number, from: number, digest: Digest): FoundRecord | undefined {
-  const seed = placeSeed(number, from);
+/** `base` is the offset of `bytes` in the segment. The result's offsets are those in `bytes`. */
+export function recordAt(
+  bytes: Uint8Array,
+  number: number,
+  from: number,
+  digest: Digest,
+  base = 0,
+): FoundRecord | undefined {
+  const seed = placeSeed(number, base + from);
   const length = frameLength(bytes, from, seed);
   const to = from + FRAME_BYTES + length;
   if (length < 1 || to > bytes.length) return undefined;
