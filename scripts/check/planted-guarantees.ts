@@ -261,11 +261,20 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
   {
     guarantee: "With any clock, a restore",
     name: "a restore trusts a clock in the far future",
-    file: "src/tools/host/copies/origin.ts",
+    file: "src/member/membership/restored-revision.ts",
     from: " || millis > CLOCK_MILLIS_MAX",
     to: "",
     test: "src/tools/host/copies/compare.test.ts",
     words: "with any clock",
+  },
+  {
+    guarantee: "A single member starts on a copy",
+    name: "a log may break off before its head mark",
+    file: "src/storage/log/recovery/end-rule.ts",
+    from: " && head <= end",
+    to: "",
+    test: "src/sim/scenarios/copies.fuzz.slow.test.ts",
+    words: "no start hides a loss",
   },
   {
     guarantee: "A client cannot hide a key",
