@@ -92,7 +92,7 @@ test("the data behind a link that was set aside is named, and is never listed fo
     fs.mkdirSync(dirname(join(root, link)), { recursive: true });
     fs.symlinkSync(volume, join(root, link));
     const copies = oldCopiesOf({ dataDirectory: root, walDirectory: "" });
-    assert.deepEqual(copies, { superseded: [], later: [], setAside: [], linked: [volume] });
+    assert.deepEqual(copies, { superseded: [], later: [], notes: [], setAside: [], linked: [volume] });
   }
 });
 
